@@ -4,38 +4,48 @@
 //! several strategies to forward rumors, and one way to repair losses. `docs/protocols/gossip.md`
 //! has the rules and their reasons.
 //!
-//! `machine` routes the inputs, sends messages and sets timers. The other parts only keep state:
+//! Start reading at `state.rs`, which defines [`Gossip`], then `machine.rs`, which passes each
+//! input to the parts concerned. Each part owns its state and sends its own messages. It gets
+//! everything else as arguments, and calls only parts further down in this table:
 //!
-//! | part | what it knows |
-//! | --- | --- |
-//! | `store` | all streams, and the rumors that are retained for others |
-//! | `neighbors` | the neighbours, and what each of them has |
-//! | `missing` | the missing rumors, and the open requests for them |
-//! | `members` | the member table of a joined network, and the links and delegates that follow from it |
-//! | `pruning`, `mongering` | which links leave the tree; which rumors are still pushed |
-//! | `fifo`, `delivery` | rumors that wait for earlier ones; which nodes have received a rumor |
+//! | part | job | state |
+//! | --- | --- | --- |
+//! | `publisher` | publishes own rumors | the large rumor that is being sent in chunks |
+//! | `anti_entropy` | decides when to compare, and with whom | whose turn it is |
+//! | `comparison` | finds the differences from a neighbour | none |
+//! | `forwarding` | passes new rumors on, by the strategy | hot rumors, announcements |
+//! | `delivery` | hands rumors to the application | rumors that wait for their turn; receivers |
+//! | `repair` | requests missing rumors, and answers requests | missing ranges, open requests |
+//! | `membership` | runs a joined network | member table, wanted links, suspects |
+//! | `shared` | holds the data of all parts | settings, the `store` of rumors, the `neighbors` |
 //!
-//! `prefix`, `hash_tree` and `sequences` contain the algorithms that they share.
+//! `effects` and `digest` send messages and set timers for them. `prefix`, `hash_tree` and
+//! `sequences` contain plain algorithms.
 
+mod anti_entropy;
+mod comparison;
 mod delivery;
-mod fifo;
+mod digest;
+mod effects;
+mod forwarding;
 mod hash_tree;
 mod machine;
-mod members;
-mod missing;
-mod mongering;
+mod membership;
 mod neighbors;
 mod prefix;
-mod pruning;
+mod publisher;
+mod repair;
 mod sequences;
+mod shared;
+mod state;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topic;
 mod types;
 
-pub use machine::Gossip;
-pub use members::Roster;
+pub use membership::Roster;
+pub use state::Gossip;
 pub use topic::{TOPIC_BYTES_MAX, Topic};
 pub use types::{
     Command, Compared, Config, Content, Event, FOLLOWED_MAX, Have, Heard, Inquiry, MEMBERS_MAX,
@@ -43,3 +53,7 @@ pub use types::{
     Status, Strategy, Ticket, Timer,
 };
 use types::{RANGES_MAX, WANT_BYTES, WANT_RUMORS};
+
+/// How many entries of a collection the checks of invariants read at most. They run after every
+/// input, also in simulations of thousands of nodes.
+const CHECKED_MAX: usize = 8;

@@ -1,234 +1,30 @@
-//! The state machine: passes each input to the parts concerned, sends messages and sets timers.
-
-mod anti_entropy;
-mod failures;
-mod forwarding;
-mod links;
-mod membership;
-mod publishing;
-mod receiving;
-mod repair;
-mod tracking;
+//! The state machine: passes each input to its part, and connects the parts where an input concerns
+//! several of them.
 
 use super::{
-    Command, Config, Content, Event, Member, MemberState, Message, Neighbors, Origin,
-    PIECE_BYTES_MIN, Roster, Rumor, Status, Strategy, Ticket, Timer, Topic, WANT_RUMORS,
-    delivery::DeliveryTracker,
-    fifo::FifoBuffer,
-    members::Members,
-    missing::MissingRanges,
-    mongering::HotRumors,
-    neighbors::NeighborTable,
+    Command, Content, Event, Gossip, Have, Member, Message, Neighbors, Origin, Rumor, Strategy,
+    Timer, Topic, WANT_RUMORS, anti_entropy, comparison,
+    delivery::Delivery,
+    effects::Cx,
+    forwarding, membership,
+    neighbors::{Link, Neighbor},
     prefix::LEVELS,
-    pruning::PruningSample,
-    store::{Retained, Store},
+    publisher::{Outlet, Publisher},
+    repair::{self, Repair},
+    shared::Shared,
+    store::Retained,
 };
 use crate::{
     id::NodeId,
-    protocol::{Context, Input, InputOf, Protocol},
-    rules,
-    tally::Tally,
+    mutation::Mutation,
+    protocol::{Input, InputOf, Protocol},
     time::Time,
 };
-use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use bytes::Bytes;
-use core::time::Duration;
 
-type Cx<'a> = Context<'a, Gossip>;
-
-/// The gossip protocol of one node.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Gossip {
-    config: Config,
-    own: Origin,
-    is_started: bool,
-    pub(super) store: Store,
-    neighbors: NeighborTable,
-    /// Only in a joined network.
-    pub(super) members: Option<Members>,
-    pub(super) missing: MissingRanges,
-    delivery: DeliveryTracker,
-    /// Only while the application wants rumors in order.
-    fifo: Option<FifoBuffer>,
-    /// The large rumor that is being published.
-    chunked: Option<ChunkedPublish>,
-    hot: HotRumors,
-    pruning: PruningSample,
-    /// The streams to announce, and whether some of their new rumors were repaired.
-    news: BTreeMap<Origin, bool>,
-    /// The neighbour of the last comparison.
-    compared: Option<NodeId>,
-    /// When the timers are due.
-    compare_at: Option<Time>,
-    flush_at: Option<Time>,
-    want_at: Option<Time>,
-    delivery_at: Option<Time>,
-    is_round_set: bool,
-    received: Tally,
-    duplicates: Tally,
-    repaired: Tally,
-    pub(super) ignored: Tally,
-}
-
-/// An own rumor that is too large for one message. Its chunks are forwarded, repaired and retained
-/// like rumors. Receivers reassemble them (`store/incomplete.rs`).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct ChunkedPublish {
-    ticket: Ticket,
-    topic: Topic,
-    payload: Bytes,
-    chunks_sent: u32,
-}
-
-impl Gossip {
-    /// Creates a node that has not started.
-    pub fn new(config: Config) -> Self {
-        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
-    }
-
-    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
-    pub(crate) fn with_marked_id(config: Config) -> Self {
-        assert!(config.piece_bytes >= PIECE_BYTES_MIN, "chunks are too small");
-        let own = Origin { node: config.name.id(), life: config.life };
-        let members = match &config.neighbors {
-            Neighbors::Joined { address, in_group, known } => {
-                let own = Member::alive(config.name.clone(), config.life, address.clone());
-                Some(Members::new(Member { in_group: *in_group, ..own }, known))
-            }
-            Neighbors::Listed(_) | Neighbors::AllLinks => None,
-        };
-        Self {
-            own,
-            is_started: false,
-            store: Store::new(&config, own),
-            neighbors: NeighborTable::default(),
-            members,
-            missing: MissingRanges::new(config.strategy == Strategy::Direct),
-            delivery: DeliveryTracker::default(),
-            fifo: None,
-            chunked: None,
-            hot: HotRumors::default(),
-            pruning: PruningSample::default(),
-            news: BTreeMap::new(),
-            compared: None,
-            compare_at: None,
-            flush_at: None,
-            want_at: None,
-            delivery_at: None,
-            is_round_set: false,
-            received: Tally::default(),
-            duplicates: Tally::default(),
-            repaired: Tally::default(),
-            ignored: Tally::default(),
-            config,
-        }
-    }
-
-    /// Creates a simulated node that knows all members and the latency between them from the start.
-    pub fn within(config: Config, roster: &Roster, latency: Duration) -> Self {
-        let mut gossip = Self::new(config);
-        gossip.members = gossip.members.map(|members| members.with_roster(roster, latency));
-        gossip
-    }
-
-    /// Whether another rumor is accepted now. If not, keep it and ask again after the next input.
-    ///
-    /// It is refused while own rumors that no neighbour has confirmed fill half of
-    /// [`Config::retention_bytes`], or while a large one is being published.
-    pub fn accepts_rumors(&self) -> bool {
-        self.chunked.is_none() && self.store.accepts_own()
-    }
-
-    /// Whether this node keeps the link to its contact until their member tables are equal.
-    pub fn is_joining(&self) -> bool {
-        self.members.as_ref().is_some_and(|members| members.contact.id().is_some())
-    }
-
-    /// The other members of the group, and the former ones that are remembered.
-    pub fn group_members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().flat_map(Members::others_of_group)
-    }
-
-    /// The live members of the joined network, this node included, in the order of their ids.
-    /// There may be very many. Empty with fixed neighbours.
-    pub fn members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().flat_map(|members| members.table.live_records())
-    }
-
-    /// The members that have died or left, as far as they are remembered.
-    pub fn former_members(&self) -> impl Iterator<Item = &Member> {
-        let records = self.members.iter().flat_map(|members| members.table.records.values());
-        records.filter(|member| !member.is_alive())
-    }
-
-    /// For each origin, the number up to which all rumors were delivered or given up.
-    pub fn settled(&self) -> impl Iterator<Item = (Origin, u64)> {
-        // The chunks of an own rumor are known before the rumor is delivered.
-        let chunks = self.chunked.as_ref().map_or(0, |chunked| u64::from(chunked.chunks_sent));
-        let settled = self.store.settled().map(move |(origin, last)| {
-            (origin, if origin == self.own { last - chunks } else { last })
-        });
-        settled.filter(|(_, last)| *last > 0)
-    }
-
-    /// The record of a member or former member.
-    pub fn member(&self, id: NodeId) -> Option<&Member> {
-        self.members.as_ref()?.get(id)
-    }
-
-    /// Whether this peer is expected to return when it is down. In a joined network, members come
-    /// and go, so this holds for members of the group only.
-    pub fn misses(&self, id: NodeId) -> bool {
-        self.members.is_none()
-            || self.member(id).is_some_and(|it| it.in_group && it.state != MemberState::Left)
-    }
-
-    /// Whether this member has left or was reported dead. Between members of the group, which all
-    /// have links to each other, a missing link counts as well.
-    pub fn is_gone(&self, id: NodeId) -> bool {
-        let in_group = |id| self.member(id).is_some_and(|member| member.in_group);
-        match self.member(id).map(|member| member.state) {
-            _ if id == self.own.node => false,
-            Some(MemberState::Alive) => {
-                !self.neighbors.is_active(id) && in_group(id) && in_group(self.own.node)
-            }
-            Some(MemberState::Dead | MemberState::Left) => true,
-            None => false,
-        }
-    }
-
-    /// The retained rumors of the application, oldest first.
-    pub fn retained(&self) -> impl Iterator<Item = &Rumor> {
-        let mut retained: Vec<&Retained> = self.store.user_rumors().collect();
-        retained.sort_by_key(|retained| retained.arrived);
-        retained.into_iter().map(|retained| &retained.rumor)
-    }
-
-    /// The neighbour that sent this rumor. None if it was published here or is no longer retained.
-    pub fn brought_by(&self, origin: Origin, sequence: u64) -> Option<NodeId> {
-        self.store.get(origin, sequence)?.from
-    }
-
-    /// The current state, for status output and metrics.
-    pub fn status(&self) -> Status {
-        let active = self.neighbors.active();
-        Status {
-            neighbors: active.map(|(peer, neighbor)| (peer, neighbor.is_eager)).collect(),
-            retained: self.store.retained,
-            retained_bytes: self.store.retained_bytes,
-            origins: self.store.origins(),
-            members: self.members.as_ref().map_or(0, |members| members.live().len()),
-            group: self.members.iter().flat_map(Members::group).cloned().collect(),
-            gone: self.members.iter().flat_map(Members::departed_of_group).cloned().collect(),
-            missing: self.missing.total(),
-            received: self.received.count(),
-            duplicates: self.duplicates.count(),
-            repaired: self.repaired.count(),
-            unconfirmed: self.store.unconfirmed() + usize::from(self.chunked.is_some()),
-            ignored: self.ignored.count(),
-        }
-    }
-}
+/// If more rumors than this are missing before a direct one, the two nodes were disconnected.
+const LOST_MAX: u64 = 2;
 
 impl Protocol for Gossip {
     type Message = Message;
@@ -240,115 +36,455 @@ impl Protocol for Gossip {
         match input {
             Input::Start(_) => self.on_start(cx),
             Input::Message { from, message } => self.on_message(from, message, cx),
-            Input::Timer(Timer::Flush) => self.on_flush(cx),
-            Input::Timer(Timer::Round) => self.on_round(cx),
-            Input::Timer(Timer::Want) => self.on_want_timer(cx),
-            Input::Timer(Timer::AntiEntropy) => self.on_anti_entropy(cx),
-            Input::Timer(Timer::Relink) => self.on_relink(cx),
-            Input::Timer(Timer::Watch) => self.on_watch(cx),
-            Input::Timer(Timer::Audience) => self.on_delivery_timer(cx),
-            Input::Command(Command::Publish { ticket, topic, payload }) => {
-                self.on_publish(ticket, topic, payload, cx);
-            }
-            Input::Command(Command::Follow { sequence }) => self.on_follow(sequence, cx),
-            Input::Command(Command::Unfollow { sequence }) => self.delivery.unfollow(sequence),
-            Input::Command(Command::Confirm) => self.on_confirm(cx),
-            Input::Command(Command::InOrder(wanted)) => self.on_in_order(wanted),
-            Input::Command(Command::Join { name, address }) => self.on_join(name, address, cx),
-            Input::Command(Command::Absent(peer)) => self.on_absent(peer, cx),
-            Input::Command(Command::Latency(latency)) => self.on_latency(latency, cx),
-            Input::Command(Command::Leave) => self.on_leave(cx),
-            Input::Command(Command::Forget(peer)) => self.on_forget(peer, cx),
-            Input::Command(Command::AddNeighbor(peer)) => self.on_add_neighbor(peer, cx),
+            Input::Timer(timer) => self.on_timer(timer, cx),
+            Input::Command(command) => self.on_command(command, cx),
             Input::LinkUp(peer) => self.on_link_up(peer, cx),
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Appended(_) => {}
         }
-        self.send_chunks(cx);
-        self.deliver_in_order(cx);
+
+        // Any input can confirm chunks, or close a gap that rumors wait for.
+        if self.publisher.is_sending_chunks() {
+            let (publisher, mut outlet) = self.publisher_and_outlet();
+            publisher.send_chunks(&mut outlet, cx);
+        }
+        self.delivery.deliver_in_order(&self.shared, cx);
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
     }
 }
 
 impl Gossip {
+    // ---- Inputs ----
+
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        assert!(!self.is_started, "a machine starts once");
-        self.is_started = true;
-        if self.members.is_none() {
-            self.begin_stream(cx.now());
-        }
-        // The random phase keeps nodes that start together from comparing together.
-        let interval = self.config.anti_entropy.as_nanos() as u64;
-        let after = Duration::from_nanos(cx.random_below(interval.max(1)));
-        self.compare_after(after, cx);
-        self.start_reporting(cx);
-        if self.members.as_ref().is_some_and(|members| members.live().len() > 1) {
-            self.relink_soon(cx);
+        self.publisher.start(&mut self.shared, cx.now());
+        anti_entropy::start(&mut self.shared, cx);
+        if let Some(membership) = &mut self.membership {
+            membership.start(cx);
         }
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         if let Message::Neighbor { hash, answer, .. } = message {
-            return self.on_neighbor(from, hash, answer, cx);
+            return self.on_greeting(from, hash, answer, cx);
         }
-        if !self.note_heard(from, cx.now()) && !self.adopt(from, cx) {
-            return self.ignored.add();
+
+        let is_neighbor = self.note_message(from, cx.now()) || self.adopt(from, cx);
+        if !is_neighbor {
+            return self.shared.ignore();
         }
+
+        let Self { delivery, repair, membership, shared, .. } = self;
         match message {
             Message::Neighbor { .. } => unreachable!("handled above"),
             Message::Rumor(rumor) => self.on_rumor(from, rumor, LEVELS, cx),
             Message::Delegated { level, rumor } => self.on_rumor(from, rumor, level, cx),
-            Message::Rumors { origin, first, said } => {
-                let said = said.into_iter().take(WANT_RUMORS);
-                for (sequence, (hops, topic, payload)) in (first..u64::MAX).zip(said) {
-                    let content = Content::User { topic, payload };
-                    self.on_rumor(from, Rumor { origin, sequence, hops, content }, LEVELS, cx);
-                }
+            Message::Rumors { origin, first, said: batch } => {
+                self.on_batch(from, origin, first, batch, cx);
             }
-            Message::Prune => self.set_eager(from, false),
-            Message::Graft => self.set_eager(from, true),
-            Message::Known { origin, sequence } => self.on_known(from, origin, sequence, cx),
-            Message::Hash(hash) => self.on_hash(from, hash, false, cx),
+
+            Message::Prune => shared.set_eager(from, false),
+            Message::Graft => shared.set_eager(from, true),
+            Message::Known { origin, sequence } => {
+                forwarding::on_known(from, origin, sequence, shared, cx);
+            }
+
+            Message::Hash(hash) => comparison::on_hash(from, hash, false, repair, shared, cx),
             Message::Digest { have, answer } => self.on_digest(from, have, answer, cx),
-            Message::Parts { what, parts, answer } => self.on_parts(from, what, &parts, answer, cx),
-            Message::Want { ranges, .. } => self.on_want(from, &ranges, cx),
-            Message::Forgotten(ranges) => self.on_forgotten(from, &ranges, cx),
-            Message::Members { level, members } => self.on_members(from, level, members, cx),
+            Message::Parts { what, parts, answer } => {
+                comparison::on_parts(from, what, &parts, answer, membership.as_mut(), shared, cx);
+            }
             Message::Table { hash, rumors, watch_me, .. } => {
                 let is_report = watch_me == Some(true);
-                self.on_table(from, hash, is_report, cx);
+                comparison::on_table(from, hash, is_report, membership.as_mut(), shared, cx);
                 if let Some(hash) = rumors {
-                    self.on_hash(from, hash, is_report, cx);
+                    comparison::on_hash(from, hash, is_report, repair, shared, cx);
                 }
             }
-            Message::Ping { member, asker } => self.on_ping(from, member, asker, cx),
+
+            Message::Want { ranges, .. } => repair::answer_request(from, &ranges, shared, cx),
+            Message::Forgotten(ranges) => repair.on_forgotten(from, &ranges, shared, cx),
+
+            Message::Members { level, members } => self.on_members(from, level, members, cx),
+            Message::Ping { member, asker } => {
+                membership::answer_ping(from, member, asker, shared, cx);
+            }
             Message::Ack { member, asker } => self.on_ack(from, member, asker, cx),
-            Message::WhoHeard { inquiry, level } => self.on_inquiry(from, inquiry, level, cx),
-            Message::Hearers { inquiry, nodes } => self.on_receivers(from, inquiry, nodes, cx),
+
+            Message::WhoHeard { inquiry, level } => {
+                let tracking = delivery.tracking();
+                tracking.on_inquiry(from, inquiry, level, membership.as_mut(), shared, cx);
+            }
+            Message::Hearers { inquiry, nodes } => {
+                let tracking = delivery.tracking();
+                tracking.on_receivers(from, inquiry, nodes, membership.as_ref(), shared, cx);
+            }
         }
     }
-}
 
-/// Sets a timer to `at`, unless it fires earlier anyway. `due` tracks when it fires.
-fn arm(timer: Timer, due: &mut Option<Time>, at: Time, cx: &mut Cx<'_>) {
-    if due.is_none_or(|due| at < due) {
-        *due = Some(at);
-        cx.set_timer(timer, at.since(cx.now()));
+    fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
+        let Self { forwarding, delivery, repair, membership, shared, .. } = self;
+        match (timer, membership.as_mut()) {
+            (Timer::Flush, _) => forwarding.on_flush(shared, cx),
+            (Timer::Round, _) => forwarding.on_round(shared, cx),
+            (Timer::Want, membership) => repair.on_timer(membership.as_deref(), shared, cx),
+            (Timer::Audience, membership) => delivery.tracking().on_timer(membership, shared, cx),
+            (Timer::AntiEntropy, _) => self.on_anti_entropy(cx),
+            (Timer::Relink, Some(membership)) => membership.relink(&shared.neighbors, cx),
+            (Timer::Watch, Some(membership)) => membership.on_watch(shared, cx),
+            (Timer::Relink | Timer::Watch, None) => {}
+        }
+    }
+
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        let Self { delivery, membership, shared, .. } = self;
+        match (command, membership.as_mut()) {
+            (Command::Publish { ticket, topic, payload }, _) => {
+                let (publisher, mut outlet) = self.publisher_and_outlet();
+                publisher.publish(ticket, topic, payload, &mut outlet, cx);
+            }
+            (Command::Follow { sequence }, membership) => {
+                delivery.tracking().follow(sequence, membership, shared, cx);
+            }
+            (Command::Unfollow { sequence }, _) => delivery.tracking().unfollow(sequence),
+            (Command::Confirm, _) => comparison::greet_all(shared, cx),
+            (Command::InOrder(wanted), _) => delivery.set_in_order(wanted, &shared.store),
+            (Command::AddNeighbor(peer), _) => self.on_add_neighbor(peer, cx),
+
+            // The other commands have a meaning only in a joined network.
+            (_, None) => {}
+            (Command::Join { name, address }, Some(membership)) => {
+                membership.join(name, address, &shared.neighbors, cx);
+            }
+            (Command::Leave, Some(membership)) => membership.leave(&shared.neighbors, cx),
+            (Command::Forget(peer), Some(membership)) => membership.forget(peer, shared, cx),
+            (Command::Absent(peer), Some(membership)) => membership.on_absent(peer, shared, cx),
+            (Command::Latency(latency), Some(membership)) => membership.on_latency(latency, cx),
+        }
+    }
+
+    /// Drops what has expired, and compares with the next neighbour.
+    fn on_anti_entropy(&mut self, cx: &mut Cx<'_>) {
+        let shared = &mut self.shared;
+        self.delivery.expire(shared, cx);
+        shared.expire(cx.now());
+
+        let needs_confirmation = self.publisher.needs_confirmation(&shared.store);
+        self.anti_entropy.on_timer(needs_confirmation, self.membership.as_mut(), shared, cx);
+    }
+
+    fn publisher_and_outlet(&mut self) -> (&mut Publisher, Outlet<'_>) {
+        let Self { publisher, forwarding, delivery, membership, shared, .. } = self;
+        (publisher, Outlet { forwarding, delivery, membership: membership.as_mut(), shared })
+    }
+
+    // ---- Rumors ----
+
+    /// Handles a pushed or requested rumor. A level below [`LEVELS`] delegates it to this node.
+    fn on_rumor(&mut self, from: NodeId, rumor: Rumor, level: u8, cx: &mut Cx<'_>) {
+        let Rumor { origin, sequence, .. } = rumor;
+        if !self.shared.is_valid(&rumor) || !self.shared.store.has_room_for(origin) {
+            return self.shared.ignore();
+        }
+
+        self.name_stream(origin, cx);
+        self.shared.note_has(from, origin, sequence);
+
+        if self.shared.store.knows(origin, sequence) && !cx.has(Mutation::NoDeduplication) {
+            self.on_duplicate(from, &rumor, level, cx);
+        } else if self.shared.store.admits(&rumor) {
+            self.on_new_rumor(from, &rumor, level, cx);
+        }
+        // A rumor without room stays unknown, so neighbours will announce it again.
+    }
+
+    /// Handles requested rumors with consecutive numbers.
+    fn on_batch(
+        &mut self,
+        from: NodeId,
+        origin: Origin,
+        first: u64,
+        batch: Vec<(u32, Topic, Bytes)>,
+        cx: &mut Cx<'_>,
+    ) {
+        let batch = batch.into_iter().take(WANT_RUMORS);
+        for (sequence, (hops, topic, payload)) in (first..u64::MAX).zip(batch) {
+            let content = Content::User { topic, payload };
+            self.on_rumor(from, Rumor { origin, sequence, hops, content }, LEVELS, cx);
+        }
+    }
+
+    /// Stores a rumor, delivers it and passes it on.
+    fn on_new_rumor(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
+        let Self { forwarding, delivery, repair, membership, shared, .. } = self;
+        let Rumor { origin, sequence, .. } = *rumor;
+        let arrival = repair.on_arrival(origin, sequence, from);
+        let is_repaired = level == LEVELS && arrival.asked.contains(&from);
+        shared.counters.received.add();
+
+        let retained = Retained {
+            from: Some(from),
+            asked: arrival.asked,
+            overdue: if is_repaired { arrival.overdue } else { None },
+            ..Retained::new(rumor.clone(), level, cx.now())
+        };
+        let is_new_stream = shared.store.insert(retained);
+        if is_new_stream && let Some(membership) = membership {
+            membership.note_stream(origin, &mut shared.store);
+        }
+
+        delivery.deliver_if_named(rumor, shared, cx);
+
+        if is_repaired {
+            shared.counters.repaired.add();
+            repair.on_answer(from, arrival.request, rumor, cx);
+            forwarding.on_repaired(origin, shared, cx);
+        } else {
+            if let Some(overdue) = arrival.overdue {
+                forwarding::on_late_push(overdue, from, repair, shared, cx);
+            }
+            forwarding.forward(rumor, level, membership.as_mut(), shared, cx);
+            self.find_gaps(from, origin, sequence, cx);
+        }
+
+        self.shared.store.expire(cx.now());
+    }
+
+    fn on_duplicate(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
+        let Self { forwarding, repair, membership, shared, .. } = self;
+        shared.counters.duplicates.add();
+
+        let mut was_requested = false;
+        if let Some(retained) = shared.store.get_mut(rumor.origin, rumor.sequence) {
+            if level < retained.level {
+                // The first copy came by repair or a wrong table, and covered fewer members.
+                retained.level = level;
+                forwarding.forward(rumor, level, membership.as_mut(), shared, cx);
+                return;
+            }
+            was_requested = retained.asked.contains(&from);
+        }
+
+        if was_requested {
+            repair.on_answer(from, None, rumor, cx);
+        }
+        forwarding.on_duplicate(from, rumor, was_requested, repair, shared, cx);
+    }
+
+    /// Requests the missing rumors that precede a pushed one.
+    fn find_gaps(&mut self, from: NodeId, origin: Origin, sequence: u64, cx: &mut Cx<'_>) {
+        match self.shared.config.strategy {
+            // In a joined network, all rumors of an origin take the same path, one after the other.
+            Strategy::Tree if self.membership.is_some() => {
+                self.repair.expect_earlier(from, origin, sequence, &mut self.shared, cx);
+            }
+
+            // The origin has sent all earlier rumors to this node as well.
+            Strategy::Direct if from == origin.node => {
+                let was_complete = self.repair.missing().total() == 0;
+                let have = Have { origin, up_to: sequence + 1, beyond: Vec::new() };
+                self.on_digest(from, alloc::vec![have], false, cx);
+
+                if was_complete && self.repair.missing().total() > LOST_MAX {
+                    // Rumors of other nodes on its side are probably missing, too.
+                    cx.send(from, Message::Hash(self.shared.store.hash()));
+                }
+            }
+
+            Strategy::Tree | Strategy::Rumor { .. } | Strategy::Direct => {}
+        }
+    }
+
+    /// A neighbour has described what it has. Requests what is missing here.
+    fn on_digest(&mut self, from: NodeId, have: Vec<Have>, answer: bool, cx: &mut Cx<'_>) {
+        let is_expected = self.shared.neighbors.get(from).is_some_and(Neighbor::is_synced);
+
+        for have in have {
+            let origin = have.origin;
+            let Some(sequences) = self.shared.read_have(have) else {
+                self.shared.ignore();
+                continue;
+            };
+
+            self.name_stream(origin, cx);
+            self.repair.add_missing(origin, &sequences, is_expected, &self.shared.store, cx.now());
+            self.shared.note_has_all(from, origin, &sequences);
+        }
+
+        if let Some(neighbor) = self.shared.neighbors.get_mut(from) {
+            neighbor.advance(Link::Synced);
+        }
+        self.repair.arm(cx);
+
+        if answer {
+            comparison::send_difference(from, &self.shared, cx);
+        }
+    }
+
+    // ---- Members ----
+
+    /// Takes the record of a stream from the member table. This happens when the stream has rumors,
+    /// since most members publish none.
+    fn name_stream(&mut self, origin: Origin, cx: &mut Cx<'_>) {
+        if let Some(membership) = &self.membership
+            && !self.shared.store.knows(origin, 0)
+            && let Some(member) = membership.members().instance(origin)
+        {
+            let record = member.stream_record();
+            add_record(record, &mut self.repair, &mut self.delivery, &mut self.shared, cx);
+        }
+    }
+
+    fn on_members(&mut self, from: NodeId, level: u8, records: Vec<Member>, cx: &mut Cx<'_>) {
+        let Self { delivery, repair, membership, shared, .. } = self;
+        let Some(membership) = membership else { return };
+
+        membership.on_members(from, level, records, shared, cx, |record, shared, cx| {
+            add_record(record, repair, delivery, shared, cx);
+        });
+    }
+
+    fn on_ack(&mut self, from: NodeId, member: NodeId, asker: NodeId, cx: &mut Cx<'_>) {
+        if asker != self.shared.own.node {
+            membership::relay_ack(from, member, asker, &self.shared, cx);
+        } else if let Some(membership) = &mut self.membership {
+            membership.on_ack(member, cx);
+        }
+    }
+
+    // ---- Links and neighbours ----
+
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        if let Some(membership) = &mut self.membership {
+            membership.reset_routes();
+        }
+
+        let is_direct = self.shared.config.strategy == Strategy::Direct;
+        let has_only_own_record = self.shared.store.has_only_own_record();
+        let Some(neighbor) = self.shared.admit_neighbor(peer) else { return };
+        neighbor.connect();
+
+        if neighbor.is_accepted() && is_direct && has_only_own_record {
+            // This node has nothing to compare. If the peer has something, it sends a greeting.
+            neighbor.skip_greeting();
+            cx.emit(Event::NeighborUp(peer));
+        } else if neighbor.is_accepted() {
+            self.activate_and_greet(peer, cx);
+        }
+
+        if let Some(membership) = &mut self.membership {
+            membership.on_link_up(peer, cx);
+        }
+    }
+
+    fn on_link_down(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        if let Some(membership) = &mut self.membership {
+            membership.reset_routes();
+        }
+
+        let was_known = self.shared.neighbors.disconnect(peer);
+        if !was_known {
+            return;
+        }
+
+        self.repair.forget_requests_to(peer, cx);
+        if let Some(membership) = &mut self.membership {
+            membership.on_link_down(peer, &mut self.shared, cx);
+        }
+    }
+
+    /// A peer greets this node as its neighbour.
+    fn on_greeting(&mut self, from: NodeId, hash: u64, answer: bool, cx: &mut Cx<'_>) {
+        let Some(neighbor) = self.shared.admit_neighbor(from) else { return };
+        let was_active = neighbor.is_active();
+        neighbor.accept();
+        if !neighbor.is_linked() {
+            return; // It gets an answer when the link is up.
+        }
+
+        if !was_active {
+            self.activate(from, cx);
+        } else if answer {
+            // It does not know this node, so it may be another instance, which has nothing yet.
+            neighbor.reset();
+            self.repair.forget_requests_to(from, cx);
+        }
+
+        self.note_message(from, cx.now());
+        comparison::on_greeting(from, hash, answer, &mut self.shared, cx);
+    }
+
+    /// Adds a listed neighbour. Without a link, the exchange begins when the link comes up.
+    fn on_add_neighbor(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        let Neighbors::Listed(listed) = &mut self.shared.config.neighbors else { return };
+        if !listed.insert(peer) {
+            return;
+        }
+
+        let Some(neighbor) = self.shared.neighbors.get_mut(peer) else { return };
+        let was_accepted = neighbor.is_accepted();
+        neighbor.accept();
+
+        if !was_accepted && neighbor.is_linked() {
+            self.activate_and_greet(peer, cx);
+        }
+    }
+
+    /// Notes that a message has arrived from a peer. Returns whether it is a neighbour.
+    fn note_message(&mut self, from: NodeId, now: Time) -> bool {
+        let Some(neighbor) = self.shared.neighbors.get_mut(from) else { return false };
+        neighbor.advance(Link::Responsive);
+
+        if let Some(membership) = &mut self.membership {
+            membership.note_alive(from, now);
+        }
+        neighbor.is_accepted()
+    }
+
+    /// Accepts a peer whose greeting was lost. Returns false if there are too many neighbours.
+    fn adopt(&mut self, from: NodeId, cx: &mut Cx<'_>) -> bool {
+        let Some(neighbor) = self.shared.admit_neighbor(from) else { return false };
+        neighbor.accept();
+
+        if neighbor.is_linked() {
+            self.activate_and_greet(from, cx);
+        }
+        self.note_message(from, cx.now())
+    }
+
+    fn activate_and_greet(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.activate(peer, cx);
+        cx.send(peer, Message::greeting(self.shared.store.hash(), true));
+    }
+
+    /// Begins to exchange rumors with a peer.
+    fn activate(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        if let Some(neighbor) = self.shared.neighbors.get_mut(peer) {
+            neighbor.reset();
+        }
+
+        cx.emit(Event::NeighborUp(peer));
+        self.forwarding.on_neighbor_up(&self.shared, cx);
     }
 }
 
-/// Sends a message to some peers. For several peers, it is encoded once.
-fn send(to: &[NodeId], message: Message, cx: &mut Cx<'_>) {
-    match to {
-        [] => {}
-        [peer] => cx.send(*peer, message),
-        peers => cx.send_many(&peers.into(), message),
+/// Stores a record from the member table, and delivers the rumors that have waited for it.
+fn add_record(
+    record: Rumor,
+    repair: &mut Repair,
+    delivery: &mut Delivery,
+    shared: &mut Shared,
+    cx: &mut Cx<'_>,
+) {
+    if !shared.store.admits(&record) {
+        return;
     }
-}
 
-/// Sends a message to one or more peers without copying their list.
-fn send_shared(to: &Arc<[NodeId]>, message: Message, cx: &mut Cx<'_>) {
-    match **to {
-        [peer] => cx.send(peer, message),
-        _ => cx.send_many(to, message),
-    }
+    let origin = record.origin;
+    repair.cancel_record(origin);
+    shared.store.insert(Retained::new(record, LEVELS, cx.now()));
+    delivery.deliver_held(origin, shared, cx);
 }

@@ -4,7 +4,7 @@ use super::{Have, Origin};
 use alloc::vec::Vec;
 
 /// Maximum number of ranges that a set keeps beyond its prefix.
-pub(super) const RANGES_MAX: usize = 1024;
+const RANGES_MAX: usize = 1024;
 
 /// All numbers below `up_to`, and the ranges in `beyond`. These are sorted and include their ends,
 /// with a gap before each of them. All numbers are below `u64::MAX`.
@@ -23,6 +23,7 @@ impl SequenceSet {
     /// The set that a peer has described, unless the description is malformed.
     pub(super) fn from_have(have: Have) -> Option<Self> {
         let Have { up_to, beyond, .. } = have;
+
         let mut end = up_to;
         for &(first, last) in &beyond {
             if first <= end || last < first || last == u64::MAX {
@@ -30,6 +31,7 @@ impl SequenceSet {
             }
             end = last + 1;
         }
+
         let is_valid = end > 0 && up_to < u64::MAX && beyond.len() <= RANGES_MAX;
         is_valid.then_some(Self { up_to, beyond })
     }
@@ -60,6 +62,7 @@ impl SequenceSet {
         if n < self.up_to {
             return (true, self.up_to - 1);
         }
+
         let next = self.beyond.partition_point(|(_, last)| *last < n);
         match self.beyond.get(next) {
             Some((first, last)) if *first <= n => (true, *last),
@@ -83,6 +86,7 @@ impl SequenceSet {
         if last < self.up_to {
             return true;
         }
+
         if first <= self.up_to {
             self.up_to = last + 1;
             let absorbed = self.beyond.partition_point(|(first, _)| *first <= self.up_to);
@@ -91,9 +95,11 @@ impl SequenceSet {
             }
             return true;
         }
+
         // All ranges in `from..to` overlap or touch the new one, and merge with it.
         let from = self.beyond.partition_point(|range| range.1 + 1 < first);
         let to = self.beyond.partition_point(|range| range.0 <= last + 1);
+
         if from == to {
             if self.beyond.len() >= RANGES_MAX {
                 return false;
@@ -101,6 +107,7 @@ impl SequenceSet {
             self.beyond.insert(from, (first, last));
             return true;
         }
+
         let merged = (first.min(self.beyond[from].0), last.max(self.beyond[to - 1].1));
         self.beyond[from] = merged;
         self.beyond.drain(from + 1..to);
@@ -121,6 +128,7 @@ impl SequenceSet {
         if self.beyond.is_empty() && other.end() <= self.up_to {
             return missing;
         }
+
         for (first, last) in other.ranges() {
             let mut n = first;
             loop {
@@ -134,6 +142,7 @@ impl SequenceSet {
                 n = end + 1;
             }
         }
+
         missing
     }
 
@@ -141,6 +150,11 @@ impl SequenceSet {
         let prefix = self.up_to.checked_sub(1).map(|last| (0, last));
         prefix.into_iter().chain(self.beyond.iter().copied())
     }
+}
+
+/// How many numbers `first..=last` has.
+pub(super) fn length(first: u64, last: u64) -> u64 {
+    last - first + 1
 }
 
 #[cfg(test)]
@@ -158,18 +172,24 @@ mod tests {
     #[test]
     fn behaves_like_a_btree_set() {
         for seed in 0..200 {
-            let (mut one, mut one_set) = (SequenceSet::default(), BTreeSet::new());
-            let (mut other, mut other_set) = (SequenceSet::default(), BTreeSet::new());
+            let mut one = SequenceSet::default();
+            let mut one_set = BTreeSet::new();
+            let mut other = SequenceSet::default();
+            let mut other_set = BTreeSet::new();
+
             for step in 0..40 {
                 let random = mix64(seed * 1000 + step);
-                let (first, length) = (random % 60, random >> 32 & 3);
+                let first = random % 60;
+                let length = random >> 32 & 3;
                 let (sequences, set) = if step % 4 == 0 {
                     (&mut other, &mut other_set)
                 } else {
                     (&mut one, &mut one_set)
                 };
+
                 assert!(sequences.insert(first, first + length));
                 set.extend(first..=first + length);
+
                 let described = sequences.to_have(have(0, vec![]).origin);
                 assert_eq!(SequenceSet::from_have(described).as_ref(), Some(&*sequences));
                 for n in 0..70 {
@@ -179,8 +199,10 @@ mod tests {
                     assert!(end == u64::MAX || set.contains(&(end + 1)) != has);
                 }
             }
+
             let missing = one.missing(&other).into_iter().flat_map(|(first, last)| first..=last);
             assert_eq!(missing.collect::<BTreeSet<u64>>(), &other_set - &one_set);
+
             one.merge(&other);
             assert_eq!(one.missing(&other), vec![]);
         }
@@ -192,6 +214,7 @@ mod tests {
         for n in 0..RANGES_MAX as u64 {
             assert!(set.insert(2 * n + 1, 2 * n + 1));
         }
+
         let end = set.end();
         assert!(!set.has_room_for(end + 1) && !set.insert(end + 1, end + 1));
         assert!(set.has_room_for(end) && set.insert(end, end));
@@ -204,6 +227,7 @@ mod tests {
     fn malformed_descriptions_are_rejected() {
         let good = [have(1, vec![]), have(0, vec![(1, 1)]), have(3, vec![(4, 5), (7, 7)])];
         assert!(good.into_iter().all(|have| SequenceSet::from_have(have).is_some()));
+
         let bad = [
             have(0, vec![]),
             have(3, vec![(3, 4)]),

@@ -1,13 +1,15 @@
 //! What a node knows of every stream, and the rumors that it retains for others.
 
 mod incomplete;
+mod invariants;
+mod stream;
 
 use super::{
-    Config, Content, Neighbors, Origin, RANGES_MAX, Range, Rumor, WANT_BYTES, WANT_RUMORS,
-    hash_tree::HashTree, missing::Overdue, sequences::SequenceSet,
+    Config, Content, Neighbors, Origin, RANGES_MAX, Range, Rumor, hash_tree::HashTree,
+    sequences::SequenceSet,
 };
 use crate::{
-    id::{InstanceId, Name, NodeId, hash_words},
+    id::{InstanceId, Name, NodeId},
     time::Time,
 };
 use alloc::{
@@ -17,9 +19,8 @@ use alloc::{
 };
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
-
-/// The overhead that each retained rumor counts for, so that empty rumors are limited too.
-pub(super) const RUMOR_COST: usize = 64;
+pub(super) use stream::{Answer, Overdue, RUMOR_COST, Retained};
+use stream::{Stream, cost};
 
 /// The additional memory that a retained rumor takes in the structures of the store.
 const INDEX_BYTES: usize = 320;
@@ -61,71 +62,13 @@ pub(super) struct Store {
     unnamed: BTreeMap<Origin, Time>,
     held_bytes: usize,
     incomplete: IncompleteRumors,
-    pub(super) retained: usize,
-    pub(super) retained_bytes: usize,
+    /// The number and the cost of all retained rumors, without records.
+    retained: usize,
+    retained_bytes: usize,
     /// The hashes of all streams that are compared, except for the changes since the last call of
     /// [`Self::hashes`].
     hashes: HashTree,
     changed: Vec<Origin>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Stream {
-    known: SequenceSet,
-    /// From the record, or a placeholder.
-    name: Option<Name>,
-    /// Boxed, because most look-ups only need the numbers.
-    retained: BTreeMap<u64, Box<Retained>>,
-    /// All rumors that count as known but have never arrived are in this range.
-    given_up: Option<(u64, u64)>,
-    is_retired: bool,
-    /// The hash in the hash tree, and whether it is out of date.
-    hash: u64,
-    has_changed: bool,
-}
-
-impl Stream {
-    /// Marks the hash as out of date.
-    fn change(&mut self, origin: Origin, changed: &mut Vec<Origin>) {
-        if !core::mem::replace(&mut self.has_changed, true) {
-            changed.push(origin);
-        }
-    }
-
-    fn give_up(&mut self, first: u64, last: u64) {
-        let before = self.given_up.unwrap_or((first, last));
-        self.given_up = Some((before.0.min(first), before.1.max(last)));
-    }
-
-    /// Whether neighbours compare this stream.
-    fn is_listed(&self, lists_records: bool) -> bool {
-        !self.is_retired && (lists_records || self.known.end() > 1)
-    }
-}
-
-/// A retained rumor, and how it arrived.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Retained {
-    pub(super) rumor: Rumor,
-    pub(super) arrived: Time,
-    /// The neighbour that sent it. None for own rumors.
-    pub(super) from: Option<NodeId>,
-    /// The neighbours that were asked for it.
-    pub(super) asked: Vec<NodeId>,
-    /// Set if it was requested because the tree had not delivered it, and still has not.
-    pub(super) overdue: Option<Overdue>,
-    /// Whether rumor mongering still pushes it.
-    pub(super) is_hot: bool,
-    /// Prefix delegation: this node has forwarded it to the members that share this many digits.
-    pub(super) level: u8,
-}
-
-impl Retained {
-    /// Creates the entry of a rumor that no neighbour has sent.
-    pub(super) fn new(rumor: Rumor, level: u8, arrived: Time) -> Self {
-        let (from, asked, overdue) = (None, Vec::new(), None);
-        Self { rumor, arrived, from, asked, overdue, is_hot: false, level }
-    }
 }
 
 impl Store {
@@ -159,15 +102,25 @@ impl Store {
         self.streams.get(&origin).is_some_and(|stream| stream.known.contains(sequence))
     }
 
+    /// Whether this stream has rumors, but not its record.
+    pub(super) fn lacks_record(&self, origin: Origin) -> bool {
+        self.known(origin).is_some_and(|known| !known.contains(0))
+    }
+
+    /// Whether this node has neither published nor received a rumor, apart from its own record.
+    pub(super) fn has_only_own_record(&self) -> bool {
+        self.origins() == 1 && self.own_end() == 1
+    }
+
     /// Whether the application has received this rumor. The answer can be a wrong no for rumors
     /// that were dropped long ago.
     pub(super) fn was_delivered(&self, origin: Origin, sequence: u64) -> bool {
         let Some(stream) = self.streams.get(&origin) else { return false };
-        let retained = stream.retained.get(&sequence).map(|retained| &retained.rumor.content);
-        let is_given_up = !matches!(retained, Some(Content::User { .. }))
-            && stream.given_up.is_some_and(|(first, last)| (first..=last).contains(&sequence));
-        let is_known = stream.name.is_some() && stream.known.contains(sequence);
-        is_known && !is_given_up && !self.incomplete.contains(origin, sequence)
+
+        stream.name.is_some()
+            && stream.known.contains(sequence)
+            && !stream.may_be_given_up(sequence)
+            && !self.incomplete.contains(origin, sequence)
     }
 
     /// Whether rumors of this stream can be remembered.
@@ -183,53 +136,68 @@ impl Store {
         if !is_full || self.retired.is_empty() || self.streams.contains_key(&origin) {
             return;
         }
+
         let several = self.retired.len().div_ceil(FORGET_ONE_IN);
         let forgotten: BTreeSet<Origin> = self.retired.drain(..several).collect();
         for origin in &forgotten {
             let stream = self.streams.remove(origin).expect("retired streams are known");
             self.hashes.change(origin.node, stream.hash, 0);
+
             let is_held = self.unnamed.remove(origin).is_some();
-            for (_, retained) in stream.retained.range(1..) {
+            for retained in stream.user_rumors() {
                 self.retained -= 1;
                 self.retained_bytes -= cost(&retained.rumor);
-                self.held_bytes -= if is_held { cost(&retained.rumor) } else { 0 };
+                if is_held {
+                    self.held_bytes -= cost(&retained.rumor);
+                }
             }
         }
+
         self.droppable.retain(|(origin, _)| !forgotten.contains(origin));
         self.incomplete.forget(&forgotten);
     }
 
-    /// Notes whether an instance is running. The streams of the latest ended instances are still
+    /// Notes that an instance has ended. The streams of the latest ended instances are still
     /// compared, up to a quarter of all streams. Earlier ones are retired.
-    pub(super) fn note_instance(&mut self, origin: Origin, is_running: bool) {
-        let Some(stream) = self.streams.get_mut(&origin) else { return };
-        let key = (origin.life, origin.node);
-        if is_running {
-            if core::mem::take(&mut stream.is_retired) {
-                self.unretire(origin);
-            } else if self.ended.remove(&key) {
-                // The latest retired stream takes its place.
-                let latest = self.retired.iter().copied().max_by_key(|o| (o.life, o.node));
-                if let Some(latest) = latest {
-                    self.unretire(latest);
-                    self.ended.insert((latest.life, latest.node));
-                }
-            }
-        } else if !stream.is_retired
-            && self.ended.insert(key)
-            && self.ended.len() > self.streams_max / 4
-        {
-            let (life, node) = self.ended.pop_first().expect("one was just added");
-            let earliest = Origin { node, life };
-            let stream = self.streams.get_mut(&earliest).expect("ended streams are known");
-            stream.is_retired = true;
-            stream.change(earliest, &mut self.changed);
-            self.retired.push_back(earliest);
+    pub(super) fn note_ended(&mut self, origin: Origin) {
+        if self.streams.get(&origin).is_none_or(|stream| stream.is_retired) {
+            return;
         }
+
+        self.ended.insert((origin.life, origin.node));
+        if self.ended.len() > self.streams_max / 4 {
+            let (instance, node) = self.ended.pop_first().expect("one was just added");
+            self.retire(Origin { node, life: instance });
+        }
+    }
+
+    /// Notes that an instance is running, although it may have been reported dead before.
+    pub(super) fn note_running(&mut self, origin: Origin) {
+        let Some(stream) = self.streams.get(&origin) else { return };
+
+        if stream.is_retired {
+            self.unretire(origin);
+        } else if self.ended.remove(&(origin.life, origin.node)) {
+            // The latest retired stream takes its place.
+            let latest = self.retired.iter().max_by_key(|other| (other.life, other.node));
+            if let Some(&latest) = latest {
+                self.unretire(latest);
+                self.ended.insert((latest.life, latest.node));
+            }
+        }
+    }
+
+    fn retire(&mut self, origin: Origin) {
+        self.retired.push_back(origin);
+
+        let stream = self.streams.get_mut(&origin).expect("ended streams are known");
+        stream.is_retired = true;
+        stream.change(origin, &mut self.changed);
     }
 
     fn unretire(&mut self, origin: Origin) {
         self.retired.retain(|other| *other != origin);
+
         let stream = self.streams.get_mut(&origin).expect("retired streams are known");
         stream.is_retired = false;
         stream.change(origin, &mut self.changed);
@@ -240,15 +208,20 @@ impl Store {
     /// Whether there is room for this unknown rumor. If not, it is repaired later.
     pub(super) fn admits(&self, rumor: &Rumor) -> bool {
         let stream = self.streams.get(&rumor.origin);
-        let has_room = |stream: &Stream| stream.known.has_room_for(rumor.sequence);
-        if !stream.map_or_else(|| self.has_room_for(rumor.origin), has_room) {
+        let has_room = match stream {
+            Some(stream) => stream.known.has_room_for(rumor.sequence),
+            None => self.has_room_for(rumor.origin),
+        };
+        if !has_room {
             return false;
         }
-        let is_held = rumor.sequence > 0 && stream.is_none_or(|stream| stream.name.is_none());
+
+        let is_held = !rumor.is_record() && stream.is_none_or(|stream| stream.name.is_none());
         if is_held {
-            return self.held_bytes == 0 || self.held_bytes + cost(rumor) <= self.bytes_max / 4;
+            self.held_bytes == 0 || self.held_bytes + cost(rumor) <= self.bytes_max / 4
+        } else {
+            self.incomplete.has_room_for(rumor, self.bytes_max / 2)
         }
-        self.incomplete.has_room_for(rumor, self.bytes_max / 2)
     }
 
     /// Adds an unknown rumor that [`Self::admits`]. Returns whether it is the first of its stream.
@@ -256,16 +229,19 @@ impl Store {
         let Rumor { origin, sequence, .. } = retained.rumor;
         let bytes = cost(&retained.rumor);
         self.make_room_for(origin);
+
         let stream = self.streams.entry(origin).or_default();
         let is_first = stream.known.end() == 0;
         let added = stream.known.insert(sequence, sequence);
         assert!(added, "the caller has checked that there is room");
         stream.change(origin, &mut self.changed);
+
         match &retained.rumor.content {
             Content::Record { name } => stream.name = Some(name.clone()),
             Content::User { .. } | Content::Piece { .. } => {
                 self.retained += 1;
                 self.retained_bytes += bytes;
+
                 if origin == self.own {
                     self.unconfirmed.insert(sequence);
                     self.unconfirmed_bytes += bytes;
@@ -279,6 +255,7 @@ impl Store {
                 }
             }
         }
+
         stream.retained.insert(sequence, Box::new(retained));
         is_first
     }
@@ -306,6 +283,7 @@ impl Store {
         if self.unnamed.remove(&origin).is_none() {
             return Vec::new();
         }
+
         let stream = self.streams.get(&origin).expect("unnamed streams have rumors");
         let mut rumors = Vec::new();
         for (sequence, retained) in stream.retained.range(1..) {
@@ -315,6 +293,7 @@ impl Store {
             } else {
                 self.droppable.push_back((origin, *sequence));
             }
+
             rumors.push(retained.rumor.clone());
         }
         rumors
@@ -322,25 +301,29 @@ impl Store {
 
     /// Drops rumors that are too old or exceed the size limit, oldest first.
     pub(super) fn expire(&mut self, now: Time) {
-        if Self::memory(self.retained, self.retained_bytes) <= self.bytes_max
-            && now < self.expires_at
-        {
+        if self.is_within_limit() && now < self.expires_at {
             return;
         }
+
         self.expires_at = Time::ZERO;
         while let Some((origin, sequence)) = self.droppable.front().copied() {
-            let fits = Self::memory(self.retained, self.retained_bytes) <= self.bytes_max;
+            let fits = self.is_within_limit();
             let stream = self.streams.get_mut(&origin).expect("its stream is known");
             let retained = stream.retained.get(&sequence).expect("droppable rumors are retained");
             if fits && now.since(retained.arrived) < self.age_max {
                 self.expires_at = retained.arrived + self.age_max;
                 break;
             }
+
             self.retained_bytes -= cost(&retained.rumor);
             self.retained -= 1;
             stream.retained.remove(&sequence);
             self.droppable.pop_front();
         }
+    }
+
+    fn is_within_limit(&self) -> bool {
+        Self::memory(self.retained, self.retained_bytes) <= self.bytes_max
     }
 
     /// The memory of this number of rumors, which cost `bytes` together.
@@ -353,6 +336,7 @@ impl Store {
         if !self.has_room_for(origin) {
             return;
         }
+
         self.make_room_for(origin);
         let stream = self.streams.entry(origin).or_default();
         stream.change(origin, &mut self.changed);
@@ -360,23 +344,27 @@ impl Store {
         stream.give_up(first, last);
     }
 
-    /// Reassembles the rumor of this chunk if all its chunks are here. Returns each rumor once.
+    /// Reassembles the rumor of this chunk if no chunk is missing. Returns each rumor once.
     pub(super) fn assemble(&mut self, chunk: &Rumor) -> Option<Rumor> {
-        let (origin, (first, last)) = (chunk.origin, span(chunk)?);
+        let origin = chunk.origin;
+        let (first, last) = span(chunk)?;
         let stream = self.streams.get_mut(&origin)?;
         let (is_known, end) = stream.known.span(first);
         if !is_known || end < last {
             return None;
         }
+
         let held = self.incomplete.remove(origin, first)?;
         let chunks = stream.retained.range(first..=last).map(|(_, retained)| &retained.rumor);
         let joined = incomplete::join(&chunks.collect::<Vec<_>>());
         self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
+
         let Some((topic, payload)) = joined else {
             // Some chunks were given up, or dropped before the last ones arrived.
             stream.give_up(first, last);
             return None;
         };
+
         // The chunks become slices of the whole payload, so that it is in memory only once.
         let mut rest = payload.clone();
         for (_, retained) in stream.retained.range_mut(first..=last) {
@@ -384,6 +372,7 @@ impl Store {
                 *payload = rest.split_to(payload.len());
             }
         }
+
         Some(Rumor { sequence: last, content: Content::User { topic, payload }, ..*chunk })
     }
 
@@ -391,7 +380,10 @@ impl Store {
     pub(super) fn give_up_chunks(&mut self, timeout: Duration, now: Time) {
         self.incomplete.release_stalled(timeout, self.age_max, now, |origin, held, lost| {
             self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
-            if let Some(((first, last), stream)) = lost.zip(self.streams.get_mut(&origin)) {
+
+            if let Some((first, last)) = lost
+                && let Some(stream) = self.streams.get_mut(&origin)
+            {
                 stream.give_up(first, last);
             }
         });
@@ -406,6 +398,7 @@ impl Store {
         for (first, last) in sequences.beyond() {
             confirmed.extend(self.unconfirmed.range(first..=last));
         }
+
         for sequence in confirmed {
             self.unconfirmed.remove(&sequence);
             self.make_droppable(sequence);
@@ -451,8 +444,9 @@ impl Store {
     pub(super) fn needs_confirmation(&self, is_sending_chunks: bool) -> bool {
         let quarter = self.bytes_max / 4;
         let limit = if is_sending_chunks { quarter.min(AHEAD_BYTES / 2) } else { quarter };
-        Self::memory(self.unconfirmed.len(), self.unconfirmed_bytes) >= limit
-            && !self.unconfirmed.is_empty()
+
+        let memory = Self::memory(self.unconfirmed.len(), self.unconfirmed_bytes);
+        memory >= limit && !self.unconfirmed.is_empty()
     }
 
     /// The number after the last own rumor.
@@ -479,35 +473,18 @@ impl Store {
 
     /// The retained rumors of the application.
     pub(super) fn user_rumors(&self) -> impl Iterator<Item = &Retained> {
-        let streams = self.streams.values();
-        streams.flat_map(|stream| stream.retained.range(1..).map(|(_, retained)| &**retained))
+        self.streams.values().flat_map(Stream::user_rumors)
     }
 
-    /// The answer to a request: the retained rumors, up to a limit, and the ranges that are known
-    /// but no longer retained.
-    pub(super) fn answer(&self, ranges: &[Range]) -> (Vec<&Rumor>, Vec<Range>) {
-        let (mut rumors, mut bytes, mut forgotten) = (Vec::new(), 0, Vec::new());
-        for &Range { origin, first: mut next, last } in ranges.iter().take(RANGES_MAX) {
-            let Some(stream) = self.streams.get(&origin) else { continue };
-            let end = last.saturating_add(1).min(stream.known.end());
-            let mut retained = stream.retained.range(next.min(end)..end).peekable();
-            while next < end && rumors.len() < WANT_RUMORS && bytes < WANT_BYTES {
-                if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence == next) {
-                    bytes += found.rumor.payload_bytes();
-                    rumors.push(&found.rumor);
-                    next += 1;
-                    continue;
-                }
-                let gap_end = retained.peek().map_or(end, |(sequence, _)| **sequence);
-                let (is_known, last) = stream.known.span(next);
-                let last = last.min(gap_end - 1);
-                if is_known && forgotten.len() < RANGES_MAX {
-                    forgotten.push(Range { origin, first: next, last });
-                }
-                next = last + 1;
+    /// The answer to a request for these ranges.
+    pub(super) fn answer(&self, ranges: &[Range]) -> Answer<'_> {
+        let mut answer = Answer::default();
+        for range in ranges.iter().take(RANGES_MAX) {
+            if let Some(stream) = self.streams.get(&range.origin) {
+                stream.answer(*range, &mut answer);
             }
         }
-        (rumors, forgotten)
+        answer
     }
 
     /// The numbers of one stream that this node has.
@@ -552,6 +529,7 @@ impl Store {
         let (first, last) = nodes.into_inner();
         let first = Origin { node: first, life: InstanceId(0) };
         let last = Origin { node: last, life: InstanceId(u128::MAX) };
+
         let streams = self.streams.range(first..=last);
         let listed = streams.filter(|(_, stream)| stream.is_listed(self.lists_records));
         listed.map(|(origin, stream)| (*origin, &stream.known))
@@ -571,31 +549,23 @@ impl Store {
     pub(super) fn hashes(&mut self) -> &HashTree {
         while let Some(origin) = self.changed.pop() {
             let Some(stream) = self.streams.get_mut(&origin) else { continue };
-            stream.has_changed = false;
-            let is_listed = stream.is_listed(self.lists_records);
-            let hash = if is_listed { hash(origin, &stream.known) } else { 0 };
-            let before = core::mem::replace(&mut stream.hash, hash);
-            self.hashes.change(origin.node, before, hash);
+            let before = stream.hash;
+            stream.rehash(origin, self.lists_records);
+            self.hashes.change(origin.node, before, stream.hash);
         }
+
         &self.hashes
     }
 
     pub(super) fn origins(&self) -> usize {
         self.streams.len()
     }
-}
 
-fn hash(Origin { node, life }: Origin, known: &SequenceSet) -> u64 {
-    let head = [node.raw(), life.0 as u64, (life.0 >> 64) as u64, known.up_to()];
-    let beyond = known.beyond().iter().flat_map(|(first, last)| [*first, *last]);
-    hash_words(head.into_iter().chain(beyond))
-}
+    pub(super) fn retained(&self) -> usize {
+        self.retained
+    }
 
-fn cost(rumor: &Rumor) -> usize {
-    match &rumor.content {
-        Content::Record { .. } => RUMOR_COST,
-        Content::User { topic, payload } | Content::Piece { topic, payload, .. } => {
-            RUMOR_COST + payload.len() + if topic.is_default() { 0 } else { topic.as_str().len() }
-        }
+    pub(super) fn retained_bytes(&self) -> usize {
+        self.retained_bytes
     }
 }

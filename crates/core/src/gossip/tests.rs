@@ -9,6 +9,7 @@ mod comparison;
 mod fifo;
 mod fixed;
 mod forwarding;
+mod invariants;
 mod joined;
 mod membership;
 mod repair;
@@ -51,11 +52,17 @@ struct TestNode {
 impl TestNode {
     /// A node with links to these neighbours, which have only its record.
     fn new(config: Config, neighbors: &[usize]) -> Self {
-        let (gossip, rng) = (Gossip::new(config), Rng::seed_from_u64(1));
-        let (timers, wanted) = Default::default();
-        let mut node = Self { gossip, rng, now: Time::ZERO, timers, wanted };
+        let mut node = Self {
+            gossip: Gossip::new(config),
+            rng: Rng::seed_from_u64(1),
+            now: Time::ZERO,
+            timers: BTreeMap::new(),
+            wanted: BTreeSet::new(),
+        };
+
         let effects = node.input(Input::Start(None));
         assert!(matches!(effects[0], Effect::SetTimer { timer: Timer::AntiEntropy, .. }));
+
         for &n in neighbors {
             node.link_up(n);
             node.receive(n, Message::greeting(0, false));
@@ -73,6 +80,7 @@ impl TestNode {
 
     fn input(&mut self, input: InputOf<Gossip>) -> Effects {
         let effects = effects_of(&mut self.gossip, input, self.now, &mut self.rng, None);
+
         for effect in &effects {
             match effect {
                 Effect::SetTimer { timer, after } => {
@@ -83,6 +91,7 @@ impl TestNode {
                 _ => {}
             }
         }
+
         effects
     }
 
@@ -123,12 +132,15 @@ impl TestNode {
 
     /// Lets time pass, and fires this timer whenever it is due. Returns the effects of each firing.
     fn run(&mut self, timer: Timer, span: Duration) -> Vec<Effects> {
-        let (end, mut steps) = (self.now + span, Vec::new());
+        let end = self.now + span;
+        let mut steps = Vec::new();
+
         while let Some(&due) = self.timers.get(&timer).filter(|due| **due <= end) {
             self.timers.remove(&timer);
             self.now = self.now.max(due);
             steps.push(self.input(Input::Timer(timer)));
         }
+
         self.now = end;
         steps
     }
@@ -138,7 +150,7 @@ impl TestNode {
     }
 
     fn hash(&mut self) -> u64 {
-        self.gossip.store.hash()
+        self.gossip.shared.store.hash()
     }
 }
 
@@ -230,8 +242,9 @@ fn record_count(message: &Message) -> usize {
 // ---- Effects ----
 
 fn heard(n: usize, sequence: u64, hops: u32) -> EffectOf<Gossip> {
-    let (origin, name, topic) = (origin(n), name(n), Topic::default());
-    Effect::Emit(Event::Heard(Heard { origin, name, sequence, hops, topic, payload: HELLO }))
+    let topic = Topic::default();
+    let heard = Heard { origin: origin(n), name: name(n), sequence, hops, topic, payload: HELLO };
+    Effect::Emit(Event::Heard(heard))
 }
 
 fn send(to: usize, message: Message) -> EffectOf<Gossip> {

@@ -101,8 +101,12 @@ impl Strategy {
     #[expect(clippy::cast_sign_loss, reason = "it is at least 1")]
     pub fn rumor(k: f64) -> Self {
         let thousandths = (k.clamp(1.0, 1e6) * f64::from(WHOLE) + 0.5) as u32;
-        let is_whole = thousandths.is_multiple_of(WHOLE);
-        Self::Rumor { k: if is_whole { thousandths / WHOLE } else { THOUSANDTHS | thousandths } }
+
+        if thousandths.is_multiple_of(WHOLE) {
+            Self::Rumor { k: thousandths / WHOLE }
+        } else {
+            Self::Rumor { k: THOUSANDTHS | thousandths }
+        }
     }
 
     /// The `k` of rumor mongering, as a number.
@@ -149,6 +153,11 @@ impl Rumor {
     /// The rumor as the next node receives it.
     pub(super) fn forwarded(&self) -> Self {
         Self { hops: self.hops.saturating_add(1), ..self.clone() }
+    }
+
+    /// Whether this is the record of its origin. A valid rumor is one exactly if its number is 0.
+    pub(super) fn is_record(&self) -> bool {
+        self.sequence == 0
     }
 
     pub(super) fn payload_bytes(&self) -> usize {
@@ -246,9 +255,9 @@ pub enum MemberState {
 
 impl Member {
     /// The first record of an instance.
-    pub(super) fn alive(name: Name, life: InstanceId, address: String) -> Self {
+    pub(super) fn alive(name: Name, instance: InstanceId, address: String) -> Self {
         let state = MemberState::Alive;
-        Self { name, life, address, incarnation: 0, state, in_group: false }
+        Self { name, life: instance, address, incarnation: 0, state, in_group: false }
     }
 
     /// Of two records of a member, the one with the higher rank wins. The order is total, so all
@@ -259,6 +268,16 @@ impl Member {
 
     pub(super) fn id(&self) -> NodeId {
         self.name.id()
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        Origin { node: self.id(), life: self.life }
+    }
+
+    /// Rumor 0 of its stream, as if the member had sent it to this node.
+    pub(super) fn stream_record(&self) -> Rumor {
+        let content = Content::Record { name: self.name.clone() };
+        Rumor { origin: self.origin(), sequence: 0, hops: 1, content }
     }
 
     pub(super) fn is_alive(&self) -> bool {

@@ -48,10 +48,13 @@ impl IncompleteRumors {
         if known.is_some_and(|rumor| !rumor.held.is_empty()) {
             return true;
         }
+        if known.is_none() && self.rumors.len() >= INCOMPLETE_MAX {
+            return false;
+        }
+
         let held = self.rumors.values().filter(|rumor| !rumor.held.is_empty());
         let bytes: usize = held.map(|rumor| rumor.bytes).sum();
-        (known.is_some() || self.rumors.len() < INCOMPLETE_MAX)
-            && (bytes == 0 || bytes.saturating_add(self.total_cost(chunk)) <= bytes_max)
+        bytes == 0 || bytes.saturating_add(self.total_cost(chunk)) <= bytes_max
     }
 
     /// Holds a chunk until its rumor is complete.
@@ -59,6 +62,7 @@ impl IncompleteRumors {
         let Some((first, last)) = span(chunk) else { return };
         let bytes = self.total_cost(chunk);
         let begin = || Incomplete { last, bytes, held: Vec::new(), latest: arrived };
+
         let rumor = self.rumors.entry((chunk.origin, first)).or_insert_with(begin);
         rumor.held.push(chunk.sequence);
         rumor.latest = rumor.latest.max(arrived);
@@ -101,11 +105,13 @@ impl IncompleteRumors {
     ) {
         self.rumors.retain(|(origin, first), rumor| {
             let waited = now.since(rumor.latest);
-            let lost = (waited >= age_max.max(timeout)).then_some((*first, rumor.last));
+            let is_lost = waited >= age_max.max(timeout);
+
             if waited >= timeout {
+                let lost = is_lost.then_some((*first, rumor.last));
                 release(*origin, core::mem::take(&mut rumor.held), lost);
             }
-            lost.is_none()
+            !is_lost
         });
     }
 }
@@ -120,16 +126,20 @@ pub(super) fn span(chunk: &Rumor) -> Option<(u64, u64)> {
 /// The topic and payload of a rumor, if these are all of its chunks.
 pub(super) fn join(chunks: &[&Rumor]) -> Option<(Topic, Bytes)> {
     let bytes = chunks.iter().map(|chunk| chunk.payload_bytes()).sum();
-    let (mut joined, mut common_topic) = (Vec::with_capacity(bytes), None);
+    let mut joined = Vec::with_capacity(bytes);
+    let mut common_topic = None;
+
     for (at, chunk) in chunks.iter().enumerate() {
         let Content::Piece { index, count, topic, payload } = &chunk.content else {
             return None;
         };
-        if (*index as usize, *count as usize) != (at, chunks.len()) {
+        if *index as usize != at || *count as usize != chunks.len() {
             return None;
         }
+
         joined.extend_from_slice(payload);
         common_topic = Some(topic);
     }
+
     Some((common_topic?.clone(), joined.into()))
 }

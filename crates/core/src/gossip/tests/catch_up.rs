@@ -16,13 +16,16 @@ struct CatchUp {
 impl CatchUp {
     /// Catches up on `missed` rumors of this size. The neighbour sends one per `interval`.
     fn run(missed: u64, bytes: usize, interval: Duration) -> Self {
-        let (mut node, mut run) = (TestNode::with_record(tree(), &[1]), Self::default());
+        let mut node = TestNode::with_record(tree(), &[1]);
+        let mut run = Self::default();
         node.receive(1, digest(9, missed + 1));
         run.wait(&mut node, Duration::from_millis(50));
+
         let content = user(vec![0; bytes].into());
         let answer_len = WANT_RUMORS.min(WANT_BYTES.div_ceil(bytes));
         while let Some(request) = run.requests.pop_front() {
             assert!(run.rounds == 1 || request.len() <= answer_len, "exceeds one answer");
+
             for (at, sequence) in request.iter().enumerate().take(answer_len) {
                 let later: usize = run.requests.iter().map(Vec::len).sum();
                 run.outstanding_max = run.outstanding_max.max(request.len() - at + later);
@@ -31,6 +34,7 @@ impl CatchUp {
             }
             run.wait(&mut node, Duration::ZERO);
         }
+
         let status = node.status();
         assert_eq!((status.missing, status.repaired, status.duplicates), (0, missed, 0));
         run
@@ -41,7 +45,8 @@ impl CatchUp {
             let before = self.requests.len();
             for message in sent_to(1, effects) {
                 let Message::Want { ranges, .. } = message else { continue };
-                self.requests.push_back(ranges.iter().flat_map(|it| it.first..=it.last).collect());
+                let sequences = ranges.iter().flat_map(|range| range.first..=range.last);
+                self.requests.push_back(sequences.collect());
             }
             self.rounds += u32::from(self.requests.len() > before);
         }
@@ -58,7 +63,8 @@ fn fast_answers_grow_requests_eightfold() {
 #[test]
 fn requests_cover_a_quarter_of_a_second() {
     let run = |micros| CatchUp::run(10_000, 64, Duration::from_micros(micros));
-    let [slow, fast] = [1000, 100].map(|micros| run(micros).outstanding_max);
+    let slow = run(1000).outstanding_max;
+    let fast = run(100).outstanding_max;
     assert!(slow == 256 && (2000..=2600).contains(&fast), "{slow}, {fast}");
 }
 

@@ -26,8 +26,9 @@ fn delivered(effects: &Effects) -> Vec<(u64, usize)> {
 }
 
 fn chunks_sent_to(n: usize, effects: Effects) -> usize {
-    let is_chunk =
-        |it: &_| matches!(it, Message::Rumor(Rumor { content: Content::Piece { .. }, .. }));
+    let is_chunk = |message: &Message| {
+        matches!(message, Message::Rumor(Rumor { content: Content::Piece { .. }, .. }))
+    };
     sent_to(n, effects).filter(is_chunk).count()
 }
 
@@ -39,8 +40,10 @@ fn chunks_wait_for_confirmation() {
     assert_eq!((delivered(&effects), chunks_sent_to(1, effects)), (vec![], 4));
     assert!(!node.gossip.accepts_rumors());
     assert_eq!(node.status().unconfirmed, 5);
+
     let refused = Effect::Emit(Event::Refused { ticket: 7, reason: Refusal::Full });
     assert_eq!(node.publish(text(1)), [refused]);
+
     let effects = node.receive(1, digest(0, 4));
     assert!(effects.contains(&Effect::Emit(Event::Published { ticket: 7, sequence: 7 })));
     assert_eq!((delivered(&effects), chunks_sent_to(1, effects)), (vec![(7, 6 * SIZE + 1)], 3));
@@ -57,14 +60,17 @@ fn lone_node_completes_large_rumor() {
 fn chunks_may_arrive_in_any_order() {
     for order in [[0, 1, 2], [2, 0, 1], [1, 2, 0]] {
         let mut node = TestNode::with_record(config(1 << 20), &[1, 2]);
+
         for (at, index) in order.into_iter().enumerate() {
-            assert!(!node.gossip.store.was_delivered(origin(9), 3));
+            assert!(!node.gossip.shared.store.was_delivered(origin(9), 3));
             let effects = node.receive(1, chunk(9, 1, index));
             assert_eq!(delivered(&effects), if at == 2 { vec![(3, 3 * SIZE)] } else { vec![] });
             assert_eq!(chunks_sent_to(2, effects), 1, "each chunk is forwarded immediately");
         }
-        assert!(node.gossip.store.was_delivered(origin(9), 3));
+
+        assert!(node.gossip.shared.store.was_delivered(origin(9), 3));
         assert_eq!(delivered(&node.receive(2, chunk(9, 1, 0))), []);
+
         // The chunks of a complete rumor expire as usual.
         node.timer(Timer::AntiEntropy, 10_000_000);
         assert_eq!(node.status().retained_bytes, 0);
@@ -82,18 +88,21 @@ fn chunks_wait_for_their_record() {
 fn incomplete_rumors_take_turns() {
     let mut node = TestNode::with_record(config(8 * SIZE), &[1]);
     node.receive(1, record(8, 1));
+
     // There is room for one incomplete rumor.
     node.receive(1, chunk(8, 1, 0));
     assert_eq!(node.receive(1, chunk(9, 1, 0)), []);
     node.receive(1, chunk(8, 1, 1));
     assert_eq!(delivered(&node.receive(1, chunk(8, 1, 2))), [(3, 3 * SIZE)]);
+
     // A stalled rumor makes room after a timeout, because its origin may be gone.
     node.receive(1, chunk(9, 1, 0));
     assert_eq!(node.receive(1, chunk(8, 4, 0)), []);
     node.timer(Timer::AntiEntropy, 10_000);
     (0..3).for_each(|index| _ = node.receive(1, chunk(8, 4, index)));
-    assert!(node.gossip.store.was_delivered(origin(8), 6));
-    assert!(!node.gossip.store.was_delivered(origin(9), 1));
+
+    assert!(node.gossip.shared.store.was_delivered(origin(8), 6));
+    assert!(!node.gossip.shared.store.was_delivered(origin(9), 1));
 }
 
 #[test]
@@ -101,11 +110,13 @@ fn stalled_rumor_completes_while_retained() {
     for (stall, expected) in [(10_000, vec![(3, 3 * SIZE)]), (3_600_000, vec![])] {
         let mut node = TestNode::with_record(config(1 << 20), &[1]);
         node.receive(1, chunk(9, 1, 0));
+
         node.timer(Timer::AntiEntropy, 10_000);
         node.timer(Timer::AntiEntropy, stall);
+
         node.receive(1, chunk(9, 1, 1));
         assert_eq!(delivered(&node.receive(1, chunk(9, 1, 2))), expected);
-        assert_eq!(node.gossip.store.was_delivered(origin(9), 3), !expected.is_empty());
+        assert_eq!(node.gossip.shared.store.was_delivered(origin(9), 3), !expected.is_empty());
     }
 }
 
@@ -122,9 +133,10 @@ fn impossible_chunks_are_ignored() {
         (5, 0, 2, SIZE + 1),
         (u64::MAX, 0, 2, 5),
     ];
+
     for (ignored, (sequence, index, count, bytes)) in (1..).zip(impossible) {
-        let (topic, payload) = (Topic::default(), text(bytes));
-        let content = Content::Piece { index, count, topic, payload };
+        let content =
+            Content::Piece { index, count, topic: Topic::default(), payload: text(bytes) };
         assert_eq!(node.receive(1, rumor_with(origin(9), sequence, 1, content)), []);
         assert_eq!(node.status().ignored, ignored);
     }
@@ -137,6 +149,7 @@ fn incomplete_rumors_are_not_settled() {
     node.receive(1, chunk(9, 1, 0));
     node.receive(1, chunk(9, 1, 1));
     assert_eq!(node.gossip.settled().count(), 0);
+
     node.receive(1, chunk(9, 1, 2));
     assert!(node.gossip.settled().eq([(origin(9), 3)]));
 }

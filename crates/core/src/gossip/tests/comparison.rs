@@ -11,9 +11,11 @@ const SOURCE: usize = 9;
 /// Node 0 or 1, which knows all members and rumors, and has a link to the other one.
 fn informed_node(n: usize) -> TestNode {
     let mut node = TestNode::new(Config { origins_max: 2 * PUBLISHERS, ..joined(name(n)) }, &[]);
+
     node.link_up(SOURCE);
     node.receive_table(SOURCE, (0..MEMBERS).map(member));
     (2..2 + PUBLISHERS).for_each(|publisher| _ = node.receive(SOURCE, rumor(publisher, 1, 1)));
+
     node.link_up(1 - n);
     node.receive(1 - n, Message::greeting(0, false));
     node
@@ -52,7 +54,7 @@ impl Pair {
     /// The hashes of a node's members and rumors.
     fn report(&mut self, n: usize) -> Message {
         let rumors = self.nodes[n].hash();
-        self.nodes[n].gossip.members.as_ref().unwrap().report(Some(rumors), false)
+        self.nodes[n].gossip.membership.as_ref().unwrap().members().report(Some(rumors), false)
     }
 
     /// Runs a comparison that `from` begins, and the repair. Checks that both are equal afterwards.
@@ -60,10 +62,12 @@ impl Pair {
         let report = self.report(from);
         let answer = self.nodes[1 - from].receive(from, report);
         self.exchange(1 - from, answer);
+
         for n in [0, 1] {
             let requests = self.nodes[n].timer(Timer::Want, 2_000);
             self.exchange(n, requests);
         }
+
         assert_eq!(self.report(0), self.report(1));
     }
 }
@@ -73,6 +77,7 @@ fn neighbors_are_compared_in_turn() {
     let mut node = TestNode::new(tree(), &[1, 2, 3]);
     let mut order = [1, 2, 3];
     order.sort_by_key(|n| peer(*n));
+
     for n in order.repeat(2) {
         let effects = node.timer(Timer::AntiEntropy, 10_000);
         assert!(effects.contains(&send(n, Message::Hash(node.hash()))));
@@ -84,12 +89,14 @@ fn small_difference_costs_few_entries() {
     let mut pair = Pair::new();
     pair.compare(0);
     assert!(pair.entries < 10, "{} entries between equal nodes", pair.entries);
+
     for round in 1..=4 {
         // Each node learns a record and a rumor that the other one does not.
         for (node, n) in pair.nodes.iter_mut().zip([77, 78]) {
             node.receive(SOURCE, records(&[Member { incarnation: round, ..member(n) }]));
             node.receive(SOURCE, rumor(n, 1 + round, 1));
         }
+
         pair.entries = 0;
         pair.compare(round as usize % 2);
         assert!(pair.entries < 1_000, "{} of {} entries", pair.entries, MEMBERS + PUBLISHERS);
@@ -103,6 +110,7 @@ fn cost_grows_with_the_difference() {
         let mut pair = Pair::new();
         let changed = (100..100 + count).map(|n| Member { incarnation: 1, ..member(n) });
         pair.nodes[0].receive_table(SOURCE, changed);
+
         pair.compare(0);
         assert!(pair.records < 6 * count, "{} records for {count}", pair.records);
     }
@@ -114,9 +122,11 @@ fn joiner_gets_the_table_once() {
     let nodes = [informed_node(0), TestNode::new(joined(name(1)), &[])];
     let mut pair = Pair { nodes, entries: 0, records: 0 };
     pair.nodes[0].link_down(1);
+
     let [first, second] = [0, 1].map(|n| pair.nodes[n].link_up(1 - n));
     pair.exchange(0, first);
     pair.exchange(1, second);
+
     assert_eq!(pair.nodes[1].gossip.members().count(), MEMBERS);
     assert!(pair.entries < MEMBERS + 10 * PUBLISHERS, "{}", pair.entries);
 }
@@ -128,13 +138,16 @@ fn repeated_table_requests_are_paced() {
     let table = Message::Table { hash: 1, rumors: None, whole: false, watch_me: Some(false) };
     let has_nothing = Message::Parts { what, parts: vec![(128, 0)], answer: true };
     let parts = (128..256).map(|part| (part, 1)).collect();
+
     for request in [vec![has_nothing], vec![table, Message::Parts { what, parts, answer: false }]] {
         let mut node = informed_node(0);
         let mut records_after = |millis| -> usize {
             node.wait(millis);
-            let answers = request.iter().flat_map(|it| sent_to(1, node.receive(1, it.clone())));
+            let answer = |message: &Message| sent_to(1, node.receive(1, message.clone()));
+            let answers = request.iter().flat_map(answer);
             answers.map(|answer| record_count(&answer)).sum()
         };
+
         assert!(records_after(0) >= MEMBERS, "{request:?}");
         assert!((0..20).all(|_| records_after(0) == 0), "{request:?}");
         assert!(records_after(10_000) >= MEMBERS, "{request:?}");
@@ -147,10 +160,13 @@ fn full_network_compares_rarely() {
     let mut node = TestNode::new(joined(name(0)), &[]);
     node.link_up(1);
     node.receive_table(1, (1..=MEMBERS_MAX).map(member));
+
     let sends_table_after = |seconds: u64| {
         node.wait(1_000 * seconds);
-        let (what, parts) = (Compared::Members, vec![(128, 1)]);
-        node.receive(1, Message::Parts { what, parts, answer: true }).len() > 100
+        let request =
+            Message::Parts { what: Compared::Members, parts: vec![(128, 1)], answer: true };
+        node.receive(1, request).len() > 100
     };
+
     assert_eq!([0, 20, 20, 30].map(sends_table_after), [true, false, false, true]);
 }

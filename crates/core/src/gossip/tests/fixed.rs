@@ -20,10 +20,12 @@ fn graph(shape: u64, nodes: usize, rng: &mut Rng) -> Vec<Edge> {
         _ => (below(node), node),
     });
     let mut edges: BTreeSet<Edge> = edges.collect();
+
     if shape > 1 {
         let more = (0..nodes).map(|_| (below(nodes), below(nodes)));
         edges.extend(more.filter(|(a, b)| a != b).map(|(a, b)| (a.min(b), a.max(b))));
     }
+
     edges.into_iter().collect()
 }
 
@@ -36,9 +38,11 @@ fn random_network(seed: u64, config: Config) -> Network {
 /// Publishes rumors while messages are lost, links break and nodes restart. Then ends all faults,
 /// and leaves time for repair.
 fn run_with_faults(network: &mut Network, restarts: bool) {
-    let (loss, duplication) = (network.scheduler.dice(31), network.scheduler.dice(31));
+    let loss = network.scheduler.dice(31);
+    let duplication = network.scheduler.dice(31);
     network.faults = Faults { loss, duplication };
     network.reordering = network.scheduler.dice(2) == 0;
+
     let edges: Vec<Edge> = network.epochs.keys().copied().collect();
     for _ in 0..40 {
         let node = network.scheduler.dice(network.nodes());
@@ -53,10 +57,13 @@ fn run_with_faults(network: &mut Network, restarts: bool) {
             _ if restarts => network.restart(node),
             _ => {}
         }
+
         let pause = network.scheduler.dice(200) as u32;
         network.run(pause);
     }
-    (network.faults, network.reordering) = (Faults::NONE, false);
+
+    network.faults = Faults::NONE;
+    network.reordering = false;
     network.set_links(&edges, true);
     network.run(40_000);
 }
@@ -64,27 +71,32 @@ fn run_with_faults(network: &mut Network, restarts: bool) {
 #[test]
 fn all_deliver_once_despite_faults() {
     let mut overtaken = 0;
+
     for seed in 0..60 {
         let piece_bytes = if seed % 2 == 0 { PIECE_BYTES_MIN } else { 1 << 16 };
         let mut network = random_network(seed, Config { piece_bytes, ..config(seed) });
         run_with_faults(&mut network, seed % 5 > 0);
+
         network.assert_complete();
         network.assert_in_order();
         overtaken += network.overtaken;
         network.assert_quiet();
     }
+
     assert!(overtaken > 0, "no run has reordered rumors");
 }
 
 #[test]
 fn network_settles_after_rumors_expire() {
     let mut has_forgotten = false;
+
     for seed in 0..30 {
         let mut network = random_network(seed, Config { retention_bytes: 4096, ..config(seed) });
         run_with_faults(&mut network, seed % 2 == 0);
         has_forgotten |= network.sent.contains_key("forgotten");
         network.assert_quiet();
     }
+
     assert!(has_forgotten, "no run has requested a dropped rumor");
 }
 
@@ -94,6 +106,7 @@ fn streams_beyond_limit_are_not_requested() {
         let mut network = random_network(seed, Config { origins_max: 6, ..config(seed) });
         run_with_faults(&mut network, true);
         network.run(360_000);
+
         network.sent.clear();
         network.run(100_000);
         assert_sent_only(&network.sent, &["hash", "digest"]);
@@ -107,9 +120,11 @@ fn hops_match_the_only_path() {
         let mut network = Network::new(seed, config(seed / 2), 7, &edges);
         network.checks_hops = true;
         network.run(5_000);
+
         network.sent.clear();
         network.publish_many(150, 7, 20);
         network.run(20_000);
+
         network.assert_complete();
         assert_eq!(network.deliveries, 150 * 6);
         if config(seed / 2).strategy == Strategy::Tree {
@@ -126,16 +141,19 @@ fn settled_tree_sends_one_copy() {
         let edges = graph(2, 12, &mut Rng::seed_from_u64(seed));
         let mut network = Network::new(seed, tree(), 12, &edges);
         network.run(3_000);
+
         let senders = if seed % 2 == 0 { 12 } else { 1 };
         let pause = if seed % 3 == 0 { 5 } else { 40 };
         // The tree forms with one rumor at a time, or with many.
         let (first_rumors, first_pause) = if seed % 4 < 2 { (30, 200) } else { (600, pause) };
         network.publish_many(first_rumors, senders, first_pause);
         network.run(1_000);
+
         network.sent.clear();
         network.deliveries = 0;
         network.publish_many(300, senders, pause);
         network.run(5_000);
+
         network.assert_complete();
         assert_eq!(network.deliveries, 300 * 11);
         let sent = &network.sent;
@@ -150,10 +168,12 @@ fn direct_rumors_take_one_link() {
         let edges: Vec<Edge> = (0..8).flat_map(|b| (0..b).map(move |a| (a, b))).collect();
         let config = Config { strategy: Strategy::Direct, ..tree() };
         let mut network = Network::new(seed, config, 8, &edges);
+
         if seed % 2 == 0 {
             // The first rumors distribute the records.
             (0..8).for_each(|node| network.publish(node));
             network.run(1_000);
+
             network.sent.clear();
             network.publish_many(100, 8, 40);
             assert_eq!(network.sent.get("want"), None);
@@ -163,6 +183,7 @@ fn direct_rumors_take_one_link() {
         } else {
             run_with_faults(&mut network, true);
         }
+
         network.assert_complete();
         network.assert_quiet();
     }

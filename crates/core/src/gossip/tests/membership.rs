@@ -29,7 +29,9 @@ fn joiner(own: &Member, contact: &Member) -> TestNode {
 fn links_wait_for_the_whole_table() {
     let mut members: Vec<Member> = (0..20_000).map(member).collect();
     members.sort_by_key(Member::id);
-    let (own, contact) = (members.pop().unwrap(), members[0].id());
+    let own = members.pop().unwrap();
+    let contact = members[0].id();
+
     for received in [members.len() / 3, members.len()] {
         let mut node = joiner(&own, &members[0]);
         for part in members[..received].chunks(512) {
@@ -37,6 +39,7 @@ fn links_wait_for_the_whole_table() {
             assert!(node.wanted.len() < 2, "{} links", node.wanted.len());
             node.input(Input::Message { from: contact, message: records(part) });
         }
+
         if received < members.len() {
             node.input(Input::LinkDown(contact));
         }
@@ -61,6 +64,7 @@ fn contact_stays_if_its_record_is_lost() {
 fn only_the_contact_completes_joining() {
     let mut node = joiner(&member(0), &member(1));
     node.link_up(2);
+
     node.receive(2, records(&[member(2)]));
     node.timer(Timer::Relink, 50);
     assert!(node.wanted.contains(&peer(1)));
@@ -73,9 +77,11 @@ fn lost_contact_is_replaced() {
     node.command(join(name(1)));
     node.timer(Timer::Relink, 50);
     node.link_up(1);
+
     node.receive(1, Message::greeting(0, false));
     let members = vec![Member { in_group: true, ..member(1) }];
     node.receive(1, Message::Members { level: 0, members });
+
     node.link_down(1);
     assert!(wants_contact_after_refusal(&mut node));
 }
@@ -87,10 +93,12 @@ fn isolated_node_wants_a_contact_once() {
     node.link_up(1);
     node.receive(1, Message::Members { level: 0, members: vec![member(1)] });
     node.timer(Timer::Relink, 50);
+
     for _ in 0..2 {
         node.link_down(1);
         let effects = node.timer(Timer::AntiEntropy, 100);
         assert!(!effects.contains(&Effect::Emit(Event::ContactWanted)), "the link may return");
+
         assert!(wants_contact_after_refusal(&mut node));
         assert!(!wants_contact_after_refusal(&mut node));
         node.link_up(1);
@@ -103,6 +111,7 @@ fn joiner_leaves_a_full_network() {
         let mut node = latecomer();
         node.command(join(name(1)));
         node.link_up(1);
+
         let mut effects = node.receive_table(1, (1..=others).map(member));
         effects.retain(|effect| *effect == Effect::Emit(Event::NetworkFull));
         assert_eq!(effects.len(), expected);
@@ -116,9 +125,11 @@ fn maximum_incarnation_is_rejected() {
     node.link_up(1);
     node.receive(1, records(&[member(1), member(2)]));
     let before = node.status();
+
     let dead = |n| Member { state: MemberState::Dead, incarnation: u64::MAX, ..member(n) };
     node.receive(1, records(&[0, 2, 3].map(dead)));
     node.timer(Timer::AntiEntropy, 1_000);
+
     let after = node.status();
     assert_eq!((after.members, after.ignored), (before.members, before.ignored + 3));
     assert!(node.gossip.members().all(|member| member.incarnation == 0));
@@ -133,7 +144,9 @@ fn delegates_cover_all_members_once() {
     node.link_up(1);
     node.receive_table(1, (1..300).map(member));
     node.link_down(1);
-    let (block, part) = (|id: &NodeId| id.raw() >> 62, |id: &NodeId| id.raw() >> 60);
+
+    let block = |id: &NodeId| id.raw() >> 62;
+    let part = |id: &NodeId| id.raw() >> 60;
     let links = prefix::links(&(0..300).map(peer).collect(), peer(0), |_| true, prefix::WIDTH_MAX);
     let unlinked = links.iter().find(|id| block(id) != block(&peer(0))).unwrap();
     for id in links.iter().filter(|id| part(id) != part(unlinked)) {
@@ -149,5 +162,6 @@ fn delegates_cover_all_members_once() {
             assert!(uncovered.len() < before, "a member gets a second copy");
         }
     }
+
     assert_eq!(uncovered, BTreeSet::new());
 }

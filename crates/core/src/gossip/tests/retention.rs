@@ -6,10 +6,12 @@ use super::*;
 fn old_rumors_expire() {
     let config = Config { retention_age: Duration::from_secs(10), ..tree() };
     let mut node = TestNode::with_record(config, &[1, 2]);
+
     node.receive(1, rumor(9, 1, 1));
     node.wait(9_000);
     node.receive(1, rumor(9, 2, 1));
     assert_eq!(node.receive(2, want(9, 1, 1)), [send(2, rumor(9, 1, 2))]);
+
     node.wait(2_000);
     node.receive(1, rumor(9, 3, 1));
     assert_eq!(node.receive(2, want(9, 1, 1)), [send(2, forgotten(9, 1, 1))]);
@@ -19,12 +21,15 @@ fn old_rumors_expire() {
 #[test]
 fn refused_rumor_is_repaired_later() {
     let mut node = TestNode::new(Config { retention_bytes: 1000, ..tree() }, &[1]);
+
     // Rumors without a record may take a quarter of the memory: three of 69 bytes fit.
     (1..=4).for_each(|sequence| _ = node.receive(1, rumor(9, sequence, 1)));
     assert_eq!(node.status().retained, 3);
+
     node.timer(Timer::AntiEntropy, 10_000);
     assert_eq!(node.receive(1, digest_with_gaps(9, 0, &[(1, 4)])), [set(Timer::Want, 50)]);
     assert!(node.timer(Timer::Want, 50).contains(&send(1, want(9, 4, 4))));
+
     node.receive(1, rumor(9, 4, 1));
     assert_eq!((node.status().retained, node.status().missing), (4, 0));
 }
@@ -49,11 +54,13 @@ fn ended_streams_are_forgotten_in_batches() {
     let origins_max = 1_000;
     let mut node = TestNode::new(Config { origins_max, ..joined(name(0)) }, &[]);
     node.link_up(1);
+
     for n in 1..=origins_max + 1 {
         node.receive(1, records(&[member(n)]));
         node.receive(1, rumor(n, 1, 1));
         node.receive(1, records(&[Member { state: MemberState::Left, ..member(n) }]));
     }
+
     let origins = node.status().origins;
     assert!((origins_max - 20..origins_max - 5).contains(&origins), "{origins} origins");
 }
@@ -63,6 +70,7 @@ fn publisher_waits_for_confirmation() {
     let mut node = TestNode::new(Config { retention_bytes: 4000, ..tree() }, &[]);
     let payload = Bytes::from_static(&[0; 500 - store::RUMOR_COST]);
     let refused = |reason| [Effect::Emit(Event::Refused { ticket: 7, reason })];
+
     for _ in 0..4 {
         assert!(node.gossip.accepts_rumors());
         node.publish(payload.clone());
@@ -70,12 +78,15 @@ fn publisher_waits_for_confirmation() {
     assert!(!node.gossip.accepts_rumors());
     assert_eq!(node.publish(payload), refused(Refusal::Full));
     assert_eq!(node.publish(vec![0; (1 << 16) + 1].into()), refused(Refusal::TooLarge));
+
     // Unconfirmed rumors do not expire.
     node.timer(Timer::AntiEntropy, 10_000_000);
     assert_eq!(node.gossip.retained().count(), 4);
+
     node.link_up(1);
     assert_eq!(node.receive(1, digest(0, 3)), []);
     assert!(node.gossip.accepts_rumors());
+
     let hash = node.hash();
     node.receive(1, Message::Hash(hash));
     node.timer(Timer::AntiEntropy, 0);
@@ -87,8 +98,10 @@ fn publisher_can_ask_for_confirmation() {
     let mut node = TestNode::new(tree(), &[1]);
     node.publish(HELLO);
     assert_eq!(node.status().unconfirmed, 1);
+
     let hash = node.hash();
     assert_eq!(node.command(Command::Confirm), [send(1, Message::greeting(hash, true))]);
+
     for (answer, unconfirmed) in [(hash + 1, 1), (hash, 0)] {
         node.receive(1, Message::greeting(answer, false));
         assert_eq!(node.status().unconfirmed, unconfirmed);

@@ -25,16 +25,20 @@ fn publisher_asks_until_all_have_the_rumor() {
     let ask = |round| send_many([1, 2], question(0, round, 1));
     let timer = |millis| set(Timer::Audience, millis);
     let is_timer = |effect: &_| matches!(effect, Effect::SetTimer { timer: Timer::Audience, .. });
+
     assert!(!node.publish(HELLO).iter().any(is_timer), "the rumor is not followed yet");
     assert_eq!(node.command(follow(1)), [ask(1), timer(1000), coverage(1, &[1, 2])]);
     assert_eq!(node.receive(1, answer(0, 1, 1, &[1, 3])), [coverage(3, &[2])]);
     assert_eq!(node.receive(1, answer(0, 1, 1, &[1, 3])), []);
+
     // The question is repeated at growing intervals, because messages may be lost.
     assert_eq!(node.timer(Timer::Audience, 1000), [ask(2), timer(2000), coverage(3, &[2])]);
     assert_eq!(node.receive(2, answer(0, 2, 1, &[2])), [coverage(4, &[])]);
+
     // A receiver still counts after it has disconnected.
     node.link_down(1);
     assert_eq!(node.command(follow(1)), [coverage(4, &[])]);
+
     assert_eq!(node.command(Command::Unfollow { sequence: 1 }), []);
     assert_eq!(node.timer(Timer::Audience, 1000), []);
     assert_eq!(node.command(follow(2)), [], "no rumor has this number");
@@ -46,12 +50,15 @@ fn answers_are_combined() {
     node.receive(1, rumor(9, 1, 1));
     let forwarded = [send_many([2, 3], question(9, 1, 2)), set(Timer::Audience, 20)];
     assert_eq!(node.receive(1, question(9, 1, 1)), forwarded);
+
     // A question that has arrived on another path before gets an empty answer.
     assert_eq!(node.receive(2, question(9, 1, 2)), [send(2, answer(9, 1, 2, &[]))]);
     assert_eq!(node.receive(2, answer(9, 1, 2, &[])), []);
     assert_eq!(node.receive(3, answer(9, 1, 2, &[3, 5])), [send(1, answer(9, 1, 1, &[0, 3, 5]))]);
+
     // All have answered, so later answers are forwarded immediately.
     assert_eq!(node.receive(3, answer(9, 1, 2, &[6])), [send(1, answer(9, 1, 1, &[6]))]);
+
     // Only answers from one hop further away are accepted.
     assert_eq!(node.receive(3, answer(9, 1, 1, &[7])), []);
     assert_eq!(node.receive(3, answer(9, 1, 3, &[7])), []);
@@ -62,6 +69,7 @@ fn late_receiver_reports_itself() {
     let mut node = TestNode::new(tree(), &[1, 2]);
     assert_eq!(node.receive(1, question(9, 1, 1)), [send(2, question(9, 1, 2))]);
     assert_eq!(node.receive(2, answer(9, 1, 2, &[2])), [send(1, answer(9, 1, 1, &[2]))]);
+
     node.receive(1, question(9, 2, 1));
     node.receive(1, record(9, 1));
     assert!(node.receive(1, rumor(9, 1, 1)).contains(&set(Timer::Audience, 20)));
@@ -71,6 +79,6 @@ fn late_receiver_reports_itself() {
 #[test]
 fn given_up_rumor_is_not_reported() {
     let mut node = TestNode::with_record(tree(), &[1]);
-    node.gossip.store.give_up(Range { origin: origin(9), first: 1, last: 1 });
+    node.gossip.shared.store.give_up(Range { origin: origin(9), first: 1, last: 1 });
     assert_eq!(node.receive(1, question(9, 1, 1)), []);
 }

@@ -17,7 +17,7 @@ pub(super) struct Arrival {
 /// The record of what one instance has published and delivered.
 #[derive(Default)]
 struct Log {
-    heard: BTreeSet<(Origin, u64)>,
+    delivered: BTreeSet<(Origin, u64)>,
     /// The last ordered delivery of each stream.
     ordered: BTreeMap<Origin, u64>,
     /// The number of rumors that were delivered in order, or came too late for that.
@@ -76,23 +76,31 @@ impl Network {
             overtaken: 0,
             checks_hops: false,
         };
+
         for &(a, b) in edges {
             // One end lists the other one, or both do.
             let ends = network.scheduler.dice(3);
-            network.listed[a].extend((ends != 1).then(|| peer(b)));
-            network.listed[b].extend((ends != 0).then(|| peer(a)));
+            if ends != 1 {
+                network.listed[a].insert(peer(b));
+            }
+            if ends != 0 {
+                network.listed[b].insert(peer(a));
+            }
         }
+
         (0..nodes).for_each(|node| network.start(node));
         network.set_links(edges, true);
         network
     }
 
     fn start(&mut self, node: usize) {
-        let life = instance_id(self.scheduler.rng.next_u64().into());
+        let instance = instance_id(self.scheduler.rng.next_u64().into());
+        let origin = Origin { node: peer(node), life: instance };
         let neighbors = Neighbors::Listed(self.listed[node].clone());
-        let gossip = Gossip::new(Config { name: name(node), life, neighbors, ..self.config });
-        let origin = Origin { node: peer(node), life };
+        let config = Config { name: name(node), life: instance, neighbors, ..self.config };
+        let gossip = Gossip::new(config);
         self.instances.insert(node, Instance { gossip, origin, log: Log::default() });
+
         self.input(node, Input::Start(None));
         self.input(node, Input::Command(Command::InOrder(true)));
     }
@@ -116,9 +124,11 @@ impl Network {
     pub(super) fn restart(&mut self, node: usize) {
         let edges = self.epochs.keys().copied();
         let edges: Vec<Edge> = edges.filter(|(a, b)| *a == node || *b == node).collect();
+
         self.set_links(&edges, false);
         self.has_stale_messages |= self.reordering;
         self.scheduler.stop(node, |_| false);
+
         self.start(node);
         self.set_links(&edges, true);
     }
@@ -128,9 +138,11 @@ impl Network {
         let is_large = self.config.piece_bytes == PIECE_BYTES_MIN && self.scheduler.dice(4) == 0;
         let Instance { origin, log, .. } = self.instances.get_mut(&node).unwrap();
         log.publish_calls += 1;
+
         let text = format!("{node} {:?} says {}", origin.life, log.publish_calls);
         let bytes = if is_large { 2 * PIECE_BYTES_MIN + text.len() } else { text.len() };
         let payload: Bytes = text.bytes().cycle().take(bytes).collect();
+
         log.pending.push_back(payload.clone());
         self.input(node, Input::Command(publish(payload)));
     }
@@ -180,10 +192,12 @@ impl Network {
     }
 
     fn send(&mut self, from: usize, to: usize, message: &Message) {
-        let (edge, scheduler) = ((from.min(to), from.max(to)), &mut self.scheduler);
+        let edge = (from.min(to), from.max(to));
         let epoch = *self.epochs.get(&edge).expect("only neighbours exchange messages");
         *self.sent.entry(kind(message)).or_default() += 1;
-        for _ in 0..self.faults.copies(scheduler.dice(100)) {
+
+        for _ in 0..self.faults.copies(self.scheduler.dice(100)) {
+            let scheduler = &mut self.scheduler;
             let last = self.last_arrival.entry((from, to)).or_default();
             *last = if self.reordering {
                 scheduler.now + MS / 2 + scheduler.span(20 * MS)
@@ -192,6 +206,7 @@ impl Network {
                 let latency = MS + 2 * MS * ((edge.0 * 7 + edge.1 * 3) % 5) as u32;
                 (scheduler.now + latency + scheduler.span(MS / 10)).max(*last + NANOSECOND)
             };
+
             let message = message.clone();
             scheduler.push(last.since(scheduler.now), Arrival { from, to, message, epoch });
         }
@@ -200,16 +215,19 @@ impl Network {
     fn check(&mut self, node: usize, event: Event) {
         let Instance { origin: own, log, .. } = self.instances.get_mut(&node).unwrap();
         let chunks = |payload: &Bytes| payload.len().div_ceil(self.config.piece_bytes) as u64;
+
         match event {
             Event::Heard(Heard { origin, name, sequence, hops, payload, .. }) => {
-                let mut later = log.heard.range((origin, sequence)..=(origin, u64::MAX));
+                let mut later = log.delivered.range((origin, sequence)..=(origin, u64::MAX));
                 self.overtaken += u64::from(later.next().is_some());
                 log.ordered_or_late += usize::from(log.ordered.get(&origin) > Some(&sequence));
-                assert!(log.heard.insert((origin, sequence)), "delivered twice");
+
+                assert!(log.delivered.insert((origin, sequence)), "delivered twice");
                 assert_eq!(payload, self.published[&(origin, sequence)]);
                 let is_placeholder = name.as_str() == origin.node.to_string();
                 assert!(name.id() == origin.node || is_placeholder, "{origin:?} is not {name}");
                 assert_eq!(hops == 0, origin == *own);
+
                 self.deliveries += usize::from(origin != *own);
                 if self.checks_hops {
                     assert_eq!(hops, self.distance(self.numbers[&origin.node], node));
@@ -218,7 +236,7 @@ impl Network {
             Event::InOrder { missed, heard: Heard { origin, sequence, payload, .. } } => {
                 let before = log.ordered.insert(origin, sequence).unwrap_or(0);
                 assert_eq!(before + missed + chunks(&payload), sequence, "{origin:?}");
-                assert!(log.heard.contains(&(origin, sequence)));
+                assert!(log.delivered.contains(&(origin, sequence)));
                 log.ordered_or_late += 1;
             }
             Event::Published { sequence, .. } => {
@@ -235,24 +253,28 @@ impl Network {
 
     /// The number of links on the shortest path between two nodes.
     fn distance(&self, from: usize, to: usize) -> u32 {
-        let (mut reached, mut distance) = (BTreeSet::from([from]), 0);
+        let mut reached = BTreeSet::from([from]);
+        let mut distance = 0;
+
         while !reached.contains(&to) {
             let edges = self.epochs.keys();
             let edges = edges.filter(|(a, b)| reached.contains(a) || reached.contains(b));
             reached = edges.flat_map(|(a, b)| [*a, *b]).collect();
             distance += 1;
         }
+
         distance
     }
 
     /// Checks that all instances have delivered the same rumors, including all of their own.
     pub(super) fn assert_complete(&self) {
-        let all = self.instances.values().flat_map(|instance| &instance.log.heard);
+        let all = self.instances.values().flat_map(|instance| &instance.log.delivered);
         let all: BTreeSet<(Origin, u64)> = all.copied().collect();
+
         for (node, Instance { origin, log, .. }) in &self.instances {
             let mut own = self.published.range((*origin, 0)..=(*origin, u64::MAX));
-            assert!(own.all(|(rumor, _)| log.heard.contains(rumor)));
-            let missing: Vec<_> = all.difference(&log.heard).collect();
+            assert!(own.all(|(rumor, _)| log.delivered.contains(rumor)));
+            let missing: Vec<_> = all.difference(&log.delivered).collect();
             assert!(missing.is_empty(), "node {node} has not delivered {missing:?}");
         }
     }
@@ -260,7 +282,7 @@ impl Network {
     /// Checks that each rumor was also delivered in order, unless it came too late for that.
     pub(super) fn assert_in_order(&self) {
         for Instance { log, .. } in self.instances.values() {
-            assert_eq!(log.ordered_or_late, log.heard.len());
+            assert_eq!(log.ordered_or_late, log.delivered.len());
         }
     }
 
@@ -270,9 +292,10 @@ impl Network {
         self.run(10_000);
         assert_sent_only(&self.sent, &["hash"]);
         assert!(self.sent["hash"] <= 6 * self.nodes());
+
         let mut hashes = BTreeSet::new();
         for Instance { gossip, .. } in self.instances.values_mut() {
-            hashes.insert(gossip.store.hash());
+            hashes.insert(gossip.shared.store.hash());
             let status = gossip.status();
             assert!(status.missing == 0 && gossip.accepts_rumors(), "{status:?}");
             assert!(status.ignored == 0 || self.has_stale_messages, "{status:?}");

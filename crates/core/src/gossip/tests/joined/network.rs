@@ -18,11 +18,11 @@ pub(super) enum Traffic {
 pub(super) struct Host {
     /// None while the node is not running.
     gossip: Option<Gossip>,
-    pub(super) heard: BTreeSet<(Origin, u64)>,
+    pub(super) delivered: BTreeSet<(Origin, u64)>,
     /// How often the node has asked for another contact.
     pub(super) contact_requests: u32,
     pub(super) wanted: BTreeSet<usize>,
-    /// The peers to which it can send.
+    /// The peers that it can send to.
     pub(super) links: BTreeSet<usize>,
 }
 
@@ -81,6 +81,7 @@ impl Network {
             records_sent: 0,
             published: BTreeSet::new(),
         };
+
         for node in 0..nodes {
             network.restart(node, 0);
             let pause = network.scheduler.dice(20) as u32;
@@ -99,10 +100,13 @@ impl Network {
     /// Starts a new instance of a node, which joins through `contact` unless that is itself.
     pub(super) fn restart(&mut self, node: usize, contact: usize) {
         self.stop(node);
-        let life = instance_id(self.scheduler.rng.next_u64().into());
+
+        let instance = instance_id(self.scheduler.rng.next_u64().into());
         let Config { strategy, origins_max, .. } = self.config;
-        let gossip = Gossip::new(Config { life, strategy, origins_max, ..joined(name(node)) });
+        let gossip =
+            Gossip::new(Config { life: instance, strategy, origins_max, ..joined(name(node)) });
         self.hosts[node] = Host { gossip: Some(gossip), ..Host::default() };
+
         self.input(node, Input::Start(None));
         if node != contact {
             self.command(node, join(name(contact)));
@@ -112,6 +116,7 @@ impl Network {
     pub(super) fn stop(&mut self, node: usize) {
         self.hosts[node].gossip = None;
         self.scheduler.stop(node, |_| false);
+
         for peer in core::mem::take(&mut self.hosts[node].links) {
             self.close_if_unwanted(peer, node);
         }
@@ -132,7 +137,7 @@ impl Network {
     }
 
     pub(super) fn has_all_rumors(&self, node: usize) -> bool {
-        self.published.is_subset(&self.hosts[node].heard)
+        self.published.is_subset(&self.hosts[node].delivered)
     }
 
     pub(super) fn command(&mut self, node: usize, command: Command) {
@@ -165,12 +170,14 @@ impl Network {
     }
 
     fn dial(&mut self, from: usize, to: usize) {
-        let (host, target) = (&self.hosts[from], &self.hosts[to]);
+        let host = &self.hosts[from];
+        let target = &self.hosts[to];
         let dials_back = target.links.contains(&from);
         let is_needed = host.wanted.contains(&to) || dials_back;
         if host.gossip.is_none() || host.links.contains(&to) || !is_needed {
             return;
         }
+
         let is_hidden = self.faults.behind_nat.contains(&to) && !dials_back;
         if target.gossip.is_none() || is_hidden || self.faults.is_cut(from, to) {
             self.scheduler.push(REDIAL * MS, Traffic::Dial { from, to });
@@ -179,6 +186,7 @@ impl Network {
             }
             return;
         }
+
         self.hosts[from].links.insert(to);
         self.scheduler.push(LATENCY * MS, Traffic::Dial { from: to, to: from });
         self.input(from, Input::LinkUp(peer(to)));
@@ -238,7 +246,7 @@ impl Network {
         let host = &mut self.hosts[node];
         match event {
             Event::Heard(Heard { origin, sequence, .. }) => {
-                assert!(host.heard.insert((origin, sequence)), "delivered twice");
+                assert!(host.delivered.insert((origin, sequence)), "delivered twice");
                 self.published.insert((origin, sequence));
             }
             Event::LinkWanted { name, address } => {
@@ -264,6 +272,7 @@ impl Network {
         for node in self.running() {
             let members: BTreeSet<NodeId> = self.gossip(node).members().map(Member::id).collect();
             assert_eq!(members, running, "node {node}");
+
             let links = prefix::links(&running, peer(node), |_| true, prefix::WIDTH_MIN);
             let links: BTreeSet<usize> = links.iter().map(|id| self.numbers[id]).collect();
             assert_eq!(self.hosts[node].links, links, "node {node}");
@@ -274,7 +283,7 @@ impl Network {
     #[track_caller]
     pub(super) fn assert_complete(&self) {
         for node in self.running() {
-            let missing: Vec<_> = self.published.difference(&self.hosts[node].heard).collect();
+            let missing: Vec<_> = self.published.difference(&self.hosts[node].delivered).collect();
             assert!(missing.is_empty(), "node {node} has not delivered {missing:?}");
         }
     }

@@ -1,7 +1,6 @@
 //! Which duplicates may remove links from the tree.
 
-use super::Origin;
-use crate::{id::mix64, time::Time};
+use crate::{gossip::Origin, id::mix64, time::Time};
 use core::time::Duration;
 
 /// About how long a rumor takes through the network.
@@ -21,14 +20,6 @@ pub(super) struct PruningSample {
 }
 
 impl PruningSample {
-    fn advance(&mut self, now: Time) {
-        let interval = now.as_nanos() / TRAVERSAL.as_nanos() as u64;
-        if interval != self.interval {
-            self.rumors_before = if interval == self.interval + 1 { self.rumors } else { 0 };
-            (self.interval, self.rumors) = (interval, 0);
-        }
-    }
-
     /// Counts a new rumor.
     pub(super) fn count(&mut self, now: Time) {
         self.advance(now);
@@ -38,7 +29,19 @@ impl PruningSample {
     /// Whether a duplicate of this rumor prunes the link that it came by.
     pub(super) fn contains(&mut self, origin: Origin, sequence: u64, now: Time) -> bool {
         self.advance(now);
+
         let in_flight = self.rumors.max(self.rumors_before).max(1).next_power_of_two();
         mix64(mix64(origin.node.raw()) ^ sequence) & (in_flight - 1) == 0
+    }
+
+    fn advance(&mut self, now: Time) {
+        let interval = now.as_nanos() / TRAVERSAL.as_nanos() as u64;
+        if interval == self.interval {
+            return;
+        }
+
+        self.rumors_before = if interval == self.interval + 1 { self.rumors } else { 0 };
+        self.rumors = 0;
+        self.interval = interval;
     }
 }

@@ -12,18 +12,28 @@ const PROBATION: Duration = Duration::from_secs(30);
 
 /// The contact, and whether this node needs another one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Contact {
+pub(super) struct Contact {
     /// The name and address of the contact, until it has sent its member table.
-    pub(super) current: Option<(Name, String)>,
+    current: Option<(Name, String)>,
     /// The former contact. If it is gone before this time, it may never have been in the network.
     former: Option<(NodeId, Time)>,
     /// Whether this node has asked for another contact, and no link has come up since.
-    pub(crate) is_searching: bool,
+    is_searching: bool,
 }
 
 impl Contact {
-    pub(crate) fn id(&self) -> Option<NodeId> {
+    pub(super) fn id(&self) -> Option<NodeId> {
         self.current.as_ref().map(|(name, _)| name.id())
+    }
+
+    /// The name and address of this node, if it is the contact.
+    pub(super) fn address(&self, id: NodeId) -> Option<(Name, String)> {
+        if self.id() == Some(id) { self.current.clone() } else { None }
+    }
+
+    /// This node joins through another one.
+    pub(super) fn begin(&mut self, name: Name, address: String) {
+        self.current = Some((name, address));
     }
 
     /// This node has joined the network of the contact.
@@ -43,12 +53,23 @@ impl Contact {
     }
 
     /// The contact is unreachable or has left, so this node asks for another one.
-    pub(crate) fn give_up(&mut self) {
-        (self.current, self.is_searching) = (None, true);
+    pub(super) fn give_up(&mut self) {
+        self.current = None;
+        self.is_searching = true;
     }
 
     /// Returns whether an isolated node should ask for a contact. It does so only once.
-    pub(crate) fn search(&mut self) -> bool {
-        self.current.is_none() && !core::mem::replace(&mut self.is_searching, true)
+    pub(super) fn begin_search(&mut self) -> bool {
+        if self.current.is_some() || self.is_searching {
+            return false;
+        }
+
+        self.is_searching = true;
+        true
+    }
+
+    /// A link has come up, so this node is no longer isolated.
+    pub(super) fn end_search(&mut self) {
+        self.is_searching = false;
     }
 }

@@ -24,13 +24,11 @@ const UNREACHABLE: Duration = Duration::from_mins(1);
 
 /// The wanted links, and the state of those that are down.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Links {
-    pub(crate) wanted: BTreeSet<NodeId>,
+pub(super) struct Links {
+    wanted: BTreeSet<NodeId>,
     down: BTreeMap<NodeId, DownLink>,
     /// The members that this node has reported dead, until it reaches them.
-    pub(super) accused: BTreeSet<NodeId>,
-    /// The former members that are dialled, to find out whether they are back.
-    pub(super) probes: Vec<NodeId>,
+    accused: BTreeSet<NodeId>,
     /// Whether the timer for the next change is set.
     is_scheduled: bool,
     /// The neighbour that is sending its member table. The links wait for the rest of it.
@@ -61,20 +59,37 @@ enum Answer {
 }
 
 /// The difference between the former links and the new ones.
-pub(crate) struct Change {
-    pub(crate) removed: Vec<NodeId>,
-    pub(crate) added: Vec<NodeId>,
+pub(super) struct Change {
+    pub(super) removed: Vec<NodeId>,
+    pub(super) added: Vec<NodeId>,
     /// Whether others have to take the place of unreachable members, which needs another change.
-    pub(crate) needs_replacements: bool,
+    pub(super) needs_replacements: bool,
+}
+
+/// The live members whose links have been down for too long.
+#[derive(Default)]
+pub(super) struct Overdue {
+    /// No neighbour has reached these members either.
+    pub(super) dead: Vec<NodeId>,
+    /// The neighbours have to be asked about these members.
+    pub(super) unreachable: Vec<NodeId>,
 }
 
 impl Links {
+    pub(super) fn wanted(&self) -> impl Iterator<Item = NodeId> {
+        self.wanted.iter().copied()
+    }
+
+    pub(super) fn is_wanted(&self, id: NodeId) -> bool {
+        self.wanted.contains(&id)
+    }
+
     pub(super) fn are_all_up(&self) -> bool {
         self.down.is_empty()
     }
 
     /// Whether another member takes the place of this one, which this node cannot reach.
-    pub(crate) fn is_replaced(&self, id: NodeId) -> bool {
+    pub(super) fn is_replaced(&self, id: NodeId) -> bool {
         self.down.get(&id).is_some_and(|link| link.is_replaced)
     }
 
@@ -83,26 +98,49 @@ impl Links {
         self.down.get(&id).is_some_and(|link| link.answer == Answer::Reachable)
     }
 
+    pub(super) fn check_invariants(&self) {
+        assert!(self.sender.is_none() || self.is_scheduled, "only a scheduled change is delayed");
+        assert!(self.doublings <= DOUBLINGS_MAX, "the delay of a change is limited");
+    }
+
     // ---- Changes ----
 
+    /// Lets the next change request this link again, because its address has changed.
+    pub(super) fn request_again(&mut self, id: NodeId) {
+        self.wanted.remove(&id);
+    }
+
+    /// A former member is no longer in the table.
+    pub(super) fn forget(&mut self, id: NodeId) {
+        self.accused.remove(&id);
+    }
+
     /// Returns how long the next change of the links waits, if the timer has to be set.
-    pub(crate) fn schedule(&mut self, now: Time) -> Option<Duration> {
-        let is_calm = now.since(self.changed_at) >= SETTLED;
-        let delay = if is_calm { SETTLE } else { SETTLE * (1 << self.doublings) };
-        (!core::mem::replace(&mut self.is_scheduled, true)).then_some(delay)
+    pub(super) fn schedule(&mut self, now: Time) -> Option<Duration> {
+        if self.is_scheduled {
+            return None;
+        }
+
+        self.is_scheduled = true;
+        Some(if self.is_calm(now) { SETTLE } else { SETTLE * (1 << self.doublings) })
     }
 
     /// Delays a scheduled change while a member table arrives, and returns the new delay. The table
     /// comes in the order of the ids, so most links would be wrong before its last part.
-    pub(crate) fn await_table(&mut self, from: NodeId, has_more: bool) -> Option<Duration> {
+    pub(super) fn await_table(&mut self, from: NodeId, has_more: bool) -> Option<Duration> {
         if !self.is_scheduled {
             return None;
         }
+
         if has_more {
             self.sender = Some(from);
-            return Some(NEXT_PART); // The sender may fail before the next part.
+            Some(NEXT_PART) // The sender may fail before the next part.
+        } else if self.sender == Some(from) {
+            self.sender = None;
+            Some(SETTLE)
+        } else {
+            None
         }
-        self.sender.take_if(|sender| *sender == from).map(|_| SETTLE)
     }
 
     /// Performs the scheduled change: these links are wanted from now on.
@@ -112,14 +150,18 @@ impl Links {
         is_linked: impl Fn(NodeId) -> bool,
         now: Time,
     ) -> Change {
-        (self.is_scheduled, self.sender) = (false, None);
+        self.is_scheduled = false;
+        self.sender = None;
+
         if links != self.wanted {
-            let is_calm = now.since(self.changed_at) >= SETTLED;
+            let is_calm = self.is_calm(now);
             self.doublings = if is_calm { 0 } else { (self.doublings + 1).min(DOUBLINGS_MAX) };
             self.changed_at = now;
         }
+
         let removed: Vec<NodeId> = self.wanted.difference(&links).copied().collect();
         let added: Vec<NodeId> = links.difference(&self.wanted).copied().collect();
+
         for id in &removed {
             // A member that only others can reach is not tried again soon.
             let is_reachable =
@@ -128,15 +170,22 @@ impl Links {
                 self.down.remove(id);
             }
         }
+
         let mut needs_replacements = false;
         for id in added.iter().filter(|id| !is_linked(**id)) {
-            let (until, is_replaced) = (now + self.dial_timeout(*id), self.accused.contains(id));
+            let until = now + self.dial_timeout(*id);
+            let is_replaced = self.accused.contains(id);
             let link = DownLink { until, is_replaced, answer: Answer::NotAsked };
             self.down.entry(*id).or_insert(link);
             needs_replacements |= is_replaced;
         }
+
         self.wanted = links;
         Change { removed, added, needs_replacements }
+    }
+
+    fn is_calm(&self, now: Time) -> bool {
+        now.since(self.changed_at) >= SETTLED
     }
 
     fn dial_timeout(&self, id: NodeId) -> Duration {
@@ -145,76 +194,83 @@ impl Links {
 
     // ---- Links that go up and down ----
 
-    pub(crate) fn on_up(&mut self, peer: NodeId) {
+    pub(super) fn on_up(&mut self, peer: NodeId) {
         self.down.remove(&peer);
         self.accused.remove(&peer);
     }
 
-    /// Returns whether the link is wanted.
-    pub(crate) fn on_down(&mut self, peer: NodeId, now: Time) -> bool {
-        let is_wanted = self.wanted.contains(&peer);
-        if is_wanted {
-            let link = DownLink { until: now + DOWN, is_replaced: true, answer: Answer::NotAsked };
-            self.down.insert(peer, link);
-        }
-        is_wanted
+    pub(super) fn on_down(&mut self, peer: NodeId, now: Time) {
+        debug_assert!(self.is_wanted(peer), "only wanted links are tracked");
+
+        let link = DownLink { until: now + DOWN, is_replaced: true, answer: Answer::NotAsked };
+        self.down.insert(peer, link);
     }
 
     /// A member whose link is down has announced itself, so it gets more time.
-    pub(crate) fn on_announced(&mut self, id: NodeId, now: Time) {
+    pub(super) fn on_announced(&mut self, id: NodeId, now: Time) {
         let until = now + self.dial_timeout(id);
         if let Some(link) = self.down.get_mut(&id) {
-            (link.until, link.answer) = (until, Answer::NotAsked);
+            link.until = until;
+            link.answer = Answer::NotAsked;
         }
     }
 
     /// The machine of a live member has refused a connection. If the member had a link, its process
     /// has ended. This does not apply if it has refuted its death before: a firewall may refuse
     /// connections in its place. Returns whether the member counts as dead.
-    pub(crate) fn on_refused(&mut self, peer: NodeId) -> bool {
-        let is_accused = self.accused.contains(&peer);
-        let link = self.down.get_mut(&peer).filter(|link| link.is_replaced && !is_accused);
-        let Some(link) = link else { return false };
-        (link.until, link.answer) = (Time::ZERO, Answer::Awaited);
+    pub(super) fn on_refused(&mut self, peer: NodeId) -> bool {
+        let Some(link) = self.down.get_mut(&peer) else { return false };
+        if !link.is_replaced || self.accused.contains(&peer) {
+            return false;
+        }
+
+        link.until = Time::ZERO;
+        link.answer = Answer::Awaited;
         true
     }
 
     // ---- Members that are unreachable ----
 
     /// Extends all deadlines by this node's own delay, and forgets links that are no longer wanted.
-    pub(crate) fn expire(&mut self, late: Duration, now: Time) {
-        self.down.values_mut().for_each(|link| link.until = link.until + late);
+    pub(super) fn expire(&mut self, late: Duration, now: Time) {
+        for link in self.down.values_mut() {
+            link.until = link.until + late;
+        }
+
         self.down.retain(|id, link| link.until > now || self.wanted.contains(id));
     }
 
-    /// The members whose links have been down for too long: first those that no neighbour can
-    /// reach, which are dead, then those about which the neighbours have to be asked.
-    pub(crate) fn overdue(
-        &mut self,
-        live: &BTreeSet<NodeId>,
-        now: Time,
-    ) -> (Vec<NodeId>, Vec<NodeId>) {
-        let (mut dead, mut to_ask) = (Vec::new(), Vec::new());
+    /// Finds the members whose links have been down for too long, and accuses the dead ones.
+    pub(super) fn overdue(&mut self, live: &BTreeSet<NodeId>, now: Time) -> Overdue {
+        let mut overdue = Overdue::default();
+
         for (id, link) in &self.down {
-            if link.until <= now && live.contains(id) {
-                if link.answer == Answer::Awaited { dead.push(*id) } else { to_ask.push(*id) }
+            if link.until > now || !live.contains(id) {
+                continue;
+            }
+
+            match link.answer {
+                Answer::Awaited => overdue.dead.push(*id),
+                Answer::NotAsked | Answer::Reachable => overdue.unreachable.push(*id),
             }
         }
-        self.accused.extend(&dead);
-        (dead, to_ask)
+
+        self.accused.extend(&overdue.dead);
+        overdue
     }
 
     /// The neighbours are asked about these members, and may answer until this time.
-    pub(crate) fn await_answers(&mut self, ids: &[NodeId], until: Time) {
+    pub(super) fn await_answers(&mut self, ids: &[NodeId], until: Time) {
         for id in ids {
             if let Some(link) = self.down.get_mut(id) {
-                (link.until, link.answer) = (until, Answer::Awaited);
+                link.until = until;
+                link.answer = Answer::Awaited;
             }
         }
     }
 
     /// How long the next answer may take.
-    pub(crate) fn next_answer(&self, now: Time) -> Option<Duration> {
+    pub(super) fn next_answer(&self, now: Time) -> Option<Duration> {
         let awaited = self.down.values().filter(|link| link.answer == Answer::Awaited);
         let open = awaited.filter(|link| link.until > now);
         open.map(|link| link.until.since(now)).min()
@@ -222,9 +278,12 @@ impl Links {
 
     /// A neighbour can reach this member. Returns whether it was asked: then another member takes
     /// the place of the unreachable one.
-    pub(crate) fn on_reachable(&mut self, id: NodeId, now: Time) -> bool {
-        let is_awaited = |link: &&mut DownLink| link.answer == Answer::Awaited && link.until > now;
-        let Some(link) = self.down.get_mut(&id).filter(is_awaited) else { return false };
+    pub(super) fn on_reachable(&mut self, id: NodeId, now: Time) -> bool {
+        let Some(link) = self.down.get_mut(&id) else { return false };
+        if link.answer != Answer::Awaited || link.until <= now {
+            return false;
+        }
+
         let until = now + UNREACHABLE;
         *link = DownLink { until, is_replaced: true, answer: Answer::Reachable };
         true

@@ -1,15 +1,19 @@
 //! Rumors that neighbours have and this node has not: which neighbour is asked for them, and when.
 
-mod requests;
-
-use super::{Origin, Range, WANT_RUMORS, neighbors::NeighborTable};
-use crate::{id::NodeId, time::Time};
+use super::requests::Requests;
+use crate::{
+    gossip::{
+        CHECKED_MAX, Origin, Range, WANT_RUMORS, neighbors::NeighborTable, sequences::length,
+        store::Overdue,
+    },
+    id::NodeId,
+    time::Time,
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
 use core::time::Duration;
-use requests::Requests;
 
 /// Maximum number of ranges that are tracked. The next comparison finds the rest again.
 const RANGES_MAX: usize = 4096;
@@ -34,7 +38,7 @@ const ANSWER_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The missing ranges, which do not overlap, and the open requests for them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct MissingRanges {
+pub(crate) struct MissingRanges {
     ranges: BTreeMap<(Origin, u64), MissingRange>,
     requests: BTreeMap<NodeId, Requests>,
     /// How long after its announcement a pushed rumor arrives.
@@ -68,20 +72,22 @@ pub(super) struct MissingRange {
 
 /// What was known about a rumor that has arrived.
 #[derive(Default)]
-pub(super) struct Arrival {
+pub(crate) struct Arrival {
     /// All neighbours that were asked for it.
-    pub(super) asked: Vec<NodeId>,
+    pub(crate) asked: Vec<NodeId>,
     /// The request that this sender has answered, if it is still open.
-    pub(super) request: Option<u64>,
-    pub(super) overdue: Option<Overdue>,
+    pub(crate) request: Option<u64>,
+    pub(crate) overdue: Option<Overdue>,
 }
 
-/// A rumor that the tree should have delivered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Overdue {
-    pub(super) since: Time,
-    /// The neighbour whose link joined the tree because of it.
-    pub(super) grafted: Option<NodeId>,
+/// What the neighbours offer of the beginning of a missing range.
+struct Sources {
+    /// The neighbours that can be asked, each with the last number to request from it.
+    available: Vec<(NodeId, u64)>,
+    /// Whether other neighbours have it, but cannot take another request now.
+    is_busy: bool,
+    /// The remaining neighbours have nothing up to this number.
+    unavailable_up_to: u64,
 }
 
 /// The result of [`MissingRanges::request_due`], apart from the requests.
@@ -104,19 +110,23 @@ impl MissingRanges {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
     /// The number of missing rumors.
-    pub(super) fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         let lengths = self.ranges.iter().map(|((_, first), range)| length(*first, range.last));
         lengths.fold(0, u64::saturating_add)
     }
 
     /// How long an announced rumor may still arrive by itself.
-    pub(super) fn push_timeout(&self) -> Duration {
+    pub(crate) fn push_timeout(&self) -> Duration {
         self.push_delay.bound(PUSH_DELAY_MIN, PUSH_DELAY_MAX)
     }
 
     /// How long an answer may take to begin.
-    pub(super) fn answer_timeout(&self) -> Duration {
+    pub(crate) fn answer_timeout(&self) -> Duration {
         self.answer_delay.bound(ANSWER_DELAY_MIN, ANSWER_DELAY_MAX)
     }
 
@@ -134,8 +144,10 @@ impl MissingRanges {
         is_expected: bool,
         now: Time,
     ) {
+        debug_assert!(first <= last, "a missing range is not empty");
         let due = if is_expected { now + self.push_timeout() } else { now };
         let new = MissingRange { announced: now, due, is_expected, ..MissingRange::default() };
+
         let mut next = first;
         for (start, end) in self.overlapping(origin, first, last) {
             if start > next {
@@ -143,6 +155,7 @@ impl MissingRanges {
             }
             next = end + 1;
         }
+
         if next <= last {
             self.insert(origin, next, MissingRange { last, ..new });
         }
@@ -153,6 +166,7 @@ impl MissingRanges {
         let Some((_, range)) = self.take(origin, sequence, sequence).pop() else {
             return Arrival::default();
         };
+
         let request = range.request.filter(|(asked, _)| *asked == from);
         let overdue = Overdue { since: range.announced, grafted: range.grafted };
         Arrival {
@@ -173,6 +187,7 @@ impl MissingRanges {
         if self.ranges.is_empty() {
             return taken;
         }
+
         for (start, end) in self.overlapping(origin, first, last) {
             let range = self.ranges.remove(&(origin, start)).expect("it was just found");
             if start < first {
@@ -181,10 +196,13 @@ impl MissingRanges {
             if end > last {
                 self.insert(origin, last + 1, range.clone());
             }
-            let (start, end) = (start.max(first), end.min(last));
+
+            let start = start.max(first);
+            let end = end.min(last);
             self.settle(&range, length(start, end));
             taken.push((start, MissingRange { last: end, ..range }));
         }
+
         taken
     }
 
@@ -220,21 +238,25 @@ impl MissingRanges {
         mut random_below: impl FnMut(u64) -> u64,
     ) -> Outcome {
         self.expire(now);
+
         let mut outcome = Outcome::default();
         let soon = now + self.push_timeout() / 4;
         let is_due = |range: &MissingRange| range.request.is_none() && range.due <= soon;
         let due = self.ranges.iter().filter(|(_, range)| is_due(range)).map(|(key, _)| *key);
         let mut due: BTreeSet<(Origin, u64)> = due.collect();
+
         while let Some((origin, first)) = due.pop_first() {
             let Some(last) = self.ranges.get(&(origin, first)).map(|range| range.last) else {
                 continue;
             };
+
             let range = Range { origin, first, last };
             let end = self.request(range, neighbors, now, &mut random_below, &mut outcome);
             if end < last {
                 due.insert((origin, end + 1));
             }
         }
+
         outcome
     }
 
@@ -253,18 +275,21 @@ impl MissingRanges {
             // Nobody answers: the announcement was wrong, or came from an earlier instance.
             for peer in range.asked {
                 if let Some(neighbor) = neighbors.get_mut(peer) {
-                    neighbor.has.remove(&origin);
+                    neighbor.forget_stream(origin);
                 }
             }
             return last;
         }
-        let (mut sources, is_busy, unavailable_up_to) =
+
+        let Sources { available: mut sources, is_busy, unavailable_up_to } =
             self.sources(origin, first, &range, neighbors);
         if sources.is_empty() && is_busy {
-            (range.due, range.is_blocked) = (now + self.answer_timeout(), true);
+            range.due = now + self.answer_timeout();
+            range.is_blocked = true;
             self.put_back(origin, first, range);
             return last;
         }
+
         if sources.is_empty() {
             // If a neighbour announces it again, the node will learn of it again.
             let end = unavailable_up_to.min(last);
@@ -276,47 +301,56 @@ impl MissingRanges {
             }
             return end;
         }
+
+        // Neighbours that were not asked yet come first.
         if sources.iter().any(|(peer, _)| !range.asked.contains(peer)) {
             sources.retain(|(peer, _)| !range.asked.contains(peer));
         }
         let (peer, end) = sources[random_below(sources.len() as u64) as usize];
+
         let end = end.min(last);
         if end < last {
             self.put_back(origin, end + 1, range.clone());
         }
+
         if range.is_expected {
             outcome.grafts.insert(peer);
-            if neighbors.get(peer).is_some_and(|neighbor| !neighbor.is_eager) {
+            if neighbors.get(peer).is_some_and(|neighbor| !neighbor.is_eager()) {
                 range.grafted = Some(peer);
             }
         }
+
         self.request_from(peer, (origin, first), MissingRange { last: end, ..range }, now);
         end
     }
 
-    /// Returns the neighbours that can be asked for `first`, each with the last number to request;
-    /// whether others have it but are busy; and up to which number the remaining ones have nothing.
+    /// Finds the neighbours that have the rumor `first` of a missing range.
     fn sources(
         &self,
         origin: Origin,
         first: u64,
         range: &MissingRange,
         neighbors: &NeighborTable,
-    ) -> (Vec<(NodeId, u64)>, bool, u64) {
-        let (mut sources, mut is_busy, mut unavailable_up_to) = (Vec::new(), false, u64::MAX);
+    ) -> Sources {
+        let mut available = Vec::new();
+        let mut is_busy = false;
+        let mut unavailable_up_to = u64::MAX;
+
         for (peer, neighbor) in neighbors.active() {
-            let Some(has) = neighbor.has.get(&origin) else { continue };
+            let Some(has) = neighbor.stream(origin) else { continue };
             let (has_first, end) = has.span(first);
             if !has_first || range.forgotten_by.contains(&peer) {
                 unavailable_up_to = unavailable_up_to.min(end);
                 continue;
             }
+
             match self.requests.get(&peer).map_or(WANT_RUMORS as u64, Requests::capacity) {
                 0 => is_busy = true,
-                capacity => sources.push((peer, end.min(first.saturating_add(capacity - 1)))),
+                capacity => available.push((peer, end.min(first.saturating_add(capacity - 1)))),
             }
         }
-        (sources, is_busy, unavailable_up_to)
+
+        Sources { available, is_busy, unavailable_up_to }
     }
 
     fn request_from(
@@ -332,8 +366,11 @@ impl MissingRanges {
         if !range.asked.contains(&peer) {
             range.asked.push(peer);
         }
-        let timeout = (self.answer_timeout() * (1 << range.attempts.min(3))).min(ANSWER_DELAY_MAX);
-        (range.request, range.is_blocked, range.due) = (Some((peer, number)), false, now + timeout);
+
+        let timeout = self.answer_timeout() * (1 << range.attempts.min(3));
+        range.due = now + timeout.min(ANSWER_DELAY_MAX);
+        range.request = Some((peer, number));
+        range.is_blocked = false;
         self.ranges.insert((origin, first), range);
     }
 
@@ -354,11 +391,12 @@ impl MissingRanges {
         now: Time,
     ) -> bool {
         if let Some(requests) = self.requests.get_mut(&from) {
-            if let Some(asked) = requests.unanswered_since.take() {
+            if let Some(asked) = requests.take_unanswered_since() {
                 self.answer_delay.sample(now.since(asked));
             }
             requests.receive(request, bytes, now);
         }
+
         self.resume(from, now)
     }
 
@@ -377,10 +415,11 @@ impl MissingRanges {
     /// free neighbour. Returns whether anything can be requested.
     pub(super) fn resume(&mut self, peer: NodeId, now: Time) -> bool {
         let Some(requests) = self.requests.get_mut(&peer) else { return false };
-        requests.progress = now;
+        requests.note_progress(now);
         if !requests.take_ended() {
             return false;
         }
+
         for range in self.ranges.values_mut() {
             if range.request.is_some_and(|(of, number)| of == peer && !requests.is_open(number)) {
                 range.request = None;
@@ -390,12 +429,14 @@ impl MissingRanges {
             }
             range.is_blocked &= range.due > now;
         }
+
         !self.ranges.is_empty()
     }
 
     /// Forgets all requests to a peer that is gone, so that another neighbour can be asked.
-    pub(super) fn on_link_down(&mut self, peer: NodeId, now: Time) {
+    pub(super) fn forget_requests_to(&mut self, peer: NodeId, now: Time) {
         self.requests.remove(&peer);
+
         for range in self.ranges.values_mut() {
             range.asked.retain(|asked| *asked != peer);
             if range.request.is_some_and(|(of, _)| of == peer) {
@@ -408,41 +449,61 @@ impl MissingRanges {
     /// Gives up requests that are due, unless the neighbour is still sending answers.
     fn expire(&mut self, now: Time) {
         let timeout = self.answer_timeout();
+
         for ((_, first), range) in &mut self.ranges {
-            let Some((peer, number)) = range.request.filter(|_| range.due <= now) else { continue };
+            let Some((peer, number)) = range.request else { continue };
+            if range.due > now {
+                continue;
+            }
+
             let requests = self.requests.get_mut(&peer).expect("the peer was asked");
-            if requests.progress + timeout > now {
-                range.due = requests.progress + timeout;
+            let deadline = requests.progress() + timeout;
+            if deadline > now {
+                range.due = deadline;
             } else {
                 range.request = None;
                 range.attempts += 1;
-                requests.unanswered_since = None;
-                requests.settle(number, length(*first, range.last));
+                requests.time_out(number, length(*first, range.last));
             }
         }
+
         self.requests.retain(|_, requests| requests.is_in_use(now));
     }
 
     /// The origins of ranges whose requests were not answered.
-    pub(super) fn unanswered(&self) -> impl Iterator<Item = Origin> {
+    pub(crate) fn unanswered(&self) -> impl Iterator<Item = Origin> {
         let unanswered = self.ranges.iter().filter(|(_, range)| range.attempts > 0);
         unanswered.map(|((origin, _), _)| *origin)
     }
 
-    pub(super) fn next_due(&self) -> Option<Time> {
+    pub(crate) fn next_due(&self) -> Option<Time> {
         self.ranges.values().map(|range| range.due).min()
     }
 
+    pub(super) fn check_invariants(&self) {
+        let mut previous_end = None;
+
+        for (&(origin, first), range) in self.ranges.iter().take(CHECKED_MAX) {
+            assert!(first <= range.last, "a missing range is not empty");
+            assert!(previous_end < Some((origin, first)), "missing ranges do not overlap");
+            previous_end = Some((origin, range.last));
+
+            if let Some((peer, number)) = range.request {
+                let is_open = self.requests.get(&peer).is_some_and(|to| to.is_open(number));
+                assert!(is_open, "the request of a range is open");
+                assert!(range.asked.contains(&peer), "an answer to a request is recognized");
+            }
+        }
+    }
+
+    /// The first and last numbers of the listed ranges that overlap `first..=last`.
     fn overlapping(&self, origin: Origin, first: u64, last: u64) -> Vec<(u64, u64)> {
         let before = self.ranges.range(..(origin, first)).next_back();
-        let before = before.filter(|((o, _), range)| *o == origin && range.last >= first);
+        let before = before.filter(|((of, _), range)| *of == origin && range.last >= first);
         let within = self.ranges.range((origin, first)..=(origin, last));
+
         before.into_iter().chain(within).map(|((_, start), range)| (*start, range.last)).collect()
     }
-}
-
-fn length(first: u64, last: u64) -> u64 {
-    last - first + 1
 }
 
 /// A smoothed delay and its deviation in nanoseconds (Jacobson 1988, with gains 1/8 and 1/4).
@@ -462,6 +523,7 @@ impl Estimate {
         // The limit keeps a single late copy from stopping repairs.
         let sample = sample.as_nanos().min(1_000_000_000) as u64;
         let off = self.mean.abs_diff(sample);
+
         self.deviation = self.deviation - self.deviation / 4 + off / 4;
         self.mean = self.mean - self.mean / 8 + sample / 8;
     }
@@ -484,11 +546,13 @@ mod tests {
         let now = Time::ZERO;
         let mut missing = MissingRanges::new(false);
         missing.add(origin, (1, 1_000_000), false, now);
+
         for number in 1..=RANGES_MAX as u64 {
             for (first, range) in missing.take(origin, 2 * number, 2 * number) {
                 missing.put_back(origin, first, range);
             }
         }
+
         assert!(missing.ranges.len() <= RANGES_MAX + 1, "{}", missing.ranges.len());
     }
 }

@@ -4,11 +4,14 @@
 //! A rumor waits until all earlier ones were delivered or given up. This affects neither forwarding
 //! nor subscribers that want no order.
 
-use super::{
-    Config, Heard, Origin,
-    store::{RUMOR_COST, Store},
+use crate::{
+    gossip::{
+        CHECKED_MAX, Config, Event, Heard, Origin,
+        effects::Cx,
+        store::{RUMOR_COST, Store},
+    },
+    time::Time,
 };
-use crate::time::Time;
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
@@ -52,11 +55,13 @@ impl FifoBuffer {
         if sequence < next {
             return; // It was reported as missing.
         }
+
         // Rumors that were held back for their record have waited for the gap as well.
         let arrived = store.get(origin, sequence).map_or(now, |retained| retained.arrived);
         let new = || Queue { rumors: BTreeMap::new(), next, since: arrived };
         let queue = self.waiting.entry(origin).or_insert_with(new);
         queue.rumors.insert(sequence, (arrived, heard.clone()));
+
         if self.bytes >= bytes_max {
             // The buffer is full, so this stream continues without its gaps.
             queue.next = queue.rumors.last_key_value().map_or(next, |(last, _)| last + 1);
@@ -65,45 +70,66 @@ impl FifoBuffer {
     }
 
     /// Delivers the rumors that are ready, each with the count of numbers skipped before it.
-    pub(super) fn deliver(
-        &mut self,
-        store: &Store,
-        config: &Config,
-        now: Time,
-        mut deliver: impl FnMut(u64, Heard),
-    ) {
+    pub(super) fn deliver(&mut self, store: &Store, config: &Config, cx: &mut Cx<'_>) {
         let timeout = config.anti_entropy.saturating_mul(COMPARISONS);
+
         self.waiting.retain(|origin, queue| {
-            queue.advance(*origin, store, timeout, now);
-            while let Some(first) = queue.rumors.first_entry().filter(|e| *e.key() < queue.next) {
-                let (_, heard) = first.remove();
+            queue.advance(*origin, store, timeout, cx.now());
+
+            while let Some(heard) = queue.pop_ready() {
                 self.bytes -= cost(&heard);
                 let before = self.delivered.insert(*origin, heard.sequence).unwrap_or(0);
-                deliver(missed(before, &heard, config.piece_bytes), heard);
+                let missed = missed(before, &heard, config.piece_bytes);
+                cx.emit(Event::InOrder { missed, heard });
             }
+
             !queue.rumors.is_empty()
         });
+
         if self.delivered.len() > config.origins_max {
             self.delivered.retain(|origin, _| store.known(*origin).is_some());
+        }
+    }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(self.waiting.len() * RUMOR_COST <= self.bytes, "waiting rumors are counted");
+
+        for queue in self.waiting.values().take(CHECKED_MAX) {
+            let first = queue.rumors.keys().next();
+            assert!(first.is_some_and(|first| *first >= queue.next), "a queue waits for a gap");
         }
     }
 }
 
 impl Queue {
+    /// Removes the first rumor, unless it has to wait for an earlier one.
+    fn pop_ready(&mut self) -> Option<Heard> {
+        let first = self.rumors.first_entry()?;
+        if *first.key() >= self.next {
+            return None;
+        }
+
+        let (_, heard) = first.remove();
+        Some(heard)
+    }
+
     /// Moves `next` to the first missing rumor, or past it after the timeout. Then it stops at the
     /// next gap whose rumors have waited less.
     fn advance(&mut self, origin: Origin, store: &Store, timeout: Duration, now: Time) {
         let next = store.first_missing(origin, self.next);
+
         if next > self.next {
             // Chunks of an incomplete rumor are not in the queue, but also count as progress.
             let chunk = store.get(origin, next - 1).map(|retained| retained.arrived);
             let arrived = self.rumors.range(self.next..next).map(|(_, (arrived, _))| *arrived);
-            (self.next, self.since) = (next, arrived.max().or(chunk).unwrap_or(now));
+            self.since = arrived.max().or(chunk).unwrap_or(now);
+            self.next = next;
         } else if now.since(self.since) >= timeout {
             let mut latest_first = self.rumors.iter().rev();
             let waited = latest_first.find(|(_, (arrived, _))| now.since(*arrived) >= timeout);
             if let Some((sequence, _)) = waited {
-                (self.next, self.since) = (store.first_missing(origin, sequence + 1), now);
+                self.next = store.first_missing(origin, sequence + 1);
+                self.since = now;
             }
         }
     }

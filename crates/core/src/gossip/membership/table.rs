@@ -12,19 +12,30 @@ use alloc::{
 
 /// The records of all members, and of some former ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Table {
-    pub(crate) records: BTreeMap<NodeId, Member>,
-    pub(crate) live: BTreeSet<NodeId>,
+pub(super) struct Table {
+    records: BTreeMap<NodeId, Member>,
+    live: BTreeSet<NodeId>,
     /// The live members of the group.
-    pub(super) group: BTreeSet<NodeId>,
+    group: BTreeSet<NodeId>,
     /// The hashes of the live members' records.
-    pub(crate) hashes: HashTree,
+    hashes: HashTree,
 }
 
 impl Table {
-    /// The records of the live members, in the order of the ids.
-    pub(crate) fn live_records(&self) -> impl Iterator<Item = &Member> {
-        self.records.iter().filter(|(id, _)| self.live.contains(id)).map(|(_, member)| member)
+    pub(super) fn records(&self) -> &BTreeMap<NodeId, Member> {
+        &self.records
+    }
+
+    pub(super) fn live(&self) -> &BTreeSet<NodeId> {
+        &self.live
+    }
+
+    pub(super) fn group(&self) -> impl Iterator<Item = NodeId> {
+        self.group.iter().copied()
+    }
+
+    pub(super) fn hashes(&self) -> &HashTree {
+        &self.hashes
     }
 
     /// Adds or replaces the record of a member.
@@ -40,23 +51,39 @@ impl Table {
         self.put(member, is_live);
     }
 
+    /// Removes the record of a former member.
+    pub(super) fn forget(&mut self, id: NodeId) {
+        debug_assert!(!self.live.contains(&id), "only former members are forgotten");
+        self.records.remove(&id);
+    }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(self.group.len() <= self.live.len(), "the members of the group are live");
+    }
+
     fn put(&mut self, member: Member, is_live: bool) {
         let id = member.id();
         let was_live = if is_live { !self.live.insert(id) } else { self.live.remove(&id) };
+
         if is_live && member.in_group {
             self.group.insert(id);
         } else {
             self.group.remove(&id);
         }
+
         let after = if is_live { hash(&member) } else { 0 };
-        let before = self.records.insert(id, member).filter(|_| was_live);
-        self.hashes.change(id, before.as_ref().map_or(0, hash), after);
+        let before = match self.records.insert(id, member) {
+            Some(replaced) if was_live => hash(&replaced),
+            _ => 0,
+        };
+        self.hashes.change(id, before, after);
     }
 }
 
 /// Covers the fields that distinguish two records of a live member.
-fn hash(Member { name, life, incarnation, .. }: &Member) -> u64 {
-    hash_words([name.id().raw(), life.0 as u64 ^ (life.0 >> 64) as u64, *incarnation])
+fn hash(member: &Member) -> u64 {
+    let instance = member.life.0;
+    hash_words([member.id().raw(), instance as u64 ^ (instance >> 64) as u64, member.incarnation])
 }
 
 /// Dead and departed members, in the order of their reports.
@@ -67,6 +94,10 @@ pub(super) struct Departed {
 }
 
 impl Departed {
+    pub(super) fn len(&self) -> usize {
+        self.order.len()
+    }
+
     pub(super) fn add(&mut self, id: NodeId) {
         let position = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(position, id);
@@ -75,7 +106,11 @@ impl Departed {
 
     /// Removes and returns the earliest member if there are more than `limit`.
     pub(super) fn pop_beyond(&mut self, limit: usize) -> Option<NodeId> {
-        let oldest = *self.order.values().next().filter(|_| self.order.len() > limit)?;
+        if self.len() <= limit {
+            return None;
+        }
+
+        let oldest = *self.order.values().next()?;
         self.remove(oldest);
         Some(oldest)
     }
@@ -88,6 +123,15 @@ impl Departed {
 
     pub(super) fn latest_first(&self) -> impl Iterator<Item = NodeId> {
         self.order.values().rev().copied()
+    }
+
+    pub(super) fn check_invariants(&self, table: &Table) {
+        assert_eq!(self.order.len(), self.positions.len(), "a former member is listed once");
+
+        if let Some(latest) = self.latest_first().next() {
+            assert!(!table.live.contains(&latest), "a former member is not live");
+            assert!(table.records.contains_key(&latest), "a former member has a record");
+        }
     }
 }
 
@@ -104,7 +148,10 @@ impl Roster {
     /// count as unreachable.
     pub fn new(members: impl IntoIterator<Item = Member>, is_fixed: bool) -> Self {
         let mut table = Table::default();
-        members.into_iter().for_each(|member| table.insert(member));
+        for member in members {
+            table.insert(member);
+        }
+
         Self { table: Arc::new(table), is_fixed }
     }
 }

@@ -3,8 +3,10 @@
 //! The answer to a request has a limited size. To catch up quickly, a node pipelines as many
 //! requests as the neighbour answers in [`AHEAD`] at its latest pace.
 
-use super::{Range, WANT_RUMORS, length};
-use crate::{gossip::WANT_BYTES, time::Time};
+use crate::{
+    gossip::{Range, WANT_BYTES, WANT_RUMORS, sequences::length},
+    time::Time,
+};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
@@ -26,10 +28,10 @@ pub(super) struct Requests {
     /// Whether a request has ended since the last [`Self::take_ended`].
     has_ended: bool,
     /// When the last answer arrived, or the idle neighbour was asked.
-    pub(super) progress: Time,
+    progress: Time,
     /// When the neighbour was asked, until its answer begins. None after a lost answer, because
     /// answers to repeated requests are ambiguous (Karn's rule).
-    pub(super) unanswered_since: Option<Time>,
+    unanswered_since: Option<Time>,
     /// Whether answers are arriving.
     is_answering: bool,
     /// The pace of the latest answers: the number of rumors, their size, and the time they took.
@@ -57,6 +59,20 @@ impl Requests {
         self.open.contains_key(&number)
     }
 
+    /// When the neighbour last answered, or was asked while it was idle.
+    pub(super) fn progress(&self) -> Time {
+        self.progress
+    }
+
+    pub(super) fn note_progress(&mut self, now: Time) {
+        self.progress = now;
+    }
+
+    /// Returns when the neighbour was asked, if the answer that begins now can be measured.
+    pub(super) fn take_unanswered_since(&mut self) -> Option<Time> {
+        self.unanswered_since.take()
+    }
+
     /// How many more rumors can be requested in one range now.
     pub(super) fn capacity(&self) -> u64 {
         let outstanding: u64 = self.open.values().map(|request| request.outstanding).sum();
@@ -74,6 +90,7 @@ impl Requests {
         if !self.has_pace() {
             return WANT_RUMORS as u64;
         }
+
         let fit = self.rumors * WANT_BYTES as u64 / self.bytes.max(1) as u64;
         fit.clamp(1, WANT_RUMORS as u64)
     }
@@ -82,19 +99,25 @@ impl Requests {
         if !self.has_pace() {
             return 1;
         }
+
         let rumors = u128::from(self.rumors) * AHEAD.as_nanos() / self.took.as_nanos().max(1);
         let requests = rumors / u128::from(self.request_size());
+
         let answered = self.next - self.open.len() as u64;
-        requests.clamp(1, REQUESTS_MAX.min(GROWTH * answered).max(1).into()) as u64
+        let requests_max = REQUESTS_MAX.min(GROWTH * answered).max(1);
+        requests.clamp(1, requests_max.into()) as u64
     }
 
     /// Adds this range to the last request, or to a new one. Returns the number of the request.
     pub(super) fn add(&mut self, range: Range, is_first_time: bool, now: Time) -> u64 {
         if self.open.is_empty() {
             self.unanswered_since = is_first_time.then_some(now);
-            (self.progress, self.is_answering) = (now, false);
+            self.progress = now;
+            self.is_answering = false;
         }
-        let (rumors, size_max) = (length(range.first, range.last), self.request_size());
+
+        let rumors = length(range.first, range.last);
+        let size_max = self.request_size();
         if let Some(mut last) = self.open.last_entry() {
             let request = last.get_mut();
             let is_sent = request.ranges.is_empty();
@@ -104,6 +127,7 @@ impl Requests {
                 return *last.key();
             }
         }
+
         let number = self.next;
         self.next += 1;
         let request = Request { ranges: alloc::vec![range], outstanding: rumors, bytes: 0 };
@@ -117,9 +141,16 @@ impl Requests {
         ranges.filter(|ranges| !ranges.is_empty()).map(core::mem::take)
     }
 
+    /// Stops waiting for this many rumors of a request.
+    pub(super) fn time_out(&mut self, number: u64, rumors: u64) {
+        self.unanswered_since = None;
+        self.settle(number, rumors);
+    }
+
     /// Subtracts this many rumors from those that a request expects.
     pub(super) fn settle(&mut self, number: u64, rumors: u64) {
         let Some(request) = self.open.get_mut(&number) else { return };
+
         request.outstanding -= rumors;
         if request.outstanding == 0 {
             self.end(number);
@@ -129,21 +160,30 @@ impl Requests {
     /// A requested rumor has arrived. Answers arrive in order, so if the request is not known, it
     /// is the oldest one.
     pub(super) fn receive(&mut self, number: Option<u64>, bytes: usize, now: Time) {
-        if core::mem::replace(&mut self.is_answering, true) {
-            self.took += now.since(self.progress);
-        }
-        self.progress = now;
-        self.rumors += 1;
-        self.bytes += bytes;
-        if self.rumors >= 4 * WANT_RUMORS as u64 || self.bytes >= 4 * WANT_BYTES {
-            // Later rumors count more.
-            (self.rumors, self.bytes, self.took) = (self.rumors / 2, self.bytes / 2, self.took / 2);
-        }
+        self.measure_pace(bytes, now);
+
         let Some(number) = number.or_else(|| self.open.keys().next().copied()) else { return };
         let Some(request) = self.open.get_mut(&number) else { return };
         request.bytes += bytes;
         if request.bytes >= WANT_BYTES {
             self.end(number); // The neighbour ends its answer at this size.
+        }
+    }
+
+    fn measure_pace(&mut self, bytes: usize, now: Time) {
+        if self.is_answering {
+            self.took += now.since(self.progress);
+        }
+        self.is_answering = true;
+        self.progress = now;
+
+        self.rumors += 1;
+        self.bytes += bytes;
+        if self.rumors >= 4 * WANT_RUMORS as u64 || self.bytes >= 4 * WANT_BYTES {
+            // Later rumors count more.
+            self.rumors /= 2;
+            self.bytes /= 2;
+            self.took /= 2;
         }
     }
 

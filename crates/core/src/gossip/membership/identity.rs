@@ -8,9 +8,9 @@ const ANSWERS: u32 = 4;
 
 /// What others claim about this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Identity {
+pub(super) struct Identity {
     /// The highest wrong record that was not refuted yet.
-    pub(super) claim: Option<Member>,
+    claim: Option<Member>,
     /// Another instance that claims the name, and how often it has answered a refutation.
     rival: Option<(InstanceId, u32)>,
 }
@@ -23,15 +23,24 @@ impl Identity {
         }
     }
 
+    /// The claim to refute now.
+    pub(super) fn take_claim(&mut self) -> Option<Member> {
+        self.claim.take()
+    }
+
     /// Whether the record comes from an older process of the same name that keeps answering. Only
     /// the process itself raises its incarnation.
     pub(super) fn yields_to(&mut self, claim: &Member, own: &Member) -> bool {
         if claim.life == own.life || claim.incarnation <= own.incarnation {
             return false;
         }
-        let before = self.rival.filter(|(life, _)| *life == claim.life);
-        let answers = before.map_or(1, |(_, answers)| answers.saturating_add(1));
+
+        let answers = match self.rival {
+            Some((instance, answers)) if instance == claim.life => answers.saturating_add(1),
+            _ => 1,
+        };
         self.rival = Some((claim.life, answers));
+
         answers >= ANSWERS && own.life > claim.life
     }
 }
@@ -46,6 +55,7 @@ mod tests {
     fn answers_until_giving_up(other: u128, raises_incarnation: bool) -> Option<u64> {
         let mut identity = Identity::default();
         let mut own = Member::alive(Name::new("a").unwrap(), instance_id(5), "h:1".into());
+
         (1..100).find(|_| {
             let incarnation = own.incarnation + u64::from(raises_incarnation);
             let claim = Member { life: instance_id(other), incarnation, ..own.clone() };

@@ -1,7 +1,7 @@
 //! How often neighbours compare: more often after changes, and less often while the network is
 //! very busy or idle.
 
-use crate::time::Time;
+use crate::{gossip::effects::Cx, time::Time};
 use core::time::Duration;
 
 /// Most rumors reach all nodes in less time.
@@ -13,11 +13,19 @@ const POSTPONE_ALERT: Duration = Duration::from_millis(500);
 /// How long neighbours compare more often after news of members or the loss of a link.
 const ALERT: Duration = Duration::from_secs(3);
 
+/// How often neighbours compare after a change, on average.
+pub(super) const ALERT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// An idle node compares rumors less often by this factor.
+const IDLE_FACTOR: u32 = 4;
+/// The idle factor of a node with a watcher: the two compare every second anyway.
+const IDLE_FACTOR_WATCHED: u32 = 16;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Pacing {
+pub(super) struct Pacing {
     alert_until: Time,
     /// When this node last forwarded a rumor.
-    pub(crate) forwarded: Option<Time>,
+    forwarded: Option<Time>,
     /// When it last compared rumors with a neighbour, apart from the watcher.
     compared: Time,
     /// When a report to the watcher last included the hash of all rumors.
@@ -25,30 +33,48 @@ pub(crate) struct Pacing {
 }
 
 impl Pacing {
+    pub(super) fn on_forwarded(&mut self, now: Time) {
+        self.forwarded = Some(now);
+    }
+
     /// Whether neighbours compare more often now.
-    pub(crate) fn is_alert(&self, now: Time) -> bool {
+    pub(super) fn is_alert(&self, now: Time) -> bool {
         now < self.alert_until
     }
 
     /// Starts or extends a period of frequent comparisons. Returns true if it has just started.
-    pub(crate) fn alert(&mut self, now: Time) -> bool {
+    pub(super) fn alert(&mut self, now: Time) -> bool {
         let was_calm = !self.is_alert(now);
         self.alert_until = now + ALERT;
         was_calm
     }
 
+    /// The random time until the next comparison, during a period of frequent ones.
+    pub(super) fn alert_interval(&self, cx: &mut Cx<'_>) -> Option<Duration> {
+        if !self.is_alert(cx.now()) {
+            return None;
+        }
+
+        let jitter = Duration::from_nanos(cx.random_below(ALERT_INTERVAL.as_nanos() as u64));
+        Some(ALERT_INTERVAL / 2 + jitter)
+    }
+
     /// Whether the comparison of rumors that is due has to wait.
     ///
     /// While rumors are in flight, any two nodes differ although nothing is missing, so a
-    /// comparison waits for a pause. An idle node compares once per `idle_interval`.
-    pub(crate) fn postpones(&mut self, idle_interval: Duration, now: Time) -> bool {
+    /// comparison waits for a pause. An idle node waits for several times the `regular` interval.
+    pub(super) fn postpones(&mut self, regular: Duration, is_watched: bool, now: Time) -> bool {
+        let idle_factor = if is_watched { IDLE_FACTOR_WATCHED } else { IDLE_FACTOR };
         let quiet = self.quiet_for(now);
-        let interval = match (quiet < TRAVERSAL, self.is_alert(now)) {
+        let is_busy = quiet < TRAVERSAL;
+
+        let interval = match (is_busy, self.is_alert(now)) {
             (true, true) => POSTPONE_ALERT,
             (true, false) => POSTPONE,
-            (false, false) if quiet >= POSTPONE => idle_interval,
+            (false, false) if quiet >= POSTPONE => regular.saturating_mul(idle_factor),
             (false, _) => Duration::ZERO,
         };
+
         let waits = now.since(self.compared) < interval;
         if !waits {
             self.compared = now;
@@ -58,7 +84,7 @@ impl Pacing {
 
     /// Whether this report to the watcher includes the hash of all rumors. While rumors are in
     /// flight, few reports do.
-    pub(crate) fn reports_rumors(&mut self, now: Time) -> bool {
+    pub(super) fn reports_rumors(&mut self, now: Time) -> bool {
         let is_due = self.quiet_for(now) >= TRAVERSAL || now.since(self.reported) >= POSTPONE;
         if is_due {
             self.reported = now;

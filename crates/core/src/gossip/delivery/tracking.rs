@@ -1,0 +1,391 @@
+//! Delivery tracking: which nodes have received a rumor.
+//!
+//! The origin sends a question along the route of its rumors, and the combined answers return on
+//! the reverse path (propagation of information with feedback; Segall 1983, *Distributed Network
+//! Protocols*). Only rumors that a publisher follows cause messages.
+
+use crate::{
+    gossip::{
+        CHECKED_MAX, Event, FOLLOWED_MAX, Inquiry, MEMBERS_MAX, Message, Origin, Strategy, Timer,
+        effects::{Alarm, Cx, send_shared},
+        membership::{Delegates, Membership},
+        neighbors::NeighborTable,
+        prefix::LEVELS,
+        shared::Shared,
+    },
+    id::NodeId,
+    mutation::Mutation,
+    time::Time,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    vec::Vec,
+};
+use core::time::Duration;
+
+/// Maximum number of open questions from other origins.
+const QUESTIONS_MAX: usize = 1024;
+
+/// Maximum number of receivers in one message.
+const NAMED_MAX: usize = 4096;
+
+/// Maximum number of receivers that are counted: all members, and as many that have left since.
+const RECEIVERS_MAX: usize = 2 * MEMBERS_MAX;
+
+/// Maximum number of missing nodes that an event lists.
+const MISSING_MAX: usize = 32;
+
+/// How long an answer waits for outstanding ones, so that they can share a message.
+const GATHER: Duration = Duration::from_millis(20);
+
+/// The time until the origin asks again, because messages get lost and members change. It doubles
+/// with each round, up to [`ASK_AGAIN_MAX`]: late receivers report without being asked.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// The longest time between two rounds. It is below [`QUESTION_AGE`], so a question is always open.
+const ASK_AGAIN_MAX: Duration = Duration::from_secs(8);
+
+/// A question that is not repeated for this long is forgotten.
+const QUESTION_AGE: Duration = Duration::from_secs(10);
+
+/// A rumor, by its origin and sequence number.
+type Key = (Origin, u64);
+
+/// The own rumors that are followed, and the open questions of other origins.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Tracking {
+    followed: BTreeMap<u64, Followed>,
+    questions: BTreeMap<Key, Question>,
+    alarm: Alarm,
+}
+
+/// An own rumor whose receivers are counted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Followed {
+    /// The nodes that have received the rumor, this one included.
+    received: BTreeSet<NodeId>,
+    /// The nodes that were alive in the last round and have not received it.
+    missing: BTreeSet<NodeId>,
+    round: u32,
+    ask_at: Time,
+}
+
+/// A question that this node has received and passed on.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Question {
+    from: NodeId,
+    inquiry: Inquiry,
+    asked: Time,
+    /// The nodes that were asked and have not answered.
+    awaited: BTreeSet<NodeId>,
+    /// The receivers that were not reported yet.
+    unreported: Vec<NodeId>,
+    /// When the unreported receivers are reported at the latest.
+    answer_at: Option<Time>,
+}
+
+impl Tracking {
+    pub(super) fn new() -> Self {
+        Self {
+            followed: BTreeMap::new(),
+            questions: BTreeMap::new(),
+            alarm: Alarm::new(Timer::Audience),
+        }
+    }
+
+    /// Begins to count the receivers of an own rumor, and reports those that are known.
+    pub(crate) fn follow(
+        &mut self,
+        sequence: u64,
+        mut membership: Option<&mut Membership>,
+        shared: &mut Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let is_published = sequence > 0 && sequence < shared.store.own_end();
+        let is_new = !self.followed.contains_key(&sequence);
+        let has_room = !is_new || self.followed.len() < FOLLOWED_MAX;
+        if !is_published || !has_room {
+            return shared.ignore();
+        }
+
+        if is_new {
+            self.followed.insert(sequence, Followed::new(shared.own.node, cx.now()));
+            self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
+        }
+        self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
+    }
+
+    pub(crate) fn unfollow(&mut self, sequence: u64) {
+        self.followed.remove(&sequence);
+    }
+
+    /// Another node asks which nodes have received a rumor.
+    pub(crate) fn on_inquiry(
+        &mut self,
+        from: NodeId,
+        inquiry: Inquiry,
+        level: u8,
+        membership: Option<&mut Membership>,
+        shared: &mut Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let Inquiry { origin, sequence, .. } = inquiry;
+        let key = (origin, sequence);
+        let known = self.questions.get(&key);
+
+        // Only the first node that asks gets the receivers.
+        let is_repeated = known.is_some_and(|known| known.inquiry.round >= inquiry.round);
+        if origin == shared.own || is_repeated {
+            return cx.send(from, Message::Hearers { inquiry, nodes: Vec::new() });
+        }
+
+        let has_room = known.is_some() || self.questions.len() < QUESTIONS_MAX;
+        if !has_room || inquiry.hops == u32::MAX {
+            return shared.ignore(); // The origin will ask again.
+        }
+
+        let passed_on = Inquiry { hops: inquiry.hops + 1, ..inquiry };
+        let awaited = ask(passed_on, level, Some(from), membership, shared, cx);
+
+        let mut unreported = Vec::new();
+        if shared.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard) {
+            unreported.push(shared.own.node);
+        }
+
+        let question =
+            Question { from, inquiry, asked: cx.now(), awaited, unreported, answer_at: None };
+        let question = self.questions.entry(key).insert_entry(question).into_mut();
+        question.answer(&mut self.alarm, &shared.neighbors, cx);
+    }
+
+    /// A node that was asked lists receivers of a rumor.
+    pub(crate) fn on_receivers(
+        &mut self,
+        from: NodeId,
+        inquiry: Inquiry,
+        receivers: Vec<NodeId>,
+        membership: Option<&Membership>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let Inquiry { origin, sequence, .. } = inquiry;
+
+        if origin == shared.own {
+            let Some(followed) = self.followed.get_mut(&sequence) else { return };
+            if followed.add_receivers(receivers) {
+                self.report_coverage(sequence, membership, &shared.neighbors, cx);
+            }
+        } else {
+            let Some(question) = self.questions.get_mut(&(origin, sequence)) else { return };
+            if question.add_receivers(from, inquiry, receivers) {
+                question.answer(&mut self.alarm, &shared.neighbors, cx);
+            }
+        }
+    }
+
+    /// The application has received a rumor. Another node may have asked for that already.
+    pub(super) fn on_delivered(&mut self, key: Key, shared: &Shared, cx: &mut Cx<'_>) {
+        if let Some(question) = self.questions.get_mut(&key) {
+            question.unreported.push(shared.own.node);
+            question.answer(&mut self.alarm, &shared.neighbors, cx);
+        }
+    }
+
+    /// Repeats the own questions that are due, and sends the answers that have waited long enough.
+    pub(crate) fn on_timer(
+        &mut self,
+        mut membership: Option<&mut Membership>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let now = cx.now();
+        self.alarm.on_fired();
+
+        let due = self.followed.iter().filter(|(_, followed)| followed.ask_at <= now);
+        let due: Vec<u64> = due.map(|(sequence, _)| *sequence).collect();
+        for sequence in due {
+            self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
+            // Members may have joined or left.
+            self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
+        }
+
+        for question in self.questions.values_mut() {
+            if question.answer_at.is_some_and(|at| at <= now) {
+                question.answer(&mut self.alarm, &shared.neighbors, cx);
+            }
+        }
+
+        if let Some(next) = self.next_due() {
+            self.alarm.set(next, cx);
+        }
+    }
+
+    /// Forgets questions that are no longer repeated.
+    pub(super) fn expire(&mut self, now: Time) {
+        self.questions.retain(|_, question| now.since(question.asked) < QUESTION_AGE);
+    }
+
+    pub(super) fn check_invariants(&self, shared: &Shared) {
+        assert!(self.followed.len() <= FOLLOWED_MAX, "the number of followed rumors is limited");
+        assert!(self.questions.len() <= QUESTIONS_MAX, "the number of questions is limited");
+
+        if let Some((sequence, _)) = self.followed.last_key_value() {
+            assert!(*sequence < shared.store.own_end(), "only published rumors are followed");
+            assert!(self.alarm.is_set(), "a followed rumor has a next round");
+        }
+
+        for question in self.questions.values().take(CHECKED_MAX) {
+            let is_waiting = question.answer_at.is_some();
+            assert_eq!(is_waiting, !question.unreported.is_empty(), "receivers have a deadline");
+            assert!(!is_waiting || self.alarm.is_set(), "a delayed answer has a timer");
+        }
+    }
+
+    /// Asks which of the nodes that are alive now have received an own rumor.
+    fn begin_round(
+        &mut self,
+        sequence: u64,
+        membership: Option<&mut Membership>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let Some(followed) = self.followed.get_mut(&sequence) else { return };
+        let live = match &membership {
+            Some(membership) => membership.members().announced().collect(),
+            None => shared.neighbors.active_ids().collect(),
+        };
+        followed.begin_round(live, cx.now());
+
+        let inquiry = Inquiry { origin: shared.own, sequence, round: followed.round, hops: 1 };
+        ask(inquiry, 0, None, membership, shared, cx);
+        self.alarm.set(followed.ask_at, cx);
+    }
+
+    /// Reports to the application how many nodes have received an own rumor, and which have not.
+    fn report_coverage(
+        &mut self,
+        sequence: u64,
+        membership: Option<&Membership>,
+        neighbors: &NeighborTable,
+        cx: &mut Cx<'_>,
+    ) {
+        let Some(followed) = self.followed.get_mut(&sequence) else { return };
+
+        // The publisher does not have to wait for nodes that are gone. With more missing nodes, it
+        // has to wait anyway.
+        if followed.missing.len() <= MISSING_MAX {
+            followed.missing.retain(|id| match membership {
+                Some(membership) => membership.members().is_live(*id),
+                None => neighbors.is_active(*id),
+            });
+        }
+
+        cx.emit(Event::HeardBy {
+            sequence,
+            heard: followed.received.len(),
+            lacking: followed.missing.len(),
+            missing: followed.missing.iter().take(MISSING_MAX).copied().collect(),
+        });
+    }
+
+    /// When the next round or answer is due.
+    fn next_due(&self) -> Option<Time> {
+        let rounds = self.followed.values().map(|followed| followed.ask_at);
+        let answers = self.questions.values().filter_map(|question| question.answer_at);
+        rounds.chain(answers).min()
+    }
+}
+
+impl Followed {
+    fn new(own: NodeId, now: Time) -> Self {
+        Self { received: BTreeSet::from([own]), missing: BTreeSet::new(), round: 0, ask_at: now }
+    }
+
+    fn begin_round(&mut self, live: BTreeSet<NodeId>, now: Time) {
+        self.missing = live;
+        self.missing.retain(|id| !self.received.contains(id));
+
+        let delay = ASK_AGAIN * (1 << self.round.min(8));
+        self.ask_at = now + delay.min(ASK_AGAIN_MAX);
+        self.round = self.round.saturating_add(1);
+    }
+
+    /// Returns whether any of these receivers is new.
+    fn add_receivers(&mut self, receivers: Vec<NodeId>) -> bool {
+        let before = self.received.len();
+
+        for node in receivers.into_iter().take(RECEIVERS_MAX.saturating_sub(before)) {
+            self.received.insert(node);
+            self.missing.remove(&node);
+        }
+
+        self.received.len() > before
+    }
+}
+
+impl Question {
+    /// Adds the receivers that a node has listed. Returns whether they answer this question.
+    fn add_receivers(&mut self, from: NodeId, inquiry: Inquiry, mut nodes: Vec<NodeId>) -> bool {
+        if self.inquiry.hops + 1 != inquiry.hops {
+            return false; // The question has taken another path since.
+        }
+
+        if self.inquiry.round == inquiry.round {
+            self.awaited.remove(&from);
+        }
+
+        nodes.truncate(NAMED_MAX);
+        self.unreported.append(&mut nodes);
+        true
+    }
+
+    /// Reports new receivers to the node that has asked. Waits for further ones until all asked
+    /// nodes have answered, a message is full, or [`GATHER`] has passed.
+    fn answer(&mut self, alarm: &mut Alarm, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        if !neighbors.is_active(self.from) {
+            // The question itself is kept, so that it cannot circulate.
+            self.unreported.clear();
+            self.answer_at = None;
+        }
+        if self.unreported.is_empty() {
+            return;
+        }
+
+        let answer_at = *self.answer_at.get_or_insert(cx.now() + GATHER);
+        let expects_more = !self.awaited.is_empty() && self.unreported.len() < NAMED_MAX;
+        if expects_more && cx.now() < answer_at {
+            alarm.set(answer_at, cx);
+            return;
+        }
+
+        self.answer_at = None;
+        for nodes in core::mem::take(&mut self.unreported).chunks(NAMED_MAX) {
+            cx.send(self.from, Message::Hearers { inquiry: self.inquiry, nodes: nodes.to_vec() });
+        }
+    }
+}
+
+/// Sends a question to the nodes that would get the rumor from this one. Returns these nodes.
+fn ask(
+    inquiry: Inquiry,
+    level: u8,
+    from: Option<NodeId>,
+    membership: Option<&mut Membership>,
+    shared: &Shared,
+    cx: &mut Cx<'_>,
+) -> BTreeSet<NodeId> {
+    let delegates = match (shared.config.strategy, membership) {
+        (Strategy::Tree, Some(membership)) => membership.delegates(level, &shared.neighbors),
+        (Strategy::Direct, _) if inquiry.origin != shared.own => Arc::default(),
+        (Strategy::Tree | Strategy::Rumor { .. } | Strategy::Direct, _) => {
+            let others = shared.neighbors.active_ids().filter(|peer| Some(*peer) != from);
+            Arc::new([Delegates { level: LEVELS, to: others.collect() }])
+        }
+    };
+
+    for Delegates { level, to } in &*delegates {
+        send_shared(to, Message::WhoHeard { inquiry, level: *level }, cx);
+    }
+    delegates.iter().flat_map(|delegates| delegates.to.iter().copied()).collect()
+}

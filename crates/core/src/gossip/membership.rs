@@ -1,0 +1,612 @@
+//! Joined networks: the member table, and what a node derives from it.
+//!
+//! Nodes do not agree on the table. Equal tables give matching results, and a wrong table only
+//! costs a repair. [`Membership`] merges records into the table, and connects these parts:
+//!
+//! | part | what it knows |
+//! | --- | --- |
+//! | `detector`, with `watch` | the watcher of this node, and the members that are silent |
+//! | `delegation` | the members that get a rumor from this node, and the rumors that they got |
+//! | `topology` | which links this node needs |
+//! | `links` | which links it has requested, and which of them are down |
+//! | `contact` | the node through which it joins |
+//! | `pacing` | how often it compares with neighbours |
+//! | `members`, with `table` and `identity` | the records of all members |
+
+mod contact;
+mod delegation;
+mod detector;
+mod identity;
+mod links;
+mod members;
+mod pacing;
+mod table;
+mod topology;
+mod watch;
+
+use super::{
+    Event, Member, MemberState, Message, Origin, Rumor, Timer,
+    effects::{Cx, send_shared},
+    neighbors::NeighborTable,
+    prefix::LEVELS,
+    shared::Shared,
+    store::Store,
+};
+use crate::{
+    id::{Name, NodeId},
+    time::Time,
+};
+use alloc::{string::String, sync::Arc, vec::Vec};
+use contact::Contact;
+use core::time::Duration;
+pub(super) use delegation::Delegates;
+use delegation::Delegation;
+use detector::Detector;
+pub(super) use detector::{answer_ping, relay_ack};
+use links::Links;
+pub(super) use members::Members;
+use members::Refutation;
+use pacing::{ALERT_INTERVAL, Pacing};
+pub use table::Roster;
+use topology::Topology;
+
+/// Maximum number of member records in a message.
+pub(super) const RECORDS_MAX: usize = 512;
+
+/// The state of a node in a joined network.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Membership {
+    detector: Detector,
+    delegation: Delegation,
+    topology: Topology,
+    links: Links,
+    contact: Contact,
+    pacing: Pacing,
+    members: Members,
+}
+
+impl Membership {
+    pub(super) fn new(own: Member, known: &[(Name, String)], anti_entropy: Duration) -> Self {
+        Self {
+            detector: Detector::new(anti_entropy),
+            delegation: Delegation::default(),
+            topology: Topology::new(),
+            links: Links::default(),
+            contact: Contact::default(),
+            pacing: Pacing::default(),
+            members: Members::new(own, known),
+        }
+    }
+
+    /// Replaces the table with the one of a simulated network, and adapts the fan-out to it.
+    pub(super) fn use_roster(&mut self, roster: &Roster, latency: Duration) {
+        self.members.use_roster(roster);
+        self.topology.adapt_width(latency);
+    }
+
+    pub(super) fn start(&mut self, cx: &mut Cx<'_>) {
+        self.detector.start(&self.members, cx);
+        if self.members.live().len() > 1 {
+            self.relink_soon(cx);
+        }
+    }
+
+    pub(super) fn members(&self) -> &Members {
+        &self.members
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let me = self.members.me();
+        assert!(!self.links.is_wanted(me), "a node wants no link to itself");
+        assert_ne!(self.contact.id(), Some(me), "a node is not its own contact");
+
+        self.detector.check_invariants(&self.members);
+        self.delegation.check_invariants();
+        self.topology.check_invariants();
+        self.links.check_invariants();
+        self.members.check_invariants();
+    }
+
+    // ---- Joining and leaving ----
+
+    pub(super) fn is_joining(&self) -> bool {
+        self.contact.id().is_some()
+    }
+
+    /// Joins the network of this node.
+    pub(super) fn join(
+        &mut self,
+        name: Name,
+        address: String,
+        neighbors: &NeighborTable,
+        cx: &mut Cx<'_>,
+    ) {
+        let id = name.id();
+        if id == self.members.me() {
+            // The address is the one of this node, or belongs to an older process of the same name.
+            return cx.emit(Event::NameTaken { address });
+        }
+        if neighbors.is_active(id) && !self.members.has_left(id) {
+            return; // Their member tables are compared already.
+        }
+
+        if self.members.correct_address(id, &address) {
+            self.links.request_again(id);
+        }
+        self.contact.begin(name.clone(), address.clone());
+
+        if self.links.is_wanted(id) {
+            cx.emit(Event::LinkWanted { name, address });
+        }
+        self.relink(neighbors, cx); // The link that was used to ask for the name may still be up.
+    }
+
+    /// A neighbour has sent its member table, or has the same one. This may complete joining.
+    ///
+    /// Only the contact completes it, because other neighbours may have joined through this node.
+    /// The contact must be alive in the table: one that has left may never have been in the
+    /// network, and one whose record was lost would be forgotten.
+    pub(super) fn on_table_complete(&mut self, from: NodeId, cx: &mut Cx<'_>) {
+        if self.contact.id() == Some(from) && self.members.get(from).is_some_and(Member::is_alive) {
+            self.contact.complete(from, cx.now());
+            self.relink_soon(cx);
+        }
+    }
+
+    pub(super) fn leave(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        self.members.leave();
+
+        let own = self.members.own().clone();
+        self.spread(0, &[own], neighbors, cx);
+    }
+
+    /// An operator knows that this former member does not return. It counts as departed everywhere,
+    /// until it announces itself again.
+    pub(super) fn forget(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
+        if !self.members.is_gone(peer, &shared.neighbors) {
+            return;
+        }
+
+        // The record is spread even if it was known here: comparisons cover only live members.
+        let left = self.declare(&[peer], MemberState::Left, shared, cx);
+        self.spread(0, &left, &shared.neighbors, cx);
+    }
+
+    // ---- Records ----
+
+    /// Merges records and forwards the new ones. Level [`LEVELS`] marks a part of a member table.
+    /// `name_stream` gets rumor 0 of each stream that has waited for the name of its member.
+    pub(super) fn on_members(
+        &mut self,
+        from: NodeId,
+        level: u8,
+        mut records: Vec<Member>,
+        shared: &mut Shared,
+        cx: &mut Cx<'_>,
+        mut name_stream: impl FnMut(Rumor, &mut Shared, &mut Cx<'_>),
+    ) {
+        let is_table = level == LEVELS;
+        let is_full = records.len() >= RECORDS_MAX;
+
+        records.retain(|member| {
+            if !self.merge(member, shared, cx) {
+                return false;
+            }
+
+            if member.is_alive() && shared.store.lacks_record(member.origin()) {
+                name_stream(member.stream_record(), shared, cx);
+            }
+            self.relink_soon(cx);
+            true
+        });
+        let news = records;
+
+        let has_more = is_full && !news.is_empty();
+        if is_table && let Some(delay) = self.links.await_table(from, has_more) {
+            cx.set_timer(Timer::Relink, delay);
+        }
+
+        if !news.is_empty() {
+            self.spread(level, &news, &shared.neighbors, cx);
+            self.alert(shared, cx);
+        }
+
+        if is_table {
+            self.on_table_complete(from, cx);
+        }
+    }
+
+    /// Marks a new stream as ended if its instance is not running, so that it can be retired.
+    pub(super) fn note_stream(&self, origin: Origin, store: &mut Store) {
+        if !self.members.instance(origin).is_some_and(Member::is_alive) {
+            store.note_ended(origin);
+        }
+    }
+
+    /// Marks members as dead or departed. Returns their new records.
+    fn declare(
+        &mut self,
+        ids: &[NodeId],
+        state: MemberState,
+        shared: &mut Shared,
+        cx: &mut Cx<'_>,
+    ) -> Vec<Member> {
+        let known = ids.iter().filter_map(|id| self.members.get(*id));
+        let records: Vec<Member> = known.map(|known| Member { state, ..known.clone() }).collect();
+
+        for member in &records {
+            if self.merge(member, shared, cx) {
+                self.relink_soon(cx);
+            }
+        }
+        records
+    }
+
+    /// Adds a record to the table. Returns whether it has changed, so that the links must follow.
+    fn merge(&mut self, member: &Member, shared: &mut Shared, cx: &mut Cx<'_>) -> bool {
+        if self.members.is_impossible(member) {
+            shared.ignore();
+            return false;
+        }
+
+        if member.id() == self.members.me() {
+            if self.members.dispute(member) {
+                self.alert(shared, cx);
+            }
+            return false;
+        }
+
+        if self.members.has_no_room_for(member) {
+            if self.gives_way_to(member, cx.now()) {
+                self.members.leave();
+                cx.emit(Event::NetworkFull);
+            }
+            return false;
+        }
+
+        if !self.members.is_newer(member) {
+            return false;
+        }
+
+        let replaced = self.members.replace(member);
+        self.delegation.reset();
+        for id in replaced.forgotten {
+            self.links.forget(id);
+        }
+
+        self.on_member_changed(member, replaced.before.as_ref(), shared, cx);
+        note_instances(member, replaced.before.as_ref(), &mut shared.store);
+        true
+    }
+
+    /// Whether this node leaves a full network to make room for `other`, which started earlier.
+    /// Only a node that has just joined does so. Otherwise the tables would differ forever.
+    fn gives_way_to(&self, other: &Member, now: Time) -> bool {
+        let own = self.members.own();
+        self.contact.is_recent(now) && own.is_alive() && own.life > other.life
+    }
+
+    /// Reacts to a record that has changed the member table.
+    fn on_member_changed(
+        &mut self,
+        member: &Member,
+        before: Option<&Member>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        let id = member.id();
+        let was_alive = before.is_some_and(Member::is_alive);
+        let is_dead = member.state == MemberState::Dead;
+
+        if member.is_alive() {
+            self.links.on_announced(id, cx.now());
+        }
+
+        let has_moved = before.is_some_and(|before| before.address != member.address);
+        if has_moved && self.links.is_wanted(id) {
+            let address = member.address.clone();
+            cx.emit(Event::LinkWanted { name: member.name.clone(), address });
+        }
+
+        if member.is_alive() != was_alive {
+            cx.emit(Event::Member(member.clone()));
+        }
+        if was_alive && self.needs_contact_after(member, cx.now()) {
+            cx.emit(Event::ContactWanted);
+        }
+
+        if is_dead && shared.neighbors.is_active(id) {
+            // It still has a link, so let it refute the record.
+            cx.send(id, Message::Members { level: LEVELS, members: alloc::vec![member.clone()] });
+        }
+        if is_dead && was_alive {
+            self.delegation.redirect(id, &self.members, shared, cx);
+            self.detector.on_death(&self.members, &shared.neighbors, cx);
+        }
+    }
+
+    /// Whether this record takes away the only other member, or the former contact.
+    fn needs_contact_after(&self, member: &Member, now: Time) -> bool {
+        let is_alone = self.members.live().len() == 1;
+        let was_contact = self.contact.recently_joined_through(now) == Some(member.id());
+        !self.is_joining() && (is_alone || was_contact && !member.is_alive())
+    }
+
+    /// Forwards records like a rumor of this level.
+    fn spread(&mut self, level: u8, news: &[Member], neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        for Delegates { level, to } in &*self.delegates(level, neighbors) {
+            for part in news.chunks(RECORDS_MAX) {
+                send_shared(to, Message::Members { level: *level, members: part.to_vec() }, cx);
+            }
+        }
+    }
+
+    // ---- Prefix delegation ----
+
+    /// Sends a rumor to the members that forward it.
+    pub(super) fn delegate(
+        &mut self,
+        rumor: &Rumor,
+        level: u8,
+        neighbors: &NeighborTable,
+        cx: &mut Cx<'_>,
+    ) {
+        let delegates = self.delegates(level, neighbors);
+        self.delegation.send(rumor, &delegates, cx);
+        self.pacing.on_forwarded(cx.now());
+    }
+
+    /// The members that get a message of this level from this node.
+    pub(super) fn delegates(&mut self, level: u8, neighbors: &NeighborTable) -> Arc<[Delegates]> {
+        let width = self.topology.width();
+        self.delegation.delegates(level, width, &self.members, &self.links, neighbors)
+    }
+
+    /// Discards the cached delegates, because a link goes up or down.
+    pub(super) fn reset_routes(&mut self) {
+        self.delegation.reset();
+    }
+
+    // ---- Links ----
+
+    /// A link is up: both ends compare their member tables.
+    pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.contact.end_search();
+        self.links.on_up(peer);
+
+        if !self.members.is_live(peer) {
+            // One of the two is new to the other.
+            let members = alloc::vec![self.members.own().clone()];
+            cx.send(peer, Message::Members { level: 0, members });
+        }
+
+        cx.send(peer, self.members.report(None, self.watcher() == Some(peer)));
+        self.relink_soon(cx);
+    }
+
+    /// A link is down. If it is wanted, other members take the place of this one.
+    pub(super) fn on_link_down(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
+        self.detector.forget(peer);
+
+        if self.links.is_wanted(peer) {
+            self.links.on_down(peer, cx.now());
+            self.delegation.redirect(peer, &self.members, shared, cx);
+            self.alert(shared, cx);
+            self.relink_soon(cx);
+        }
+    }
+
+    /// The driver reports the median latency, which determines the fan-out.
+    pub(super) fn on_latency(&mut self, latency: Duration, cx: &mut Cx<'_>) {
+        if !self.topology.count_sample() {
+            return;
+        }
+
+        self.detector.set_latency(latency);
+        if self.topology.adapt_width(latency) {
+            self.delegation.reset();
+            self.relink_soon(cx);
+        }
+    }
+
+    /// Adapts the links to the member table.
+    pub(super) fn relink(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        let is_linked = |id| neighbors.is_active(id);
+        let mut needed = self.topology.needed_links(&self.members, &self.links, is_linked);
+        needed.extend(self.contact.id());
+
+        let change = self.links.change(needed, is_linked, cx.now());
+        self.delegation.reset();
+
+        for id in change.removed {
+            cx.emit(Event::LinkUnwanted(id));
+        }
+        for id in change.added {
+            // For the contact, the table may be out of date.
+            let known = self.contact.address(id).or_else(|| self.members.address(id));
+            let (name, address) = known.expect("links lead to known members");
+            cx.emit(Event::LinkWanted { name, address });
+        }
+
+        if change.needs_replacements {
+            self.relink_soon(cx);
+        }
+        self.detector.choose_watcher(&self.members, neighbors, cx);
+    }
+
+    fn relink_soon(&mut self, cx: &mut Cx<'_>) {
+        if let Some(delay) = self.links.schedule(cx.now()) {
+            cx.set_timer(Timer::Relink, delay);
+        }
+    }
+
+    // ---- Silent members ----
+
+    pub(super) fn watcher(&self) -> Option<NodeId> {
+        self.detector.watcher()
+    }
+
+    /// Whether this member has missed a ping.
+    pub(super) fn is_unresponsive(&self, id: NodeId) -> bool {
+        self.detector.is_unresponsive(id)
+    }
+
+    /// Notes a sign of life from a member.
+    pub(super) fn note_alive(&mut self, id: NodeId, now: Time) {
+        self.detector.note_alive(id, now);
+    }
+
+    /// Starts or stops expecting reports from a member.
+    pub(super) fn expect_reports(&mut self, from: NodeId, expected: bool, now: Time) {
+        self.detector.expect_reports(from, expected, now);
+    }
+
+    /// Reports to the watcher, pings silent members, and declares those dead that never answer.
+    pub(super) fn on_watch(&mut self, shared: &mut Shared, cx: &mut Cx<'_>) {
+        let is_report_due = self.detector.on_timer(cx.now());
+        if is_report_due {
+            let with_rumors = self.pacing.reports_rumors(cx.now());
+            let rumors = if with_rumors { Some(shared.store.hash()) } else { None };
+            self.detector.report(rumors, &self.members, &shared.neighbors, cx);
+        }
+
+        let width = self.topology.width();
+        let dead = self.detector.ping_suspects(width, &self.members, &shared.neighbors, cx);
+        if !dead.is_empty() {
+            let news = self.declare(&dead, MemberState::Dead, shared, cx);
+            self.spread(0, &news, &shared.neighbors, cx);
+            self.alert(shared, cx);
+        }
+
+        for id in dead {
+            self.detector.suspect_next(id, &self.members, &shared.neighbors, cx.now());
+        }
+        self.detector.arm(cx);
+    }
+
+    /// A member has answered a ping of this node, directly or through a helper.
+    pub(super) fn on_ack(&mut self, member: NodeId, cx: &mut Cx<'_>) {
+        self.detector.note_alive(member, cx.now());
+
+        if self.links.on_reachable(member, cx.now()) {
+            self.delegation.reset();
+            self.relink_soon(cx);
+        }
+    }
+
+    // ---- Unreachable members ----
+
+    /// The machine of this peer has refused a connection.
+    pub(super) fn on_absent(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
+        if self.members.is_live(peer) && self.links.on_refused(peer) {
+            // At the end of this batch, because many members may have died together.
+            shared.compare_after(Duration::ZERO, cx);
+        }
+    }
+
+    /// Reports dead members, refutes wrong claims about this node, and looks for lost members. Runs
+    /// with each regular comparison. Returns the time until the next check, if it is needed soon.
+    pub(super) fn check_members(
+        &mut self,
+        shared: &mut Shared,
+        cx: &mut Cx<'_>,
+    ) -> Option<Duration> {
+        let now = cx.now();
+        if self.has_lost_contact(&shared.neighbors, now) {
+            self.contact.give_up();
+            cx.emit(Event::ContactWanted);
+            self.relink_soon(cx);
+        }
+
+        let mut news = Vec::new();
+        match self.members.refute() {
+            Some(Refutation::Record(own)) => news.push(own),
+            Some(Refutation::NameTaken { address }) => cx.emit(Event::NameTaken { address }),
+            None => {}
+        }
+
+        // If this check is late, messages from others are late as well.
+        self.links.expire(shared.comparison_delay(now), now);
+
+        // A node without neighbours is probably cut off itself, so it reports no deaths.
+        let is_alone = shared.neighbors.is_alone();
+        if !is_alone && !self.members.is_fixed() {
+            let overdue = self.links.overdue(self.members.live(), now);
+            news.extend(self.declare(&overdue.dead, MemberState::Dead, shared, cx));
+            self.ask_about(&overdue.unreachable, &shared.neighbors, cx);
+        }
+
+        if !news.is_empty() {
+            self.spread(0, &news, &shared.neighbors, cx);
+            self.alert(shared, cx);
+        }
+        self.look_for_members(is_alone, cx);
+
+        let next_comparison = self.pacing.alert_interval(cx);
+        next_comparison.into_iter().chain(self.links.next_answer(now)).min()
+    }
+
+    /// Whether the contact cannot be reached, or has left.
+    fn has_lost_contact(&self, neighbors: &NeighborTable, now: Time) -> bool {
+        let Some(id) = self.contact.id() else { return false };
+        self.links.is_overdue(id, now) || neighbors.is_active(id) && self.members.has_left(id)
+    }
+
+    /// Asks all neighbours to ping these members: this is rare, and few may have a link to them.
+    fn ask_about(&mut self, unreachable: &[NodeId], neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        self.links.await_answers(unreachable, cx.now() + self.detector.ping_timeout());
+
+        for id in unreachable {
+            detector::ping(*id, usize::MAX, self.topology.width(), &self.members, neighbors, cx);
+        }
+    }
+
+    /// Dials former members. Asks for another contact if no member can be reached: all may have
+    /// left, and new members do not know this node.
+    fn look_for_members(&mut self, is_alone: bool, cx: &mut Cx<'_>) {
+        let is_cut_off = is_alone
+            && !self.members.is_fixed()
+            && self.links.is_cut_off(self.members.live(), cx.now());
+        if is_cut_off && self.contact.begin_search() {
+            cx.emit(Event::ContactWanted);
+        }
+
+        if self.topology.choose_probes(&self.members, cx) {
+            self.relink_soon(cx);
+        }
+    }
+
+    // ---- The pace of comparisons ----
+
+    /// Whether neighbours compare more often now.
+    pub(super) fn is_alert(&self, now: Time) -> bool {
+        self.pacing.is_alert(now)
+    }
+
+    /// Whether the comparison of rumors, which is due after each `interval`, has to wait.
+    pub(super) fn postpones(&mut self, interval: Duration, now: Time) -> bool {
+        self.pacing.postpones(interval, self.watcher().is_some(), now)
+    }
+
+    /// Compares with neighbours more often for a while, because members or links have changed.
+    fn alert(&mut self, shared: &mut Shared, cx: &mut Cx<'_>) {
+        if self.pacing.alert(cx.now()) {
+            shared.compare_after(ALERT_INTERVAL, cx);
+        }
+    }
+}
+
+/// Tells the store which instance of a member is running, and which has ended.
+fn note_instances(member: &Member, before: Option<&Member>, store: &mut Store) {
+    if let Some(before) = before
+        && before.life != member.life
+    {
+        store.note_ended(before.origin());
+    }
+
+    if member.is_alive() {
+        store.note_running(member.origin());
+    } else {
+        store.note_ended(member.origin());
+    }
+}

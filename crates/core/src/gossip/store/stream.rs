@@ -1,0 +1,160 @@
+//! The stream of one origin, and its retained rumors.
+
+use crate::{
+    gossip::{
+        Content, Origin, RANGES_MAX, Range, Rumor, WANT_BYTES, WANT_RUMORS, sequences::SequenceSet,
+    },
+    id::{Name, NodeId, hash_words},
+    time::Time,
+};
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+
+/// The overhead that each retained rumor counts for, so that empty rumors are limited too.
+pub(crate) const RUMOR_COST: usize = 64;
+
+/// The rumors of one origin that a node knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Stream {
+    pub(super) known: SequenceSet,
+    /// From the record, or a placeholder.
+    pub(super) name: Option<Name>,
+    /// Boxed, because most look-ups only need the numbers.
+    pub(super) retained: BTreeMap<u64, Box<Retained>>,
+    pub(super) is_retired: bool,
+    /// The hash in the hash tree, and whether it is out of date.
+    pub(super) hash: u64,
+    has_changed: bool,
+    /// All rumors that count as known but have never arrived are in this range.
+    given_up: Option<(u64, u64)>,
+}
+
+/// A retained rumor, and how it arrived.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Retained {
+    pub(crate) rumor: Rumor,
+    pub(crate) arrived: Time,
+    /// The neighbour that sent it. None for own rumors.
+    pub(crate) from: Option<NodeId>,
+    /// The neighbours that were asked for it.
+    pub(crate) asked: Vec<NodeId>,
+    /// Set if it was requested because the tree had not delivered it, and still has not.
+    pub(crate) overdue: Option<Overdue>,
+    /// Whether rumor mongering still pushes it.
+    pub(crate) is_hot: bool,
+    /// Prefix delegation: this node has forwarded it to the members that share this many digits.
+    pub(crate) level: u8,
+}
+
+/// A rumor that the tree should have delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Overdue {
+    pub(crate) since: Time,
+    /// The neighbour whose link joined the tree because of it.
+    pub(crate) grafted: Option<NodeId>,
+}
+
+/// The answer to a request.
+#[derive(Default)]
+pub(crate) struct Answer<'a> {
+    /// The retained rumors, up to a limit.
+    pub(crate) rumors: Vec<&'a Rumor>,
+    /// The ranges that are known, but no longer retained.
+    pub(crate) forgotten: Vec<Range>,
+    bytes: usize,
+}
+
+impl Stream {
+    /// Whether neighbours compare this stream.
+    pub(super) fn is_listed(&self, lists_records: bool) -> bool {
+        !self.is_retired && (lists_records || self.known.end() > 1)
+    }
+
+    /// The retained rumors, without the record.
+    pub(super) fn user_rumors(&self) -> impl Iterator<Item = &Retained> {
+        self.retained.range(1..).map(|(_, retained)| &**retained)
+    }
+
+    /// Marks the hash as out of date, and lists the stream in `changed` once.
+    pub(super) fn change(&mut self, origin: Origin, changed: &mut Vec<Origin>) {
+        if !self.has_changed {
+            self.has_changed = true;
+            changed.push(origin);
+        }
+    }
+
+    /// Brings the hash up to date. A stream that is not compared has the hash 0.
+    pub(super) fn rehash(&mut self, origin: Origin, lists_records: bool) {
+        self.has_changed = false;
+        self.hash = if self.is_listed(lists_records) { hash(origin, &self.known) } else { 0 };
+    }
+
+    pub(super) fn give_up(&mut self, first: u64, last: u64) {
+        let (lowest, highest) = self.given_up.unwrap_or((first, last));
+        self.given_up = Some((lowest.min(first), highest.max(last)));
+    }
+
+    /// Whether this rumor may have been given up. The range also covers rumors that have arrived.
+    pub(super) fn may_be_given_up(&self, sequence: u64) -> bool {
+        let content = self.retained.get(&sequence).map(|retained| &retained.rumor.content);
+        let has_arrived = matches!(content, Some(Content::User { .. }));
+
+        !has_arrived
+            && self.given_up.is_some_and(|(first, last)| (first..=last).contains(&sequence))
+    }
+
+    /// Adds a requested range of this stream to an answer, until that is full.
+    pub(super) fn answer<'a>(&'a self, range: Range, answer: &mut Answer<'a>) {
+        let end = range.last.saturating_add(1).min(self.known.end());
+        let mut next = range.first;
+        let mut retained = self.retained.range(next.min(end)..end).peekable();
+
+        while next < end && !answer.is_full() {
+            if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence == next) {
+                answer.bytes += found.rumor.payload_bytes();
+                answer.rumors.push(&found.rumor);
+                next += 1;
+                continue;
+            }
+
+            let gap_end = retained.peek().map_or(end, |(sequence, _)| **sequence);
+            let (is_known, last) = self.known.span(next);
+            let last = last.min(gap_end - 1);
+
+            if is_known && answer.forgotten.len() < RANGES_MAX {
+                answer.forgotten.push(Range { origin: range.origin, first: next, last });
+            }
+            next = last + 1;
+        }
+    }
+}
+
+impl Retained {
+    /// Creates the entry of a rumor that no neighbour has sent.
+    pub(crate) fn new(rumor: Rumor, level: u8, arrived: Time) -> Self {
+        Self { rumor, arrived, from: None, asked: Vec::new(), overdue: None, is_hot: false, level }
+    }
+}
+
+impl Answer<'_> {
+    fn is_full(&self) -> bool {
+        self.rumors.len() >= WANT_RUMORS || self.bytes >= WANT_BYTES
+    }
+}
+
+/// The number of bytes that a rumor counts for while it is retained.
+pub(super) fn cost(rumor: &Rumor) -> usize {
+    match &rumor.content {
+        Content::Record { .. } => RUMOR_COST,
+        Content::User { topic, payload } | Content::Piece { topic, payload, .. } => {
+            let topic_bytes = if topic.is_default() { 0 } else { topic.as_str().len() };
+            RUMOR_COST + payload.len() + topic_bytes
+        }
+    }
+}
+
+fn hash(origin: Origin, known: &SequenceSet) -> u64 {
+    let instance = origin.life.0;
+    let head = [origin.node.raw(), instance as u64, (instance >> 64) as u64, known.up_to()];
+    let beyond = known.beyond().iter().flat_map(|(first, last)| [*first, *last]);
+    hash_words(head.into_iter().chain(beyond))
+}
