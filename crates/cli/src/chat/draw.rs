@@ -44,7 +44,7 @@ fn hint_line(page: &Page) -> Line<'static> {
 
 fn draw_input(input: &Input, frame: &mut Frame<'_>, area: Rect) {
     let [prompt, typed] = Layout::horizontal([Length(PROMPT.len() as u16), Fill(1)]).areas(area);
-    frame.render_widget(PROMPT, prompt);
+    frame.render_widget(Line::from(PROMPT), prompt);
 
     // A long input scrolls sideways, so that the cursor stays visible.
     let scroll = input.visual_scroll(typed.width.saturating_sub(1).into());
@@ -240,7 +240,10 @@ mod tests {
         let (mut page, _sent) = page();
         page.on_update(Update::Delivered(message(1, "web2", &"long 世界 ".repeat(2000))));
         type_in(&mut page, &"wide 世界 ".repeat(20));
-        for (width, height) in [(1, 1), (2, 2), (5, 3), (7, 4), (8, 5), (80, 24), (300, 100)] {
+
+        let empty = [(0, 0), (80, 0), (1, 0), (0, 24)];
+        let usable = [(1, 1), (2, 2), (5, 3), (7, 4), (8, 5), (80, 24), (300, 100)];
+        for (width, height) in empty.into_iter().chain(usable) {
             assert_eq!(drawn(&mut page, width, height).len(), usize::from(height));
             press(&mut page, KeyCode::PageUp);
             drawn(&mut page, width, height);

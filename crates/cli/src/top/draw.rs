@@ -230,7 +230,7 @@ mod tests {
 
         page.snapshot.locks[0].lock = "long".repeat(30);
         assert!(drawn(&page, 80, 24)[8].ends_with(" - 2 here, web2"));
-        for (width, height) in [(1, 1), (3, 2), (10, 5), (200, 60)] {
+        for (width, height) in [(0, 0), (80, 0), (0, 24), (1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), usize::from(height));
         }
     }
