@@ -21,6 +21,8 @@ use tokio::sync::mpsc::{Receiver, channel};
 const EVENTS_MAX: usize = 1024;
 /// Longer texts are truncated.
 const CHARS_MAX: usize = 4096;
+/// Requests the emoji form of the preceding character, as in ❤️.
+const EMOJI_SELECTOR: char = '\u{fe0f}';
 
 /// Full-screen mode. Dropping this value restores the terminal, also after a panic.
 pub(crate) struct Screen {
@@ -99,12 +101,17 @@ fn restore() {
 
 /// Makes a text of another node safe to draw, and limits its length.
 pub(crate) fn sanitize(text: &str) -> String {
+    let safe = |text| without_emoji_selectors(&output::escape(text));
     match text.char_indices().nth(CHARS_MAX) {
-        None => output::escape(text),
-        Some((end, _)) => {
-            format!("{}… ({} bytes more)", output::escape(&text[..end]), text.len() - end)
-        }
+        None => safe(text),
+        Some((end, _)) => format!("{}… ({} bytes more)", safe(&text[..end]), text.len() - end),
     }
+}
+
+/// Removes U+FE0F. ratatui prints such an emoji and also the cell that it covers, which shifts the
+/// rest of the row on a terminal that draws the emoji two columns wide.
+pub(crate) fn without_emoji_selectors(text: &str) -> String {
+    text.replace(EMOJI_SELECTOR, "")
 }
 
 /// Lists names of other nodes, safe to draw and separated by commas.

@@ -4,7 +4,7 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
-use crate::screen::sanitize;
+use crate::screen::{sanitize, without_emoji_selectors};
 use ratatui::text::Line;
 use roundelay_client::api::v1::{self, delivery::Kind};
 use std::{
@@ -292,7 +292,8 @@ impl Conversation {
         width: usize,
         height: usize,
     ) -> Option<u64> {
-        let text = text.to_lowercase();
+        // The messages are stored as they are drawn.
+        let text = without_emoji_selectors(text).to_lowercase();
         let before = self.found.filter(|_| again).unwrap_or(self.end());
         let (number, position) = (self.first..before).rev().find_map(|number| {
             let Item::Message(message) = self.item(number)? else { return None };

@@ -1,7 +1,7 @@
 //! Draws a chat.
 
 use super::page::Page;
-use crate::screen::line::title;
+use crate::screen::{line::title, without_emoji_selectors};
 use ratatui::{
     Frame,
     layout::{
@@ -25,7 +25,7 @@ pub(super) fn draw(page: &mut Page, frame: &mut Frame<'_>) {
     frame.render_widget(title(&page.presence(), top.width.into()), top);
     draw_conversation(page, frame, conversation);
     frame.render_widget(hint_line(page), hint);
-    draw_input(&page.input, frame, input);
+    draw_input(&shown_input(&page.input), frame, input);
 }
 
 fn draw_conversation(page: &mut Page, frame: &mut Frame<'_>, area: Rect) {
@@ -40,6 +40,13 @@ fn hint_line(page: &Page) -> Line<'static> {
     let (is_important, text) = page.hint();
     let line = Line::from(text);
     if is_important { line.bold() } else { line.dim() }
+}
+
+/// A copy of the input for drawing, with the cursor at the same place in the text.
+fn shown_input(input: &Input) -> Input {
+    let before_cursor: String = input.value().chars().take(input.cursor()).collect();
+    let cursor = without_emoji_selectors(&before_cursor).chars().count();
+    Input::new(without_emoji_selectors(input.value())).with_cursor(cursor)
 }
 
 fn draw_input(input: &Input, frame: &mut Frame<'_>, area: Rect) {
@@ -213,6 +220,17 @@ mod tests {
     }
 
     #[test]
+    fn completed_name_keeps_its_emoji_selector() {
+        let (mut page, _sent) = page();
+        let members = vec![member(("web❤\u{fe0f}", PeerState::Up))];
+        page.on_update(Update::State(State { members, ..State::default() }));
+
+        type_in(&mut page, "w");
+        press(&mut page, KeyCode::Tab);
+        assert_eq!(page.input.value(), "web❤\u{fe0f} ");
+    }
+
+    #[test]
     fn full_queue_is_reported() {
         let (mut page, _sent) = page();
         type_in(&mut page, "1\n2\n3\n4\n5\n");
@@ -233,6 +251,26 @@ mod tests {
         assert!(shown.contains("\\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{9b}31m\\u{202e}"), "{shown}");
         let harmful = |c: char| c.is_control() || matches!(c, '\u{202e}' | '\u{61c}');
         assert!(!shown.contains(harmful), "{shown:?}");
+    }
+
+    #[test]
+    fn emoji_selector_is_sent_but_not_drawn() {
+        let (mut page, mut sent) = page();
+        let text = "I ❤\u{fe0f} you";
+        type_in(&mut page, text);
+        press(&mut page, KeyCode::Left);
+
+        let (rows, cursor) = screen::drawn(80, 24, |frame| draw(&mut page, frame));
+        assert_eq!((rows[23].as_str(), cursor), ("> I ❤ you", 8));
+
+        press(&mut page, KeyCode::Enter);
+        assert_eq!(sent.try_recv().unwrap(), text);
+
+        page.on_update(Update::Delivered(message(1, "web2", text)));
+        assert_eq!(drawn(&mut page, 80, 24)[2..4], ["    1   web2: I ❤ you", "    …   I ❤ you"]);
+
+        type_in(&mut page, "/search ❤\u{fe0f}\n");
+        assert!(page.hint().1.starts_with("found at 1"));
     }
 
     #[test]

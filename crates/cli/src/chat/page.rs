@@ -159,7 +159,7 @@ impl Page {
         let known: Vec<String> = if is_command {
             COMMANDS.map(str::to_owned).into()
         } else {
-            members.map(|line| sanitize(&line.name)).collect()
+            members.map(|line| escape(&line.name)).collect()
         };
         let matches: Vec<String> = known.into_iter().filter(|one| one.starts_with(&word)).collect();
         let Some(first) = matches.first() else { return };
@@ -169,7 +169,7 @@ impl Page {
         let rest: String = first.chars().take(len).skip(word.chars().count()).collect();
         match matches.len() {
             1 => self.insert(&format!("{rest} ")),
-            _ if rest.is_empty() => self.feedback = Some(matches.join("  ")),
+            _ if rest.is_empty() => self.feedback = Some(sanitize(&matches.join("  "))),
             _ => self.insert(&rest),
         }
     }
