@@ -8,9 +8,10 @@ use crossterm::{
     execute,
     terminal::{self, DisableLineWrap, EnableLineWrap, EnterAlternateScreen, LeaveAlternateScreen},
 };
-use ratatui::{Frame, Terminal, backend::CrosstermBackend};
+use ratatui::{Frame, Terminal, backend::CrosstermBackend, style::Color};
 use roundelay_program::{args::Format, output};
 use std::{
+    env,
     io::{self, IsTerminal, Stdout},
     mem::ManuallyDrop,
     panic, thread,
@@ -29,12 +30,14 @@ pub(crate) struct Screen {
     /// Dropping it would panic if the terminal was closed, so [`restore`] shows the cursor instead.
     terminal: ManuallyDrop<Terminal<CrosstermBackend<Stdout>>>,
     events: Receiver<Event>,
+    /// Whether the user has turned colors off with `NO_COLOR`.
+    is_monochrome: bool,
 }
 
 impl Screen {
     /// Whether the user has a terminal and did not request plain output.
     pub(crate) fn is_wanted(format: Format) -> bool {
-        let dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
+        let dumb = env::var("TERM").is_ok_and(|term| term == "dumb");
         format == Format::Human && !dumb && io::stdin().is_terminal() && io::stdout().is_terminal()
     }
 
@@ -53,7 +56,13 @@ impl Screen {
 
     /// Shows what `render` draws. Only the changes are written.
     pub(crate) fn draw(&mut self, render: impl FnOnce(&mut Frame<'_>)) -> io::Result<()> {
-        self.terminal.draw(render).map(drop)
+        self.terminal.draw(|frame| {
+            render(frame);
+            if self.is_monochrome {
+                remove_colors(frame);
+            }
+        })?;
+        Ok(())
     }
 
     /// Waits for keys or a new size. Returns nothing if the terminal was closed.
@@ -68,7 +77,16 @@ impl Screen {
         execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste)?;
 
         let terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?);
-        Ok(Self { terminal, events: read()? })
+        let is_monochrome = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        Ok(Self { terminal, events: read()?, is_monochrome })
+    }
+}
+
+/// Removes the colors and keeps all other styles. With `NO_COLOR`, crossterm writes a change of
+/// color as a reset of all styles, which would also end bold and reverse video.
+fn remove_colors(frame: &mut Frame<'_>) {
+    for cell in &mut frame.buffer_mut().content {
+        cell.set_fg(Color::Reset).set_bg(Color::Reset);
     }
 }
 
@@ -140,4 +158,15 @@ pub(crate) fn drawn(
         text.trim_end().to_owned()
     };
     ((0..height).map(text).collect(), terminal.get_cursor_position().unwrap().x)
+}
+
+#[test]
+fn other_styles_outlast_colors() {
+    use ratatui::{buffer::Buffer, style::Stylize as _};
+
+    drawn(4, 1, |frame| {
+        frame.render_widget("web1".cyan().on_red().bold().reversed(), frame.area());
+        remove_colors(frame);
+        assert_eq!(*frame.buffer_mut(), Buffer::with_lines(["web1".bold().reversed()]));
+    });
 }

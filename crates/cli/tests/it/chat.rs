@@ -78,6 +78,29 @@ fn chat_survives_agent_restart() {
 }
 
 #[test]
+fn chat_without_colors_keeps_other_styles() {
+    if !has_terminal() {
+        return;
+    }
+    let group = Group::listed(1, "");
+    let command = format!("chat --agent {}", group.address(0));
+    let mut terminal = Terminal::open_with(&group.dir, "NO_COLOR=1", &command);
+    terminal.press("needle\r");
+    terminal.wait_text("── you joined here ─");
+    terminal.wait_text("    1✓✓ web1: needle");
+
+    terminal.press("/search needle\r");
+    terminal.wait("a highlighted message with a bold name", |screen| {
+        // The message is below the title and the line "you joined here".
+        let cell = |column| screen.cell(2, column).unwrap();
+        (0..20).all(|column| cell(column).inverse()) && (8..12).all(|column| cell(column).bold())
+    });
+
+    terminal.press("\u{3}");
+    terminal.expect_restored();
+}
+
+#[test]
 fn top_shows_locks_and_members() {
     if !has_terminal() {
         return;

@@ -47,9 +47,14 @@ impl Terminal {
     /// Runs the program on a terminal with 80 columns and 24 rows, and then prints the terminal's
     /// settings.
     pub(crate) fn open(dir: &Dir, args: &str) -> Self {
+        Self::open_with(dir, "", args)
+    }
+
+    /// Like [`Terminal::open`], with environment variables such as `NAME=value`.
+    pub(crate) fn open_with(dir: &Dir, variables: &str, args: &str) -> Self {
         let command = format!(
-            "stty rows 24 cols 80; tty; read go; {PROGRAM} {args}; echo {ENDED} $?; stty -a \
-             | tr ' ' '\\n' | grep -xE -- '-?(icanon|echo|isig);?' | tr '\\n' ' '"
+            "stty rows 24 cols 80; tty; read go; {variables} {PROGRAM} {args}; echo {ENDED} $?; \
+             stty -a | tr ' ' '\\n' | grep -xE -- '-?(icanon|echo|isig);?' | tr '\\n' ' '"
         );
         let mut terminal = Self::spawn(dir, &command);
         terminal.wait_text("/dev/pts/");
