@@ -11,7 +11,7 @@ use std::{
 };
 
 /// Marks a `--join` target as a DNS name that lists several agents.
-pub(crate) const DNS_PREFIX: &str = "dns:";
+pub const DNS_PREFIX: &str = "dns:";
 
 /// `roundelay agent`
 #[derive(Debug, Args)]
@@ -130,7 +130,7 @@ fn valid_address(text: &str) -> Result<String, String> {
 }
 
 /// Whether `--join` names a file that lists all members.
-pub(crate) fn is_file(target: &str) -> bool {
+pub fn is_file(target: &str) -> bool {
     // No host name ends in one of these.
     let is_text = |ending: &OsStr| {
         ["txt", "json", "csv"].iter().any(|known| ending.eq_ignore_ascii_case(known))

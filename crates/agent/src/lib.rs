@@ -5,7 +5,7 @@
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | [`args`], [`config`] | the flags, and the same settings from the environment and `roundelay.toml` |
+//! | [`args`] | the flags |
 //! | `lifecycle` | starts the node, runs the event loop, and leaves the group or restarts |
 //! | `state` | builds the parts below, and gives each one the others that it uses |
 //! | `server` | the listeners, the connections and the gRPC service |
@@ -21,7 +21,6 @@
 
 mod admission;
 pub mod args;
-pub mod config;
 mod group;
 mod http;
 mod lifecycle;
@@ -34,7 +33,7 @@ mod status;
 mod systemd;
 
 pub use self::http::{dashboard, guarded};
-pub use lifecycle::run;
+pub use lifecycle::{reload::ReadSettings, run};
 pub use options::Options;
 pub use server::entrance::{GUESTS, accept};
 pub use state::AgentState;

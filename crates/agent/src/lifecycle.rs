@@ -3,7 +3,7 @@
 mod bootstrap_plan;
 mod dns_bootstrap;
 mod rejoin;
-mod reload;
+pub(crate) mod reload;
 
 use crate::{
     args::Agent,
@@ -12,9 +12,8 @@ use crate::{
     systemd,
 };
 use bootstrap_plan::Plan;
-use clap::Command;
 use futures_util::future::OptionFuture;
-use reload::Reload;
+use reload::{ReadSettings, Reload};
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
@@ -41,15 +40,15 @@ const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// The command for recovery without a quorum.
 const FORCE: &str = "roundelay force --dead";
 
-/// Runs the agent until its exit is requested. `command` defines the command line, which SIGHUP
-/// parses again.
+/// Runs the agent until its exit is requested. It calls `read_settings` at the start and after each
+/// SIGHUP.
 pub async fn run(
     args: Agent,
     context: Context,
     level: Level,
-    command: Command,
+    read_settings: ReadSettings,
 ) -> anyhow::Result<()> {
-    let reload = Reload::new(command, level)?;
+    let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
 
     let mut entrance = Entrance::open(&args)?;

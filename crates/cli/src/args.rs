@@ -4,8 +4,9 @@ pub(crate) mod client;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
+use crate::config;
 use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
-use roundelay_agent::{args::Agent, config};
+use roundelay_agent::args::Agent;
 use roundelay_lab::args::{
     bench,
     demo::{Demo, DemoNode},

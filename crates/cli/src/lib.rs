@@ -3,6 +3,7 @@
 mod args;
 mod chat;
 mod client;
+mod config;
 mod exit;
 mod failure;
 mod gossip;
@@ -24,10 +25,10 @@ use args::{
     tools::Config,
 };
 use clap::{CommandFactory as _, Parser};
+use config::Settings;
 use input::{Cancelled, Input};
 use program::Console;
 use report::Answer;
-use roundelay_agent::config::{self, Settings};
 use roundelay_lab::{
     args::sim::{SimCommand, TraceCommand},
     bench, demo, maelstrom, sim,
@@ -159,7 +160,8 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
     let console = Console { input, output: output.clone(), shutdown };
     let ended = match program {
         Program::Agent(args) => {
-            roundelay_agent::run(args, console.context(), level, Cli::command()).await
+            let read_settings = || config::values(&Cli::command());
+            roundelay_agent::run(args, console.context(), level, read_settings).await
         }
         Program::Tokenring(args) => tokenring::run(args, console).await,
         Program::Gossip(args) => gossip::run(args, console).await,

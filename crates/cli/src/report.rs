@@ -12,7 +12,7 @@ pub(crate) use group::{AgentStatus, MemberLine, Role};
 pub(crate) use jobs::JobLine;
 pub(crate) use locks::{LockLine, LockReport};
 
-use roundelay_agent::config::Setting;
+use crate::config::Setting;
 use roundelay_client::api::v1;
 use roundelay_program::output::{Printable, align, escape};
 use serde::{Serialize, Serializer};

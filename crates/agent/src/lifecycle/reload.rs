@@ -1,9 +1,8 @@
 //! Reloads the settings on `SIGHUP`. The agent applies those that can change while it runs, and
 //! lists the others.
 
-use crate::{config, systemd};
-use clap::Command;
-use roundelay_program::log::Level;
+use crate::systemd;
+use roundelay_program::{Usage, log::Level};
 use sd_notify::NotifyState;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,21 +12,23 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 const LOG: &str = "log";
 
+/// Reads the settings that do not come from the command line, by the names of their flags.
+pub type ReadSettings = fn() -> Result<BTreeMap<String, String>, Usage>;
+
 /// The settings that the agent runs with.
 pub(super) struct Reload {
     /// None at a terminal, where SIGHUP means that the terminal was closed and ends the agent.
     signals: Option<Signal>,
-    /// The definition of the command line.
-    command: Command,
+    read_settings: ReadSettings,
     settings: BTreeMap<String, String>,
     level: Level,
 }
 
 impl Reload {
-    pub(super) fn new(command: Command, level: Level) -> anyhow::Result<Self> {
+    pub(super) fn new(read_settings: ReadSettings, level: Level) -> anyhow::Result<Self> {
         let signals =
             if io::stdin().is_terminal() { None } else { Some(signal(SignalKind::hangup())?) };
-        Ok(Self { signals, settings: config::values(&command)?, command, level })
+        Ok(Self { signals, read_settings, settings: read_settings()?, level })
     }
 
     /// Waits for the request to reload. Returns None at once if there can be none.
@@ -49,7 +50,7 @@ impl Reload {
         let failed = |error| {
             format!("cannot reload the settings: {error}; the agent keeps its current ones")
         };
-        let now = config::values(&self.command).map_err(failed)?;
+        let now = (self.read_settings)().map_err(failed)?;
 
         let mut results = Vec::new();
         if self.settings.get(LOG) != now.get(LOG) {

@@ -6,13 +6,13 @@
 
 mod file;
 
-use crate::args::{Agent, DNS_PREFIX, is_file};
 use clap::{
     Arg, ArgAction, Args as _, Command, ValueHint,
     error::{ContextKind, ContextValue},
 };
 use file::File;
 use roundelay::Name;
+use roundelay_agent::args::{Agent, DNS_PREFIX, is_file};
 use roundelay_client::address::{Address, socket_path};
 use roundelay_program::{Usage, log};
 use serde::Serialize;
@@ -29,22 +29,22 @@ const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-ke
 
 /// The settings that an agent would run with.
 #[derive(Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The path of `roundelay.toml`, if there is one.
-    pub file: Option<String>,
-    pub list: Vec<Setting>,
+    pub(crate) file: Option<String>,
+    pub(crate) list: Vec<Setting>,
     /// The error for the first value that the agent will refuse.
-    pub flaw: Option<Usage>,
+    pub(crate) flaw: Option<Usage>,
 }
 
 /// A setting of the agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Setting {
+pub(crate) struct Setting {
     /// The name of its flag.
-    pub name: String,
-    pub value: Option<String>,
+    pub(crate) name: String,
+    pub(crate) value: Option<String>,
     /// The environment variable or the position in a file. None for a default.
-    pub origin: Option<String>,
+    pub(crate) origin: Option<String>,
 }
 
 /// A setting in one of the sources.
@@ -59,7 +59,7 @@ struct Entry<'a> {
 }
 
 /// The typed command line with the settings from other sources.
-pub fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
+pub(crate) fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
     let mut line: Vec<OsString> = env::args_os().collect();
     // The flags go after the name of the command.
     let at = line.len().min(2);
@@ -73,7 +73,7 @@ pub(crate) fn values(all: &Command) -> Result<BTreeMap<String, String>, Usage> {
 }
 
 /// All settings, for `roundelay config show`.
-pub fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, Usage> {
+pub(crate) fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, Usage> {
     let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
