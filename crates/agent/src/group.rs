@@ -4,8 +4,12 @@ pub(crate) mod observer;
 pub(crate) mod stray;
 
 use crate::options::Options;
-use roundelay::{FailedLink, Node, Standing, View, core::time::longest_elsewhere};
+use roundelay::{
+    FailedLink, Node, NodeId, PeerState, Standing, View,
+    core::{node::Status, time::longest_elsewhere},
+};
 use std::{
+    collections::BTreeSet,
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -134,4 +138,16 @@ impl GroupState {
         let failed = self.node.failed_links().into_iter();
         failed.filter(move |link| is_alone && link.peer.is_none() && link.is_refused)
     }
+}
+
+/// The nodes that do not respond, whether or not they are still members. All messages about them
+/// use this list.
+pub(crate) fn missing_nodes(status: &Status, view: Option<&View>) -> BTreeSet<NodeId> {
+    if view.is_none() {
+        return BTreeSet::new();
+    }
+
+    let down = status.peers.iter().filter(|(_, state)| *state == PeerState::Down);
+    let unheard = status.change.iter().flat_map(|change| &change.unheard);
+    down.map(|(id, _)| id).chain(unheard).copied().collect()
 }

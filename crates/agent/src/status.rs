@@ -3,8 +3,7 @@
 pub(crate) mod examine;
 
 use crate::{
-    group::{GroupState, observer::Upstream},
-    http::dashboard::update,
+    group::{GroupState, missing_nodes, observer::Upstream},
     locks::drain::Drain,
     messages::message_log::MessageLog,
 };
@@ -221,7 +220,7 @@ fn order_wait(node: &Node, (id, since): (NodeId, Time)) -> Option<v1::OrderWait>
 /// The members that do not respond, sorted by name.
 fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
     let view = node.view();
-    let ids = update::missing(status, view.as_ref());
+    let ids = missing_nodes(status, view.as_ref());
     let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
     let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
 

@@ -4,7 +4,7 @@ use super::{
     drain::Drain,
     grants::{Grants, slot},
 };
-use crate::{group::GroupState, http::dashboard::update::waits_for_lease};
+use crate::group::GroupState;
 use futures_util::future::join_all;
 use prost::Message as _;
 use roundelay::{
@@ -137,6 +137,12 @@ impl LockTable {
             holders: holders.collect(),
         }
     }
+}
+
+/// Whether clients wait here for a lock that nobody holds. In a group with a majority, only the
+/// lease of a lost member can cause that.
+pub(crate) fn waits_for_lease(lock: &LockStatus) -> bool {
+    lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
 }
 
 /// The name from which the node lists its locks for this request, and how many it lists.

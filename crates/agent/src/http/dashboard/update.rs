@@ -1,6 +1,7 @@
 //! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
 //! the precision of JavaScript are strings.
 
+use crate::{group::missing_nodes, locks::table::waits_for_lease};
 use bytes::Bytes;
 use roundelay::{
     NodeId, View,
@@ -8,10 +9,7 @@ use roundelay::{
 };
 use roundelay_program::output::PeerState;
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeSet,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The limit of shown locks and waiting messages. Locks in use come first.
 const LOCKS_MAX: usize = 100;
@@ -162,7 +160,7 @@ impl Update {
 impl State {
     /// The state of a node in this view.
     pub fn new(status: Status, view: Option<&View>, name: impl Fn(&NodeId) -> String) -> Self {
-        let missing = missing(&status, view);
+        let missing = missing_nodes(&status, view);
         let bootstrap = status.founding.filter(|_| view.is_none());
         let members =
             view.iter().flat_map(|view| view.members.iter()).map(|member| name(&member.id));
@@ -196,24 +194,6 @@ impl State {
             lock.lease_until = Some(until);
         }
     }
-}
-
-/// The nodes that do not respond, whether or not they are still members. All messages about them
-/// use this list.
-pub fn missing(status: &Status, view: Option<&View>) -> BTreeSet<NodeId> {
-    if view.is_none() {
-        return BTreeSet::new();
-    }
-
-    let down = status.peers.iter().filter(|(_, state)| *state == roundelay::PeerState::Down);
-    let unheard = status.change.iter().flat_map(|change| &change.unheard);
-    down.map(|(id, _)| id).chain(unheard).copied().collect()
-}
-
-/// Whether clients wait here for a lock that nobody holds. In a group with a majority, only the
-/// lease of a lost member can cause that.
-pub(crate) fn waits_for_lease(lock: &tokenring::LockStatus) -> bool {
-    lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
 }
 
 fn order(status: &multicast::Status, name: impl Fn(&NodeId) -> String) -> Order {
