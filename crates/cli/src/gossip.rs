@@ -5,9 +5,9 @@ mod setup;
 
 use crate::{
     args::Gossip,
+    classic::{Console, Listings, find, split_command, unknown_command},
     input::Command,
     outbox::{HINT, Outbox, Sent},
-    program::{Console, Listings, find, split_command, unknown_command},
     report::{ClassicReport, RumorStatus},
 };
 use census::Census;

@@ -2,7 +2,8 @@
 
 mod args;
 mod chat;
-mod client;
+mod classic;
+mod commands;
 mod config;
 mod exit;
 mod failure;
@@ -12,7 +13,6 @@ mod key;
 mod manual;
 mod multicast;
 mod outbox;
-mod program;
 mod report;
 mod screen;
 mod terminal;
@@ -25,9 +25,9 @@ use args::{
     tools::Config,
 };
 use clap::{CommandFactory as _, Parser};
+use classic::Console;
 use config::Settings;
 use input::{Cancelled, Input};
-use program::Console;
 use report::Answer;
 use roundelay_lab::{
     args::sim::{SimCommand, TraceCommand},
@@ -59,8 +59,8 @@ pub fn main() -> ExitCode {
 
 /// Parses the command line and runs the command.
 fn start() -> anyhow::Result<ExitCode> {
-    if client::is_keeper() {
-        return block_on(client::run_keeper());
+    if commands::is_keeper() {
+        return block_on(commands::run_keeper());
     }
     let line = args::command_line()?;
     let command = match Lock::parse(&line) {
@@ -103,7 +103,7 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
         Command::Program(program) => run_program(program, terminal).await,
         Command::Client(command) => {
             log::start(None, None)?;
-            Box::pin(client::run(command)).await
+            Box::pin(commands::run(command)).await
         }
         Command::Chat(args) => chat::run(args).await,
         Command::Top(args) => top::run(args).await,

@@ -3,12 +3,12 @@
 
 use crate::{
     args::{self, Multicast},
-    input::Command,
-    outbox::{HINT, Outbox, Sent},
-    program::{
+    classic::{
         Console, Listings, Recovery, check_name, force, report_recovery, split_command,
         unknown_command,
     },
+    input::Command,
+    outbox::{HINT, Outbox, Sent},
     report::{ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued},
 };
 use roundelay::{

@@ -2,8 +2,8 @@
 
 use crate::{
     args,
+    classic::{Console, split_command},
     input::Command,
-    program::{Console, split_command},
 };
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay_program::{generator::Generator, node::maybe, output::Output};

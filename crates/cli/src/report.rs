@@ -17,6 +17,10 @@ use roundelay_client::api::v1;
 use roundelay_program::output::{Printable, align, escape};
 use serde::{Serialize, Serializer};
 
+/// The message after a recovery without quorum.
+pub(crate) const RECOVERED: &str = "the group continues without the nodes that you named. If one of them is still \
+    running, there are now two groups, until they meet and one gives way";
+
 /// The most items of a list that are shown.
 const LIST_MAX: usize = 100;
 

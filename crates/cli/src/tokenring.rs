@@ -6,8 +6,8 @@ mod setup;
 
 use crate::{
     args::Tokenring,
+    classic::{Console, Listing, Recovery, force, report_recovery, split_command, unknown_command},
     input::Command,
-    program::{Console, Listing, Recovery, force, report_recovery, split_command, unknown_command},
     report::{ClassicReport, LockReport, RingStatus, circle},
 };
 use absent::Absent;

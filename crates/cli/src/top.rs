@@ -5,7 +5,7 @@ mod snapshot;
 
 use crate::{
     args::{client::AgentTarget, tools::Top},
-    client::calls::with_agent,
+    commands::calls::with_agent,
     report::Answer,
     screen::Screen,
 };

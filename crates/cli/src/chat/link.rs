@@ -1,7 +1,7 @@
 //! The connection between a chat and its agent. All events arrive in one queue. After the agent has
 //! exited, the chat connects again.
 
-use crate::{args::client::AgentTarget, client::calls, report::MemberLine};
+use crate::{args::client::AgentTarget, commands::calls, report::MemberLine};
 use roundelay_client::{
     api::{OUTCOME, v1},
     connection::Agent,

@@ -1,6 +1,6 @@
 //! `/nodes`: counts the nodes that rumors of this node reach, over any number of hops.
 
-use crate::program::publish_hint;
+use crate::classic::publish_hint;
 use roundelay::{Node, Rumor};
 use roundelay_program::node::Timer;
 use std::{

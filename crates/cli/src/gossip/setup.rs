@@ -2,7 +2,7 @@
 
 use crate::{
     args::{Gossip, StrategyArg},
-    program::{Console, check_name, find},
+    classic::{Console, check_name, find},
 };
 use roundelay::{Name, NodeId, Strategy};
 use roundelay_client::address::Address;

@@ -1,6 +1,6 @@
 //! Asks the user who typed `start` whether to start the ring without absent nodes.
 
-use crate::program::{find, split_names};
+use crate::classic::{find, split_names};
 use roundelay::Name;
 use roundelay_program::{files::Peers, node::Timer, output::join_with_and};
 use std::time::Duration;

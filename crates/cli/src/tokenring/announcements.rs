@@ -1,7 +1,7 @@
 //! Rumors that tell the other nodes of a ring about this node's file and its use of the lock. They
 //! only inform users; the lock does not depend on them.
 
-use crate::program::{Listing, names_difference};
+use crate::classic::{Listing, names_difference};
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{Lagged, Node, Rumor, Rumors, Topic};
 use roundelay_program::node::maybe;

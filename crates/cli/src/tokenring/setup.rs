@@ -2,7 +2,7 @@
 
 use crate::{
     args::{ModeArg, Tokenring},
-    program::{Console, check_name, find},
+    classic::{Console, check_name, find},
 };
 use roundelay::{Builder, Events, Gossip, Group, Mode, Node, Rumors, Trigger};
 use roundelay_program::{files::Peers, node::with_data_dir};

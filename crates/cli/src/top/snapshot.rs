@@ -1,7 +1,7 @@
 //! Snapshots of the group's state, and the rates that follow from their differences.
 
 use crate::{
-    client::calls,
+    commands::calls,
     report::{AgentStatus, LockLine, MemberLine},
 };
 use roundelay_client::{api::v1, connection::Agent};

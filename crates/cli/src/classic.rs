@@ -7,6 +7,7 @@ pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
 use crate::{
     args::Shared,
     input::{Cancelled, Input},
+    report::RECOVERED,
 };
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
@@ -168,10 +169,6 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
     let node = node.clone();
     Ok(async move { node.force(dead).await }.boxed())
 }
-
-/// The message after a recovery without quorum.
-pub(crate) const RECOVERED: &str = "the group continues without the nodes that you named. If one of them is still \
-    running, there are now two groups, until they meet and one gives way";
 
 /// Reports the result of a recovery. The new view is reported by its own event.
 pub(crate) async fn report_recovery(result: Result<View, ForceError>, output: &Output) {

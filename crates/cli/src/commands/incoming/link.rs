@@ -2,7 +2,7 @@
 
 use crate::{
     args::client::AgentTarget,
-    client::calls::{AGENT_RESTART_MAX, short_call, stopped},
+    commands::calls::{AGENT_RESTART_MAX, short_call, stopped},
 };
 use roundelay_client::{
     api::v1,

@@ -4,8 +4,7 @@ use super::calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent};
 use crate::{
     args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
     failure::TimedOut,
-    program::RECOVERED,
-    report::{AgentStatus, Answer, JobLine, LockLine, MemberLine},
+    report::{AgentStatus, Answer, JobLine, LockLine, MemberLine, RECOVERED},
 };
 use anyhow::Context as _;
 use roundelay::LockName;

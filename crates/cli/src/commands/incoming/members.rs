@@ -5,7 +5,7 @@ use super::{
     link::Link,
 };
 use crate::{
-    client::calls::{POLL, short_call},
+    commands::calls::{POLL, short_call},
     report::{MemberLine, Role},
 };
 use roundelay_client::api::{OUTCOME, v1};
