@@ -390,11 +390,15 @@ impl Daemon<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_program::{Shutdown, output::Output};
+    use roundelay_program::{Shutdown, args::Format, output::Output};
+    use std::{io, sync::mpsc};
 
     #[tokio::test]
     async fn agent_that_gave_way_stops_on_request() {
-        let (output, printed) = Output::captured();
+        let (lines, printed) = mpsc::channel();
+        let print =
+            move |text: String| lines.send(text.trim_end().to_owned()).map_err(io::Error::other);
+        let output = Output::start(Format::Human, Some(Box::new(print)), Shutdown::new());
         let context = Context { output, shutdown: Shutdown::new() };
         let exit = || Exit::GaveWay { addresses: vec!["web2".into()], reason: "gave way".into() };
 

@@ -29,9 +29,6 @@ use tokio::{
 };
 use tonic::{Code, Status, body::Body};
 
-/// The target of log lines. Filters find them together with those of the agent.
-const TARGET: &str = "roundelay::agent";
-
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the next attempt while the queue of a socket is full.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
@@ -261,7 +258,7 @@ async fn handshake(
         builder.handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
     tokio::spawn(async move {
         if let Err(error) = connection.await {
-            tracing::debug!(target: TARGET, %error, "the connection to the agent failed");
+            tracing::debug!(target: crate::LOG_TARGET, %error, "the connection to the agent failed");
         }
     });
 

@@ -14,3 +14,6 @@ pub mod api;
 pub mod boot;
 pub mod connection;
 pub mod web;
+
+/// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.
+pub const LOG_TARGET: &str = "roundelay::agent";

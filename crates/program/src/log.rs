@@ -2,6 +2,8 @@
 
 mod json;
 
+pub use roundelay_client::LOG_TARGET as TARGET;
+
 use crate::{
     Usage,
     args::Format,
@@ -51,9 +53,6 @@ pub fn print_error(text: &str) {
     // A closed stderr is ignored.
     let _ = writeln!(io::stderr(), "{}", error(text));
 }
-
-/// The target of the agent's log lines, which filters such as `roundelay::agent=debug` name.
-pub const TARGET: &str = "roundelay::agent";
 
 /// Makes a writer for each log line.
 pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;

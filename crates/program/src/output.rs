@@ -116,7 +116,8 @@ impl Output {
     }
 
     /// Captures the text output for a test.
-    pub fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
+    #[cfg(test)]
+    pub(crate) fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
         let (sender, lines) = std::sync::mpsc::channel();
         let print =
             move |text: String| sender.send(text.trim_end().into()).map_err(io::Error::other);
