@@ -41,24 +41,36 @@ pub const LAST_FETCH: u8 = 3;
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
 /// mark. In version 0.1.0, all of these bits are random.
 const SHIFT: u32 = 40;
+/// The offset of the bits above the mark.
+const ABOVE: u32 = 80;
 /// The 40 bits of mark and version.
 const BITS: u128 = 0xff_ffff_ffff << SHIFT;
 const MARK: u128 = 0x0072_756c_6500 << SHIFT;
 
 /// Returns the id that a [`Stack`](crate::stack::Stack) uses if its settings have this one. An id that
 /// is already marked with the current rules stays as it is.
+///
+/// Ids of up to 80 bits keep their order. Longer ones keep the order of their upper 48 bits.
 pub const fn instance(random: InstanceId) -> InstanceId {
     mark(random, CURRENT)
 }
 
 /// Marks an id with these rules, in place of those that it may name.
 pub(crate) const fn mark(id: InstanceId, rules: u8) -> InstanceId {
-    // Ids that differ only in the replaced bits must stay different (V7), so a hash of these bits
-    // goes into the lower ones.
-    let replaced = if known_to(id) == 0 { ((id.0 & BITS) >> SHIFT) as u64 } else { 0 };
-    let folded = mix64(replaced) >> (u64::BITS - SHIFT);
+    let kept = id.0 & !BITS;
+    let displaced = (id.0 & BITS) >> SHIFT;
 
-    InstanceId((id.0 & !BITS ^ folded as u128) | MARK | (rules as u128) << SHIFT)
+    let own = if known_to(id) > 0 {
+        kept
+    } else if id.0 >> ABOVE == 0 {
+        // The id may be a time. Its upper bits move above the mark, so that later ids stay higher.
+        kept | displaced << ABOVE
+    } else {
+        // Ids that differ only in the displaced bits must stay different (V7).
+        let hash = mix64(displaced as u64) >> (u64::BITS - SHIFT);
+        kept ^ hash as u128
+    };
+    InstanceId(own | MARK | (rules as u128) << SHIFT)
 }
 
 /// Returns the newest rules that an instance knows, or 0 for version 0.1.0.
@@ -88,8 +100,17 @@ mod tests {
 
     #[test]
     fn ids_that_differ_in_any_bit_stay_different() {
-        let marked: BTreeSet<_> = (0..128).map(|bit| instance(InstanceId(1 << bit))).collect();
-        assert_eq!(marked.len(), 128);
+        let flipped = (0..128).map(|bit| InstanceId(u128::MAX ^ (1 << bit)));
+        assert_eq!(flipped.map(instance).collect::<BTreeSet<_>>().len(), 128);
+    }
+
+    #[test]
+    fn times_keep_their_order() {
+        let seconds = (0..1000).map(|minute| 1_800_000_000 + 60 * minute);
+        for per_second in [1, 1_000, 1_000_000, 1_000_000_000] {
+            let ids = seconds.clone().map(|second| instance(InstanceId(second * per_second)));
+            assert!(ids.is_sorted(), "{per_second}");
+        }
     }
 
     #[test]
