@@ -48,6 +48,14 @@ pub fn note(text: &str) -> String {
     if is_json() { json::line(Severity::INFO, text) } else { escape_lines(text) }
 }
 
+/// Prints a warning on stderr, at any log level.
+pub fn print_warning(text: &str) {
+    let line =
+        if is_json() { json::line(Severity::WARN, text) } else { format!("warning: {}", escape(text)) };
+    // A closed stderr is ignored.
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
 /// Prints an error message on stderr.
 pub fn print_error(text: &str) {
     // A closed stderr is ignored.

@@ -114,7 +114,12 @@ fn check_changes_are_detected(dir: &Dir) {
         let last = json_lines(&ended.stdout).pop().unwrap();
         assert_eq!([&last["event"], &last["file"]], ["diverged", "changed.rec"]);
         assert_eq!(last["input"], link + 1);
+        assert_eq!(last["rules_changed"], false);
+        dir.run(&format!("trace export changed.rec {others}")).reports(1, "cannot replay changed.rec");
     }
+
+    dir.write("torn.rec", &bytes[..end - 20]);
+    dir.run("trace export torn.rec").reports(0, "torn.rec ends within an entry");
 
     // A length that exceeds the file must not count as a clean end.
     dir.write("length.rec", flipped(start + 3, 0x40));

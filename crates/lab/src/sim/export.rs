@@ -12,7 +12,7 @@ use roundelay_core::{
     stack::{Message, Stack},
     trace::TraceHasher,
 };
-use roundelay_program::{Shutdown, args::Format};
+use roundelay_program::{Shutdown, args::Format, log::print_warning};
 use roundelay_sim::{
     NodeNames, Step,
     replay::{Effects, RecordedNames},
@@ -36,9 +36,9 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
 
     loop {
         let advanced = if has_other_rules {
-            history.advance_despite_changes(&mut |step, effects| log.write(step, effects))
+            history.advance_despite_changes(replay::VERSION, &mut |step, effects| log.write(step, effects))
         } else {
-            history.advance(&mut |step| log.write(step, Effects::Recorded))
+            history.advance(&mut |step| log.write(step, Effects::Replayed))
         };
         match advanced {
             Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
@@ -53,13 +53,20 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
         }
     }
 
+    for (instance, path) in history.instances().iter().zip(&args.files) {
+        if instance.reader().is_torn() {
+            let file = path.display();
+            print_warning(&format!("{file} ends within an entry: its node was killed, or it is damaged"));
+        }
+    }
     if log.unknown > 0 {
-        tracing::warn!(
-            "the rules have changed since these recordings were made, so the log shows {} of {} \
-             inputs without their effects; the version that recorded them exports those, too",
+        print_warning(&format!(
+            "the rules have changed since the recording, so {} of {} inputs have unknown effects, \
+             and later arrows may be missing or begin too late; for an exact log, export with the \
+             version that recorded",
             log.unknown,
             history.inputs()
-        );
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -85,8 +92,8 @@ impl<'a> Log<'a> {
     fn write(&mut self, step: &Step<'_, Stack>, effects: Effects) {
         let description = describe(self.names, step);
         match effects {
-            Effects::Recorded if is_internal(step) => return,
-            Effects::Recorded => self.out.line(description),
+            Effects::Replayed if is_internal(step) => return,
+            Effects::Replayed => self.out.line(description),
             Effects::Unknown => {
                 self.unknown += 1;
                 self.out.line(format_args!("{description} → effects unknown"));

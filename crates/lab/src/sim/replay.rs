@@ -18,7 +18,7 @@ use std::{
     process::ExitCode,
 };
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Replays recordings and checks their joint history.
 pub(super) fn run(args: &Replay, stop: &Shutdown) -> anyhow::Result<ExitCode> {
@@ -33,8 +33,8 @@ pub(super) fn run(args: &Replay, stop: &Shutdown) -> anyhow::Result<ExitCode> {
         Ok(true) => {}
         Ok(false) => return Ok(ExitCode::from(INTERRUPTED)),
         Err(failure) => {
-            let (instance, path) =
-                (&history.instances()[failure.recording], &args.files[failure.recording]);
+            let instance = &history.instances()[failure.recording];
+            let path = &args.files[failure.recording];
             print_failure(*failure, instance, path, &names, out)?;
             return Ok(ExitCode::FAILURE);
         }
@@ -65,6 +65,16 @@ pub(super) fn is_of_other_version(instance: &RecordedInstance<Stack, File>) -> b
     instance.reader().header().version != VERSION
 }
 
+/// Whether changed rules explain a divergence.
+fn has_other_rules(instance: &RecordedInstance<Stack, File>, divergence: Divergence) -> bool {
+    match divergence {
+        Divergence::Input => false,
+        // The recording ends with this input, so the recorded node has probably panicked, too.
+        Divergence::Panic if instance.reader().is_torn() => false,
+        Divergence::Panic | Divergence::Effects => is_of_other_version(instance),
+    }
+}
+
 /// Opens recordings and returns their nodes and their joint history.
 pub(super) fn open_all(files: &[PathBuf]) -> Result<(RecordedNames, History<Stack, File>), Usage> {
     let readers = files.iter().map(|path| open(path)).collect::<Result<Vec<_>, _>>()?;
@@ -86,9 +96,12 @@ fn open(path: &Path) -> Result<Reader<File>, Usage> {
 
 /// Reports an instance whose effects match its recording.
 fn print_instance(instance: &RecordedInstance<Stack, File>, path: &Path, out: &mut Stdout) {
-    let (inputs, hash) = (instance.replay().inputs(), format!("{:016x}", instance.replay().hash()));
-    let (file, torn) = (path.display().to_string(), instance.reader().is_torn());
+    let file = path.display().to_string();
     let node = instance.reader().header().config.name.as_str();
+    let inputs = instance.replay().inputs();
+    let hash = format!("{:016x}", instance.replay().hash());
+    let torn = instance.reader().is_torn();
+
     if out.is_json {
         let event = Object::event("replayed").with("file", file).with("node", node);
         return out.line(event.with("inputs", inputs).with("hash", hash).with("torn", torn));
@@ -99,16 +112,21 @@ fn print_instance(instance: &RecordedInstance<Stack, File>, path: &Path, out: &m
 
 /// Reports a history without violations.
 fn print_history(history: &mut History<Stack, File>, names: &RecordedNames, out: &mut Stdout) {
-    let (nodes, inputs, unmatched) =
-        (history.instances().len(), history.inputs(), history.unmatched());
-    let (gap, checked) = (history.gap(), history.checked());
+    let nodes = history.instances().len();
+    let inputs = history.inputs();
+    let unmatched = history.unmatched();
+    let gap = history.gap();
+    let checked = history.checked();
     let whole = gap.map_or(inputs, |gap| gap.inputs);
+
     if out.is_json {
         let event = Object::event("history").with("nodes", nodes).with("inputs", inputs);
         let event = event.with("unmatched", unmatched).with("whole", whole);
         return out.line(event.with("checked", checked));
     }
-    let (history, checked) = (format!("{inputs} inputs in one history"), checked.join(", "));
+
+    let history = format!("{inputs} inputs in one history");
+    let checked = checked.join(", ");
     let Some(gap) = gap else {
         out.line(format!("{history}: all guarantees held"));
         return out.row("checked", checked);
@@ -128,10 +146,14 @@ fn print_failure(
     names: &RecordedNames,
     out: &mut Stdout,
 ) -> Result<(), Usage> {
-    let (file, header) = (path.display().to_string(), instance.reader().header());
-    let (node, version) = (header.config.name.as_str(), &header.version);
+    let file = path.display().to_string();
+    let header = instance.reader().header();
+    let node = header.config.name.as_str();
+    let version = &header.version;
+
     let lines = step.map_or_else(Vec::new, |(time, input, effects)| {
-        let (node, machine) = (header.config.name.id(), instance.replay().machine());
+        let node = header.config.name.id();
+        let machine = instance.replay().machine();
         let clock = Reading { shows: time, slow_ppm: 0 };
         let step = Step { time, node, clock, input, effects: &effects, machine, ended: None };
         let text = trace::describe(names, &step).to_string();
@@ -139,7 +161,6 @@ fn print_failure(
     });
     let event =
         |kind| Object::event(kind).with("file", &file).with("node", node).with("input", input);
-    let rules_changed = |how| how != Divergence::Input && is_of_other_version(instance);
 
     match problem {
         Problem::Unreadable(error) => {
@@ -147,11 +168,11 @@ fn print_failure(
         }
         Problem::Diverged(how) if out.is_json => {
             let event = event("diverged").with("what", how.to_string()).with("lines", &lines);
-            out.line(event.with("recorded_by", version).with("rules_changed", rules_changed(how)));
+            out.line(event.with("recorded_by", version).with("rules_changed", has_other_rules(instance, how)));
         }
         Problem::Diverged(how) => {
             out.line(format!("{file}: input {input} of {node}: {how}"));
-            if rules_changed(how) {
+            if has_other_rules(instance, how) {
                 out.line(format!(
                     "  the rules have changed since version {version} made this recording; replay \
                      it with that version, or read it with `roundelay trace export`"

@@ -48,11 +48,11 @@ pub struct History<P: SystemUnderTest, R> {
     gap: Option<Gap>,
 }
 
-/// Whether a replayed step has the effects of the recorded one.
+/// What is known about the effects of a recorded input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effects {
-    /// The hash in the recording confirms the effects of the step.
-    Recorded,
+    /// The step has the effects of the replay.
+    Replayed,
     /// The recorded node had other effects. A recording contains only their hash.
     Unknown,
 }
@@ -184,28 +184,33 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         Ok(true)
     }
 
-    /// Like [`Self::advance`], for recordings whose rules have changed since. No invariant is
-    /// checked. If a node reacts differently, the recorded effects are unknown: `watch` then
-    /// receives a step without effects, and the replay goes on.
+    /// Like [`Self::advance`], for a history in which some nodes followed other rules. No invariant
+    /// is checked. If a node that another than this `version` recorded reacts differently, its
+    /// effects are unknown: `watch` then receives a step without effects, and the replay goes on.
     pub fn advance_despite_changes(
         &mut self,
+        version: &str,
         watch: &mut dyn FnMut(&Step<'_, P>, Effects),
     ) -> Result<bool, Box<Failure>> {
         let Some((at, Next { entry, time, .. })) = self.take_next()? else { return Ok(false) };
         let compared = self.instances[at].replay.step(&entry);
-        let is_torn = entry.handled.is_none();
 
         let instance = &self.instances[at];
+        let may_differ = instance.reader.header().version != version;
+        // The last input of a killed node has no hash that would show a difference.
+        let is_doubtful = entry.handled.is_none() && self.diverged.contains(&instance.who.node);
         let step = instance.step(time, entry);
+
         match compared {
-            Err(damage @ Divergence::Input) => {
-                return Err(self.failure(at, Some((time, step.input)), Problem::Diverged(damage)));
+            Err(divergence) if divergence == Divergence::Input || !may_differ => {
+                let problem = Problem::Diverged(divergence);
+                return Err(self.failure(at, Some((time, step.input)), problem));
             }
-            Ok(()) if !is_torn => {
-                watch(&step, Effects::Recorded);
+            Ok(()) if !is_doubtful => {
+                watch(&step, Effects::Replayed);
                 self.note_effects(at);
             }
-            Ok(()) | Err(Divergence::Effects | Divergence::Panic) => {
+            Ok(()) | Err(_) => {
                 watch(&Step { effects: &[], ..step }, Effects::Unknown);
                 self.diverged.insert(instance.who.node);
             }
