@@ -51,7 +51,7 @@ test-rust:                           ## the protocols, the simulator, the librar
 test-dashboard:                      ## the dashboard, in one browser at a time
 	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
 
-test-python: debug-program           ## the Python client, the wheel and the Debian package
+test-python: $(if $(PROGRAM),,debug-program) ## the Python client, the wheel and the Debian package
 	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
 
 # The program as the tests use it: with debug assertions, and with optimized protocols.

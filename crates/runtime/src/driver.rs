@@ -23,6 +23,7 @@
 //! | `links` | one link per peer and direction, and the messages of this batch |
 //! | `members` | the names and addresses of members |
 //! | `data_dir` | the saved record and the durable log |
+//! | `giving_way`, `log_limiter` | sets the data of a losing branch aside; limits repeated log lines |
 //! | `timers` | the timers of the core, and the alarm that wakes the loop |
 //!
 //! A new protocol needs an arm for each request in `requests`, and one for its events in `executor`. Its callers
