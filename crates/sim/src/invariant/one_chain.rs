@@ -241,7 +241,8 @@ mod tests {
     #[test]
     fn restarted_member_survives_only_a_view_that_it_never_saved() {
         let restarts_in = |view: View| {
-            let record = Record::of(1, [who(1).id].into(), value_of(view));
+            // The member has acknowledged a message, which it no longer remembers.
+            let record = Record { ceiling: 1, ..Record::of(1, [who(1).id].into(), value_of(view)) };
             (1, Line::Input(Input::Start(Some(Saved::from(record).into()))))
         };
         let second =

@@ -113,7 +113,7 @@ mod tests {
         };
         idle.allows(&to_node_2(1, [0; 3]));
         idle.rejects(&to_node_2(1, [0, 0, 1]), "not to");
-        idle.rejects(&to_node_2(2, [0; 3]), "not to");
+        idle.rejects(&to_node_2(0, [0; 3]), "not to");
     }
 
     #[test]
