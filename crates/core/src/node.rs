@@ -39,7 +39,7 @@ impl Node {
     /// Creates a node, which waits for [`Input::Start`](crate::Input::Start). It marks the id of
     /// its instance with the [rules] that it follows.
     pub fn new(config: Config) -> Self {
-        let stack = Stack::with_marked_id(config.marked(rules::NODE));
+        let stack = Stack::keeping_id(config.marked(rules::NODE));
         Self { stack, scratch: Vec::new() }
     }
 

@@ -27,6 +27,7 @@ pub use node::{arrive, entry, handle};
 use crate::{
     node::Node,
     protocol::{EffectOf, InputOf},
+    rules,
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
@@ -127,10 +128,16 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Writes the beginning of a recording.
+    /// Writes the beginning of a recording. An unmarked id of the instance is written as a [`Node`]
+    /// marks it, because a replay uses the recorded id unchanged.
     pub fn new(header: &Header, out: &mut Vec<u8>) -> Result<Self, Error> {
+        let mut header = header.clone();
+        if rules::known_to(header.config.life) == 0 {
+            header.config = header.config.marked(rules::NODE);
+        }
+
         out.extend_from_slice(FIRST_LINE);
-        let body = write_part(header, HEADER_BYTES_MAX, out)?;
+        let body = write_part(&header, HEADER_BYTES_MAX, out)?;
         let hash = hash_of(&out[body..]);
         out.extend_from_slice(&hash.to_le_bytes());
 

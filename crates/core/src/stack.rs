@@ -95,24 +95,24 @@ impl Stack {
     /// Creates a stack, which waits for [`Input::Start`]. It marks the id of its instance with the
     /// [current rules](rules::CURRENT).
     pub fn new(config: Config) -> Self {
-        Self::with_marked_id(config.marked(rules::CURRENT))
+        Self::keeping_id(config.marked(rules::CURRENT))
     }
 
     /// Creates the stack for the replay of a recording. It keeps the recorded id, which the
     /// recorded messages refer to.
     #[cfg(feature = "recording")]
     pub fn for_replay(header: &crate::recording::Header) -> Self {
-        Self::with_marked_id(header.config.clone())
+        Self::keeping_id(header.config.clone())
     }
 
-    pub(crate) fn with_marked_id(config: Config) -> Self {
+    pub(crate) fn keeping_id(config: Config) -> Self {
         let id = config.name.id();
         Self {
             id,
             instance: config.life,
             detector: Child::new(Detector::new(config.detector)),
             group: config.group.map(|group| Group::new(id, group)),
-            gossip: config.gossip.map(Gossip::with_marked_id).map(Child::new),
+            gossip: config.gossip.map(Gossip::keeping_id).map(Child::new),
             leaving: false,
         }
     }

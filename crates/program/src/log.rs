@@ -50,8 +50,11 @@ pub fn note(text: &str) -> String {
 
 /// Prints a warning on stderr, at any log level.
 pub fn print_warning(text: &str) {
-    let line =
-        if is_json() { json::line(Severity::WARN, text) } else { format!("warning: {}", escape(text)) };
+    let line = if is_json() {
+        json::line(Severity::WARN, text)
+    } else {
+        format!("warning: {}", escape(text))
+    };
     // A closed stderr is ignored.
     let _ = writeln!(io::stderr(), "{line}");
 }

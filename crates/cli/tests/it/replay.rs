@@ -115,7 +115,8 @@ fn check_changes_are_detected(dir: &Dir) {
         assert_eq!([&last["event"], &last["file"]], ["diverged", "changed.rec"]);
         assert_eq!(last["input"], link + 1);
         assert_eq!(last["rules_changed"], false);
-        dir.run(&format!("trace export changed.rec {others}")).reports(1, "cannot replay changed.rec");
+        dir.run(&format!("trace export changed.rec {others}"))
+            .reports(1, "cannot replay changed.rec");
     }
 
     dir.write("torn.rec", &bytes[..end - 20]);

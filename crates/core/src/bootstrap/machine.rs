@@ -28,11 +28,11 @@ impl Bootstrap {
     /// If the list is longer than [`MEMBERS_MAX`], has a name twice, or lacks this node or its next, or if a list of
     /// several nodes begins with a later view. Callers check the list.
     pub fn new(config: Config) -> Self {
-        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
     }
 
     /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
-    pub(crate) fn with_marked_id(config: Config) -> Self {
+    pub(crate) fn keeping_id(config: Config) -> Self {
         let ids: Vec<NodeId> = config.list.iter().map(Name::id).collect();
         assert!(ids.len() <= MEMBERS_MAX, "at most {MEMBERS_MAX} members");
         let distinct: BTreeSet<NodeId> = ids.iter().copied().collect();

@@ -176,11 +176,11 @@ pub(super) struct Outside {
 impl ViewChange {
     /// A node without a group.
     pub fn new(config: Config) -> Self {
-        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
     }
 
     /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
-    pub(crate) fn with_marked_id(config: Config) -> Self {
+    pub(crate) fn keeping_id(config: Config) -> Self {
         let node = Local {
             id: config.name.id(),
             config,

@@ -32,11 +32,11 @@ pub struct Gossip {
 impl Gossip {
     /// Creates a node that has not started.
     pub fn new(config: Config) -> Self {
-        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
     }
 
     /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
-    pub(crate) fn with_marked_id(config: Config) -> Self {
+    pub(crate) fn keeping_id(config: Config) -> Self {
         assert!(config.piece_bytes >= PIECE_BYTES_MIN, "chunks are too small");
 
         let membership = match &config.neighbors {

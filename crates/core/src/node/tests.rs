@@ -65,3 +65,18 @@ fn stack_claims_the_current_rules() {
     let stack = Stack::new(config(0, InstanceId(7)));
     assert_eq!(rules::known_to(stack.instance()), rules::CURRENT);
 }
+
+#[cfg(feature = "recording")]
+#[test]
+fn replay_has_the_id_of_the_recorded_node() {
+    use crate::recording::{self, Header, Recorder};
+
+    let config = Config { life: InstanceId(7), ..config(0, InstanceId(7)) };
+    let header = Header { version: "1.2.3".into(), config, seed: [0; 32], started: 0 };
+    let mut bytes = Vec::new();
+    Recorder::new(&header, &mut bytes).unwrap();
+
+    let (recorded, _) = recording::header(&bytes).unwrap().unwrap();
+
+    assert_eq!(Stack::for_replay(&recorded).instance(), Node::new(header.config).instance());
+}

@@ -61,8 +61,8 @@ enum Leaving {
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
         Self {
-            bootstrap: Child::new(Bootstrap::with_marked_id(config.founding)),
-            change: Child::new(ViewChange::with_marked_id(config.change)),
+            bootstrap: Child::new(Bootstrap::keeping_id(config.founding)),
+            change: Child::new(ViewChange::keeping_id(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
             jobs: Child::new(Jobs::new(me)),

@@ -36,7 +36,9 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
 
     loop {
         let advanced = if has_other_rules {
-            history.advance_despite_changes(replay::VERSION, &mut |step, effects| log.write(step, effects))
+            history.advance_despite_changes(replay::VERSION, &mut |step, effects| {
+                log.write(step, effects)
+            })
         } else {
             history.advance(&mut |step| log.write(step, Effects::Replayed))
         };
@@ -56,7 +58,9 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     for (instance, path) in history.instances().iter().zip(&args.files) {
         if instance.reader().is_torn() {
             let file = path.display();
-            print_warning(&format!("{file} ends within an entry: its node was killed, or it is damaged"));
+            print_warning(&format!(
+                "{file} ends within an entry: its node was killed, or it is damaged"
+            ));
         }
     }
     if log.unknown > 0 {

@@ -168,7 +168,11 @@ fn print_failure(
         }
         Problem::Diverged(how) if out.is_json => {
             let event = event("diverged").with("what", how.to_string()).with("lines", &lines);
-            out.line(event.with("recorded_by", version).with("rules_changed", has_other_rules(instance, how)));
+            out.line(
+                event
+                    .with("recorded_by", version)
+                    .with("rules_changed", has_other_rules(instance, how)),
+            );
         }
         Problem::Diverged(how) => {
             out.line(format!("{file}: input {input} of {node}: {how}"));

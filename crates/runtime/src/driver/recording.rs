@@ -90,6 +90,7 @@ mod tests {
     use roundelay_core::{
         Input, InstanceId, Name, NodeId, detector,
         recording::{header, read_entry},
+        rules,
     };
     use std::time::Duration;
 
@@ -99,7 +100,8 @@ mod tests {
             heartbeat: Duration::from_secs(1),
             suspect_min: Duration::from_secs(3),
         };
-        stack::Config { name, life: InstanceId(1), detector, group: None, gossip: None }
+        let life = rules::instance(InstanceId(1));
+        stack::Config { name, life, detector, group: None, gossip: None }
     }
 
     #[test]
