@@ -46,7 +46,7 @@ test: test-rust test-dashboard test-python ## all tests
 THREADS ?= 4
 
 test-rust:                           ## the protocols, the simulator, the library, the agent and the commands
-	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked -- --skip dashboard::
+	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked --no-fail-fast -- --skip dashboard::
 
 test-dashboard:                      ## the dashboard, in one browser at a time
 	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
