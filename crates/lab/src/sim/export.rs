@@ -37,7 +37,7 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     loop {
         let advanced = if has_other_rules {
             history.advance_despite_changes(replay::VERSION, &mut |step, effects| {
-                log.write(step, effects)
+                log.write(step, effects);
             })
         } else {
             history.advance(&mut |step| log.write(step, Effects::Replayed))
