@@ -289,20 +289,13 @@ impl Detector {
 
     /// Panics if an invariant is violated after this input. A gossip network may have many peers,
     /// so an input that names none is checked only against the first ones.
-    fn check_invariants(&self, input: &InputOf<Self>) {
-        match input {
-            Input::Message { from: id, .. }
-            | Input::Command(Command::Heard(id))
-            | Input::LinkUp(id)
-            | Input::LinkDown(id) => {
-                if let Some(peer) = self.peers.get(id) {
-                    peer.check_invariants(&self.config);
-                }
-            }
-            _ => {
-                for peer in self.peers.values().take(MEMBERS_MAX) {
-                    peer.check_invariants(&self.config);
-                }
+    #[cold]
+    fn check_invariants(&self, named: Option<NodeId>) {
+        if let Some(peer) = named.and_then(|id| self.peers.get(&id)) {
+            peer.check_invariants(&self.config);
+        } else {
+            for peer in self.peers.values().take(MEMBERS_MAX) {
+                peer.check_invariants(&self.config);
             }
         }
     }
@@ -387,6 +380,7 @@ impl Peer {
         silence > timeout
     }
 
+    #[cold]
     fn check_invariants(&self, config: &Config) {
         let is_linked = matches!(self.state, State::Up | State::Suspect);
         assert_eq!(is_linked, self.has_link, "a peer is up or suspect exactly if it has a link");
@@ -442,7 +436,18 @@ impl Protocol for Detector {
         }
 
         if cx.checks_invariants() {
-            self.check_invariants(&input);
+            self.check_invariants(named_peer(&input));
         }
+    }
+}
+
+/// Returns the peer that an input is about, if it is about a single one.
+fn named_peer(input: &InputOf<Detector>) -> Option<NodeId> {
+    match *input {
+        Input::Message { from: id, .. }
+        | Input::Command(Command::Heard(id))
+        | Input::LinkUp(id)
+        | Input::LinkDown(id) => Some(id),
+        _ => None,
     }
 }

@@ -145,27 +145,28 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
     /// violated. Debug builds always do that, and the simulator does it in every build.
     #[must_use]
     pub fn with_checks(self) -> Self {
-        Self { is_checking: true, ..self }
+        Self { is_checking: self.mutation.is_none(), ..self }
     }
 
     /// Whether a state machine checks its invariants at the end of `handle`. A mutation breaks them
     /// on purpose, and the simulator has to detect it by its consequences.
     pub(crate) fn checks_invariants(&self) -> bool {
-        self.is_checking && self.mutation.is_none()
+        self.is_checking
     }
 
     /// Leaves out one rule. Only simulators and tests do this: the linter rejects a call from
     /// anywhere else (see `clippy.toml`).
     #[must_use]
     pub fn with_mutation(self, mutation: Option<Mutation>) -> Self {
-        Self { mutation, ..self }
+        Self { mutation, is_checking: self.is_checking && mutation.is_none(), ..self }
     }
 
     /// The former name of [`Self::with_mutation`].
     #[deprecated(note = "use `with_mutation`")]
     #[must_use]
+    #[allow(clippy::disallowed_methods, reason = "this is the same function")]
     pub fn planting(self, mutation: Option<Mutation>) -> Self {
-        Self { mutation, ..self }
+        self.with_mutation(mutation)
     }
 
     /// Whether this rule is left out.

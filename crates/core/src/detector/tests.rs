@@ -87,7 +87,7 @@ fn peer_that_is_up_without_link_is_detected() {
     let mut detector = connected().machine;
     detector.peer(PEER).has_link = false;
 
-    detector.check_invariants(&HEARD);
+    detector.check_invariants(Some(PEER));
 }
 
 /// Two peers with unrelated clocks. Each message takes 30 ms.

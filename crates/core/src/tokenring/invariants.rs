@@ -38,6 +38,7 @@ pub(super) fn named_lock(input: &InputOf<TokenRing>) -> Option<&LockName> {
 
 impl TokenRing {
     /// Panics if an invariant is violated. `named` is the lock of the last input.
+    #[cold]
     pub(super) fn check_invariants(&self, named: Option<&LockName>) {
         self.check_limits();
         self.check_timers();

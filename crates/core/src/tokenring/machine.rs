@@ -18,9 +18,19 @@ impl Protocol for TokenRing {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
-        // The handlers consume the input, so its lock is noted first.
-        let named = if cx.checks_invariants() { named_lock(&input).cloned() } else { None };
+        if cx.checks_invariants() {
+            // The handlers consume the input, so its lock is noted first.
+            let named = named_lock(&input).cloned();
+            self.on_input(input, cx);
+            self.check_invariants(named.as_ref());
+        } else {
+            self.on_input(input, cx);
+        }
+    }
+}
 
+impl TokenRing {
+    fn on_input(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
         match input {
             Input::Start(_) | Input::Appended(_) => {}
             Input::Message { from, message } => self.on_message(from, message, cx),
@@ -50,14 +60,8 @@ impl Protocol for TokenRing {
         }
 
         self.set_idle_timer(cx);
-
-        if cx.checks_invariants() {
-            self.check_invariants(named.as_ref());
-        }
     }
-}
 
-impl TokenRing {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         let Some(ring) = &self.ring else { return };
         if message.view != ring.view.number {

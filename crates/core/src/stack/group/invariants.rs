@@ -15,6 +15,7 @@ const LOCKS_CHECKED_MAX: usize = 16;
 
 impl Group {
     /// Panics if the state is inconsistent. `is_leaving` tells whether the stack was asked to leave.
+    #[cold]
     pub(in crate::stack) fn check_invariants(&self, is_leaving: bool, now: Time) {
         assert!(!self.has_events(), "each input handles the events that it causes");
         assert!(
