@@ -119,6 +119,8 @@ fn check_changes_are_detected(dir: &Dir) {
             .reports(1, "cannot replay changed.rec");
     }
 
+    // The export says when its log is incomplete.
+    dir.run("trace export runs/n1.rec").reports(0, "messages was not recorded");
     dir.write("torn.rec", &bytes[..end - 20]);
     dir.run("trace export torn.rec").reports(0, "torn.rec ends within an entry");
 
@@ -172,6 +174,8 @@ fn recording_of_killed_process_replays() {
     // A recording replays however many of its last bytes are missing.
     let bytes = fs::read(dir.join("p2.rec")).unwrap();
     for cut in 1..60 {
+        // The export says when its log is incomplete.
+        dir.run("trace export runs/n1.rec").reports(0, "messages was not recorded");
         dir.write("torn.rec", &bytes[..bytes.len() - cut]);
         let (nodes, _) = replays(&dir, "torn.rec");
         assert!(nodes[0]["inputs"].as_u64() > Some(100), "{nodes:?}");

@@ -71,6 +71,12 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
             log.unknown,
             history.inputs()
         ));
+    } else if history.unmatched() > 0 {
+        print_warning(&format!(
+            "the sending of {} messages was not recorded, so they have no arrows; pass the whole \
+             recordings of all nodes, and of one run only",
+            history.unmatched()
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
