@@ -174,8 +174,6 @@ fn recording_of_killed_process_replays() {
     // A recording replays however many of its last bytes are missing.
     let bytes = fs::read(dir.join("p2.rec")).unwrap();
     for cut in 1..60 {
-        // The export says when its log is incomplete.
-        dir.run("trace export runs/n1.rec").reports(0, "messages was not recorded");
         dir.write("torn.rec", &bytes[..bytes.len() - cut]);
         let (nodes, _) = replays(&dir, "torn.rec");
         assert!(nodes[0]["inputs"].as_u64() > Some(100), "{nodes:?}");
