@@ -150,6 +150,11 @@ impl Branch {
 
         Some(Self { origin, view, delivered, since, forks })
     }
+
+    /// Returns the data after an encoded branch.
+    pub(crate) fn additions(bytes: &[u8]) -> &[u8] {
+        Self::decode(bytes).map_or(&[], |branch| &bytes[branch.encode().len()..])
+    }
 }
 
 impl Fork {
@@ -215,7 +220,9 @@ mod tests {
         let branch = trunk(5).next(6, 0, Some(100));
         let bytes = branch.encode();
 
-        assert_eq!(Branch::decode(&[&bytes[..], b"more"].concat()), Some(branch));
+        let extended = [&bytes[..], b"more"].concat();
+        assert_eq!(Branch::decode(&extended), Some(branch));
+        assert_eq!(Branch::additions(&extended), b"more");
         assert!((0..bytes.len()).all(|end| Branch::decode(&bytes[..end]).is_none()));
     }
 }

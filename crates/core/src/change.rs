@@ -19,6 +19,7 @@
 //!    effects.
 
 mod acceptor;
+mod attachment;
 mod connectivity;
 mod installing;
 mod invariants;
@@ -38,6 +39,7 @@ mod triggers;
 mod types;
 mod validity;
 
+pub(crate) use attachment::Attachment;
 pub use state::ViewChange;
 pub use types::{
     Body, Claim, Command, Condition, Config, Event, ForceError, JoinRefusal, Message, Report,

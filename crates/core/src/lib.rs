@@ -1,6 +1,7 @@
 //! The protocols of Roundelay, without any I/O.
 //!
 //! * [`tokenring`]: locks by a token on a ring, with fencing tokens. [`holders`] asks who has one.
+//! * [`holds`]: locks that all members store, so that they outlive the member that granted them.
 //! * [`jobs`]: records that let work under a lock run once per period.
 //! * [`gossip`]: messages that reach every connected node exactly once.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
@@ -25,6 +26,7 @@ pub mod change;
 pub mod detector;
 pub mod gossip;
 pub mod holders;
+pub mod holds;
 pub mod id;
 pub mod jobs;
 pub mod link;

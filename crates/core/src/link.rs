@@ -6,6 +6,7 @@
 
 use crate::{
     gossip::{self, Content},
+    holds,
     multicast::{self, Body},
     stack::Message,
     time::Time,
@@ -30,7 +31,7 @@ pub enum Lane {
     Order,
     /// Rumors, and the messages that describe them.
     Gossip,
-    /// The state that a member misses: cuts, catch-up chunks, snapshots and records of jobs.
+    /// The state that a member misses: cuts, catch-up chunks, snapshots, records of jobs and tables of holds.
     State,
     /// Tokens, leases, views, clocks and heartbeats.
     Urgent,
@@ -50,11 +51,13 @@ impl Lane {
             }
             Message::Gossip(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
+            Message::Holds(message) if is_table(message) => Self::State,
             Message::Detector(_)
             | Message::Bootstrap(_)
             | Message::Change(_)
             | Message::Lock(_)
             | Message::Jobs(_)
+            | Message::Holds(_)
             | Message::Holders(_) => Self::Urgent,
         }
     }
@@ -69,6 +72,11 @@ impl Lane {
             _ => Self::Urgent,
         }
     }
+}
+
+/// Returns whether a message contains a table with holds.
+fn is_table(message: &holds::Message) -> bool {
+    matches!(&message.body, holds::Body::Table { table, .. } if !table.is_empty())
 }
 
 /// Identifies the data in a message. A repetition has the same subject.
@@ -86,6 +94,7 @@ impl Subject {
             Message::Order(message) => Self::of_order(message),
             Message::Gossip(message) => Self::of_gossip(message),
             Message::Jobs(records) if records.records.len() > 1 => Some(Self::exactly(message)),
+            Message::Holds(holds) if is_table(holds) => Some(Self::exactly(message)),
             _ => None,
         }
     }

@@ -244,13 +244,25 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         child: &mut C,
         input: InputOf<C>,
         scratch: &mut Vec<EffectOf<C>>,
-        mut report: impl FnMut(C::Event) -> Option<P::Event>,
+        report: impl FnMut(C::Event) -> Option<P::Event>,
     ) where
         P::Message: From<C::Message>,
         P::Timer: From<C::Timer>,
     {
         child.handle(input, &mut self.for_child(scratch));
+        self.convert::<C>(scratch, report);
+    }
 
+    /// Converts the effects of a wrapped protocol into effects of this one, as [`Self::drive`] does.
+    #[inline]
+    pub(crate) fn convert<C: Protocol>(
+        &mut self,
+        scratch: &mut Vec<EffectOf<C>>,
+        mut report: impl FnMut(C::Event) -> Option<P::Event>,
+    ) where
+        P::Message: From<C::Message>,
+        P::Timer: From<C::Timer>,
+    {
         self.effects.reserve(scratch.len());
         for effect in scratch.drain(..) {
             self.effects.push(match effect {

@@ -12,7 +12,8 @@ use crate::id::{InstanceId, mix64};
 /// * 1: a record says that no message was sent yet (V5).
 /// * 2: only the older members are homes of locks, and a token waits only for the loss that concerns it (H2).
 /// * 3: members store the records of jobs, and answer who holds a lock. One of two branches gives way (V12).
-pub const CURRENT: u8 = 3;
+/// * 4: members store holds.
+pub const CURRENT: u8 = 4;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -23,6 +24,9 @@ pub(crate) const OLDER_HOMES: u8 = 2;
 
 /// The first rules with [`jobs`](crate::jobs) and [`holders`](crate::holders).
 pub const JOBS: u8 = 3;
+
+/// The first rules with [`holds`](crate::holds).
+pub const HOLDS: u8 = 4;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
@@ -51,8 +55,13 @@ const MARK: u128 = 0x0072_756c_6500 << SHIFT;
 /// is already marked with the current rules stays as it is.
 ///
 /// Ids of up to 80 bits keep their order. Longer ones keep the order of their upper 48 bits.
-pub const fn instance(random: InstanceId) -> InstanceId {
+pub const fn current(random: InstanceId) -> InstanceId {
     mark(random, CURRENT)
+}
+
+/// Like [`current`], for a [`Node`](crate::node::Node) or a single protocol.
+pub const fn instance(random: InstanceId) -> InstanceId {
+    mark(random, NODE)
 }
 
 /// Marks an id with these rules, in place of those that it may name.
@@ -91,11 +100,12 @@ mod tests {
 
     #[test]
     fn marked_id_contains_rules_and_time() {
-        let marked = instance(InstanceId(u128::MAX));
+        let marked = current(InstanceId(u128::MAX));
 
         assert_eq!(known_to(marked), CURRENT);
         assert_eq!(marked.0 >> 80, u128::MAX >> 80, "the upper bits order the instances");
-        assert_eq!(instance(marked), marked);
+        assert_eq!(current(marked), marked);
+        assert_eq!(current(instance(marked)), marked);
     }
 
     #[test]

@@ -22,6 +22,7 @@ use crate::{
     detector::{self, Detector},
     gossip::{self, Gossip},
     holders,
+    holds::{self, Holds},
     id::{InstanceId, NodeId},
     jobs::{self, Jobs},
     multicast::{self, Multicast},
@@ -66,7 +67,14 @@ where
     }
 
     fn handle(&mut self, input: InputOf<C>, cx: &mut Cx<'_>) {
-        cx.drive(&mut self.machine, input, &mut self.scratch, |event| {
+        self.step(cx, |machine, cx| machine.handle(input, cx));
+    }
+
+    /// Lets the protocol take a step. Those that only the stack may ask for are methods, not inputs.
+    fn step(&mut self, cx: &mut Cx<'_>, step: impl FnOnce(&mut C, &mut Context<'_, C>)) {
+        step(&mut self.machine, &mut cx.for_child(&mut self.scratch));
+
+        cx.convert::<C>(&mut self.scratch, |event| {
             if event.is_internal() {
                 self.events.push(event);
                 return None;
@@ -117,6 +125,14 @@ impl Stack {
         }
     }
 
+    /// Leaves out one rule of holds. Only simulators and tests do this: the linter rejects a call from anywhere else
+    /// (see `clippy.toml`).
+    pub fn omit(&mut self, mutation: holds::Mutation) {
+        if let Some(holds) = self.group.as_mut().and_then(|group| group.holds.as_mut()) {
+            holds.machine.omit(mutation);
+        }
+    }
+
     /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
         self.id
@@ -129,6 +145,11 @@ impl Stack {
 
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
+        Status { lock: self.lock().map(TokenRing::status), ..self.brief_status() }
+    }
+
+    /// Like [`Self::status`], without the list of locks, which can be long.
+    pub fn brief_status(&self) -> Status {
         let peers = self.peer_states();
         let silent = self.last_heard_of_silent(&peers);
 
@@ -147,7 +168,7 @@ impl Stack {
             silent,
             founding: group.map(|group| group.bootstrap.machine.status()),
             change,
-            lock: self.lock().map(TokenRing::status),
+            lock: self.lock().map(TokenRing::brief_status),
             order,
             gossip: self.gossip().map(Gossip::status),
         }
@@ -186,6 +207,11 @@ impl Stack {
     /// Returns the records of jobs.
     pub fn jobs(&self) -> Option<&Jobs> {
         Some(&self.group.as_ref()?.jobs.machine)
+    }
+
+    /// Returns the holds, if this node takes part in a group.
+    pub fn holds(&self) -> Option<&Holds> {
+        Some(&self.group.as_ref()?.holds.as_ref()?.machine)
     }
 
     /// Returns the gossip protocol, if it is enabled.
@@ -344,6 +370,9 @@ impl Stack {
             Message::Jobs(message) if let Some(group) = &mut self.group => {
                 group.on_jobs_message(from, message, cx);
             }
+            Message::Holds(message) if let Some(group) = &mut self.group => {
+                group.on_holds_message(from, message, cx);
+            }
             // This node is in no group.
             _ => {}
         }
@@ -371,6 +400,7 @@ impl Stack {
             (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
             (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
             (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
+            (Timer::Holds(timer), Some(group)) => group.drive_holds(Input::Timer(timer), cx),
         }
     }
 
@@ -420,7 +450,11 @@ impl Stack {
                 cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
             }
             (
-                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
+                Command::Lock(_)
+                | Command::Order(_)
+                | Command::Jobs(_)
+                | Command::Holds(_)
+                | Command::AllowAbsent,
                 None,
             ) => {}
         }
@@ -520,3 +554,5 @@ impl ChildEvent for multicast::Event {
 impl ChildEvent for gossip::Event {}
 
 impl ChildEvent for jobs::Event {}
+
+impl ChildEvent for holds::Event {}

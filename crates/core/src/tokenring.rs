@@ -36,6 +36,7 @@ mod permits;
 mod placement;
 mod repeat;
 mod requests;
+mod reservations;
 mod stamps;
 mod state;
 #[cfg(test)]

@@ -66,8 +66,8 @@ pub struct Value {
     pub loss: bool,
     /// Set in the first view of a group that was recovered without a quorum (V9).
     pub lineage: Option<Recovery>,
-    /// The encoded [`Branch`](crate::branch::Branch), followed by data of later versions. Members
-    /// that cannot interpret it must still pass it on unchanged (V3).
+    /// The encoded [`Branch`](crate::branch::Branch), followed by the [holds](crate::holds) and by data of
+    /// later versions. Members that cannot interpret it must still pass it on unchanged (V3).
     pub later: Bytes,
 }
 

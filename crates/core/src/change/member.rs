@@ -1,6 +1,7 @@
 //! The basic steps of a member: queries of its state, saving the record, and sending beats.
 
 use super::{
+    attachment::Attachment,
     connectivity::Connectivity,
     joiners::Joiners,
     next_view::NextView,
@@ -42,6 +43,8 @@ impl MemberState {
             paces: Paces::new(view),
             joiners: Joiners::new(view, me),
             ending: Ending::default(),
+            attachment: Attachment::default(),
+            excludes_old_nodes: false,
             notified: BTreeSet::new(),
             installed,
         }
@@ -115,6 +118,7 @@ impl MemberState {
             keep: self.all(),
             leavers: 0,
             joiners: Vec::new(),
+            holds: &self.attachment.table,
         }
     }
 

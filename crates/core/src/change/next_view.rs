@@ -53,6 +53,8 @@ pub(super) struct NextView<'a> {
     pub(super) leavers: u64,
     /// The joiners that can be admitted.
     pub(super) joiners: Vec<&'a Joiner>,
+    /// The holds with which the current view ends, in their stored form (L9).
+    pub(super) holds: &'a [u8],
 }
 
 impl NextView<'_> {
@@ -101,7 +103,7 @@ impl NextView<'_> {
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 
-    /// Adds the history of the branch. It forks if the decision needs an operator, or a restarted
+    /// Adds the history of the branch, and the holds. The history forks if the decision needs an operator, or a restarted
     /// member, which may have forgotten that it has decided another value (V12).
     fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
         let old = &self.installed.view;
@@ -111,7 +113,8 @@ impl NextView<'_> {
         let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
 
         let branch = Branch::of(self.group_id, self.installed);
-        value.later = branch.next(self.number, value.order.position, mark).encode();
+        let history = branch.next(self.number, value.order.position, mark).encode();
+        value.later = [&history, self.holds].concat().into();
         value
     }
 

@@ -86,12 +86,15 @@ impl MemberState {
             // A view of these members could not survive a failure. More may soon be reachable.
             return None;
         }
+        if self.missing_tables(proposer) & keep != 0 {
+            return None;
+        }
 
         let number = number_towards(self.view(), self.ending.rival_view)?;
         let next = NextView {
             keep,
             leavers: self.ending.leavers,
-            joiners: self.joiners.admissible(self.view(), keep),
+            joiners: self.admissible(keep),
             ..self.next_view(proposer, number, node)
         };
         next.compute(cx)
@@ -108,6 +111,9 @@ impl MemberState {
         let promised = proposer.promised();
         self.check_dead(dead, promised, node)?;
         if proposer.phase != Phase::Collecting || promised | dead != self.all() {
+            return Ok(None);
+        }
+        if self.missing_tables(proposer) != 0 {
             return Ok(None);
         }
 

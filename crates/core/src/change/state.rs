@@ -1,6 +1,7 @@
 //! The state of the view change: what a node always has, and what depends on its role.
 
 use super::{
+    attachment::Attachment,
     connectivity::{Connectivity, Links},
     joiners::Joiners,
     pace::{Evictions, Paces},
@@ -114,6 +115,9 @@ pub(super) struct MemberState {
     pub(super) paces: Paces,
     pub(super) joiners: Joiners,
     pub(super) ending: Ending,
+    pub(super) attachment: Attachment,
+    /// Whether holds exist, which nodes of earlier versions would ignore (L12).
+    pub(super) excludes_old_nodes: bool,
     /// The nodes whose messages of another view were answered since the last beat.
     pub(super) notified: BTreeSet<NodeId>,
 }

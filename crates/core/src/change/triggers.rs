@@ -112,7 +112,7 @@ impl MemberState {
             return true;
         }
 
-        behind == 0 && !self.joiners.admissible(self.view(), keep).is_empty()
+        behind == 0 && !self.admissible(keep).is_empty()
     }
 
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {

@@ -2,6 +2,7 @@
 
 use super::types::Report;
 use crate::{
+    holds,
     multicast::{self, Cut},
     tokenring,
     view::{Value, is_successor},
@@ -24,6 +25,7 @@ pub(super) fn is_possible(value: &Value) -> bool {
     let hops = value.lock.tokens.iter().map(|token| &token.hops);
 
     counts.chain(hops).chain([&value.view.number]).all(|count| *count < COUNTER_LIMIT)
+        && holds::has_valid_table(value)
 }
 
 /// Whether the cut fits the view. After a loss, all members must have new incarnations (V5).

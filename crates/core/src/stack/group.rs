@@ -5,6 +5,7 @@
 
 mod branches;
 mod events;
+mod holds;
 mod inputs;
 mod invariants;
 
@@ -13,10 +14,12 @@ use crate::{
     bootstrap::{self, Bootstrap},
     change::{self, ViewChange},
     detector::State,
+    holds::Holds,
     id::NodeId,
     jobs::Jobs,
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
+    rules,
     tokenring::{self, TokenRing},
 };
 use alloc::{collections::BTreeSet, vec};
@@ -29,6 +32,8 @@ pub(super) struct Group {
     pub(super) lock: Option<Child<TokenRing>>,
     pub(super) order: Option<Child<Multicast>>,
     pub(super) jobs: Child<Jobs>,
+    /// None in a [`Node`](crate::node::Node), and in the replay of an earlier version.
+    pub(super) holds: Option<Child<Holds>>,
     pub(super) rivals: Rivals,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
@@ -60,12 +65,15 @@ enum Leaving {
 
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
+        let has_holds = rules::known_to(config.change.life) >= rules::HOLDS;
+
         Self {
             bootstrap: Child::new(Bootstrap::keeping_id(config.founding)),
             change: Child::new(ViewChange::keeping_id(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
             jobs: Child::new(Jobs::new(me)),
+            holds: has_holds.then(|| Child::new(Holds::new(me))),
             rivals: Rivals::default(),
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),

@@ -3,7 +3,7 @@
 //! Recordings store each variant by its position, so new variants go to the end.
 
 use crate::{
-    bootstrap, change, detector, gossip, holders,
+    bootstrap, change, detector, gossip, holders, holds,
     id::{InstanceId, Name, NodeId},
     jobs, multicast, rules,
     time::Time,
@@ -80,6 +80,8 @@ pub enum Message {
     Jobs(jobs::Message),
     /// A question about the holders of a lock, or its answer.
     Holders(holders::Message),
+    /// A message about holds.
+    Holds(holds::Message),
 }
 
 /// The timers of a stack.
@@ -101,6 +103,8 @@ pub enum Timer {
     Gossip(gossip::Timer),
     /// The timer of jobs.
     Jobs(jobs::Timer),
+    /// A timer of holds.
+    Holds(holds::Timer),
 }
 
 /// A command of the application.
@@ -128,6 +132,8 @@ pub enum Command {
     Jobs(jobs::Command),
     /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
     Holders(holders::Question),
+    /// A request about holds.
+    Holds(holds::Command),
 }
 
 /// An event for the application.
@@ -176,6 +182,8 @@ pub enum Event {
     Jobs(jobs::Event),
     /// A member's answer to [`Command::Holders`].
     Holders(NodeId, holders::Clients),
+    /// An event of holds.
+    Holds(holds::Event),
 }
 
 /// The state of a node, for status reports.
@@ -216,6 +224,7 @@ impl_from!(tokenring as Lock: Message, Timer, Event);
 impl_from!(multicast as Order: Message, Timer, Event);
 impl_from!(gossip as Gossip: Message, Timer, Event);
 impl_from!(jobs as Jobs: Message, Timer, Event);
+impl_from!(holds as Holds: Message, Timer, Event);
 
 impl From<detector::Event> for Event {
     fn from(event: detector::Event) -> Self {

@@ -24,7 +24,7 @@ impl TokenRing {
     }
 
     /// Returns the reason to refuse a client without queueing it, if there is one.
-    fn refusal(
+    pub(super) fn refusal(
         &mut self,
         name: &LockName,
         waiter: Waiter,

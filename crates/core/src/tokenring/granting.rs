@@ -35,9 +35,9 @@ impl TokenRing {
         // Local clients come first during their turn, and whenever no other member can take the token.
         let is_local_turn = has_turn_left || cx.has(Mutation::EndlessTurn) || next.is_none();
         if lock.is_wanted_here() && is_local_turn {
-            let access = lock.next_access();
-            if self.may_grant(ring, lock, token, cx) && ring.allows(access) {
-                return match lock.admits(token, access) {
+            let is_allowed = ring.allows(lock.next_access()) && !self.is_reserved(name, lock);
+            if is_allowed && self.may_grant(ring, lock, token, cx) {
+                return match self.admits(name, lock, token) {
                     Ok(slot) => self.grant(name, slot, cx),
                     Err(obstacle) => self.recall_or_refuse(name, obstacle, cx),
                 };
@@ -89,14 +89,18 @@ impl TokenRing {
     }
 
     /// Schedules another attempt for a token that is wanted here but may not be granted yet.
-    /// Refuses tries during an embargo.
+    /// Refuses tries during an embargo, and if a hold has the lock.
     fn postpone(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let lock = &self.locks[name];
         let embargo = self.embargo_of(lock).filter(|end| cx.now() < *end);
         let token = lock.token.as_ref();
         let is_exhausted = token.is_some_and(|token| self.ring().fences_exhausted(token));
+        let is_reserved = self.is_reserved(name, lock);
 
         let lock = self.locks.get_mut(name).expect("the lock is known");
+        if is_reserved {
+            lock.refuse_tries(name, cx);
+        }
         if is_exhausted {
             lock.refuse_tries(name, cx);
             cx.emit(Event::FencesUsedUp);
@@ -132,17 +136,21 @@ impl TokenRing {
         }
     }
 
-    /// Without a lease, passes the tokens that other members want.
+    /// Passes the blocked tokens that other members want: all of them without a lease, and otherwise those that
+    /// a hold may need for its return (L14).
     ///
     /// The caller waits for the repetition timer first. The next member may have no lease either
     /// and return the token, and this member may yet learn that the token was replaced.
     pub(super) fn pass_blocked(&mut self, cx: &mut Cx<'_>) {
-        if self.has_lease(cx.now()) {
+        let has_lease = self.has_lease(cx.now());
+        if has_lease && !self.holds_return {
             return;
         }
 
         for name in self.blocked.clone() {
-            if let Some(Lock { token: Some(token), granted: None, .. }) = self.locks.get(&name)
+            if let Some(lock @ Lock { token: Some(token), granted: None, .. }) =
+                self.locks.get(&name)
+                && (!has_lease || self.yields_token(&name, lock))
                 && let Some(next) = self.ring().next_holder(token, self.circulates(&name), cx)
             {
                 self.pass(&name, next, cx);

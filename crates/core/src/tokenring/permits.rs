@@ -54,7 +54,7 @@ impl Lock {
             (Access::Exclusive, Kind::Plain) => Err(Obstacle::InUse),
             (Access::Shared, Kind::Plain) => Ok(0),
             (Access::Counted(permits), Kind::Counted(of)) if permits == of => {
-                self.free_slot(token, permits).ok_or(Obstacle::InUse)
+                self.free_slots(token, permits).next().ok_or(Obstacle::InUse)
             }
             (_, kind) => Err(Obstacle::OtherKind(kind)),
         }
@@ -72,8 +72,8 @@ impl Lock {
         listed.all(|taken| contains(answered, taken.at.into()))
     }
 
-    /// Returns the first permit that is not in use.
-    fn free_slot(&self, token: &Token, permits: u16) -> Option<u16> {
+    /// Returns the permits that are not in use, in ascending order.
+    pub(super) fn free_slots(&self, token: &Token, permits: u16) -> impl Iterator<Item = u16> {
         let elsewhere = token.taken.iter().flat_map(|taken| &taken.slots).copied();
         let here = self.permits.iter().map(|grant| grant.slot);
 
@@ -84,7 +84,7 @@ impl Lock {
             }
         }
 
-        used.iter().position(|used| !used).map(|slot| slot as u16)
+        (0..permits).filter(move |slot| !used[usize::from(*slot)])
     }
 
     /// Returns the permits of local clients up to a fence.

@@ -5,6 +5,7 @@ use super::{
     lease::Lease,
     links::Link,
     lock::{Grant, Lock},
+    reservations::Reservations,
     types::{
         Body, Config, Holder, LockName, LockStatus, Message, Mode, Report, Status, Taken, Token,
     },
@@ -38,6 +39,10 @@ pub struct TokenRing {
     /// The installed view, if there is one.
     pub(super) ring: Option<Ring>,
     pub(super) locks: BTreeMap<LockName, Lock>,
+    /// The locks that have holds (L2).
+    pub(super) reserved: BTreeMap<LockName, Reservations>,
+    /// Whether clients replace their holds by ordinary guards (L14).
+    pub(super) holds_return: bool,
     pub(super) leaving: Leaving,
     /// The peers with a working link.
     pub(super) reachable: BTreeSet<NodeId>,
@@ -95,6 +100,8 @@ impl TokenRing {
             config,
             ring: None,
             locks: BTreeMap::new(),
+            reserved: BTreeMap::new(),
+            holds_return: false,
             leaving: Leaving::No,
             reachable: BTreeSet::new(),
             embargo: Time::ZERO,
@@ -116,9 +123,14 @@ impl TokenRing {
 
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
+        Status { locks: self.lock_statuses(Bound::Unbounded, usize::MAX), ..self.brief_status() }
+    }
+
+    /// Like [`Self::status`], without the list of locks.
+    pub(crate) fn brief_status(&self) -> Status {
         let ring = self.ring.as_ref();
         Status {
-            locks: self.lock_statuses(Bound::Unbounded, usize::MAX),
+            locks: Vec::new(),
             unacknowledged: ring.map_or(0, Ring::unacknowledged),
             waiting_for: self.waiting_for,
             lease_until: ring.map_or(Time::ZERO, |ring| ring.lease.end().unwrap_or(Time::MAX)),

@@ -17,7 +17,7 @@ pub use crate::view::{
 pub const PERMITS_MAX: u16 = 1000;
 
 /// How a client wants to hold a lock.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Access {
     /// The client holds the lock alone.
@@ -425,7 +425,7 @@ pub enum Refusal {
     OldMember(Name),
     /// A lock cannot have this number of permits.
     NoSuchPermits,
-    /// There is no such wait.
+    /// There is no such wait, or no such hold.
     NotHeld,
 }
 

@@ -30,7 +30,7 @@ pub struct Member {
     /// The name of the node.
     pub name: Name,
     /// The admitted instance. Another instance with the same name is not this member (V7). It is the
-    /// marked id, which names the rules of the member: see [`rules::instance`](crate::rules::instance).
+    /// marked id, which names the rules of the member: see [`rules`](crate::rules).
     pub life: InstanceId,
     /// The number of the view that admitted the member, or 1 for the first members (V7).
     pub incarnation: u64,

@@ -100,7 +100,7 @@ mod tests {
             heartbeat: Duration::from_secs(1),
             suspect_min: Duration::from_secs(3),
         };
-        let life = rules::instance(InstanceId(1));
+        let life = rules::current(InstanceId(1));
         stack::Config { name, life, detector, group: None, gossip: None }
     }
 

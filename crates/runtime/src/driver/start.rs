@@ -144,7 +144,7 @@ pub(super) fn new_instance() -> Result<InstanceId, StartError> {
     let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let time_bits = since_epoch.as_millis() << 80;
     let random_bits = u128::from_be_bytes(random()?) >> 48;
-    Ok(rules::instance(InstanceId(time_bits | random_bits)))
+    Ok(rules::current(InstanceId(time_bits | random_bits)))
 }
 
 /// Returns random bytes from the system.

@@ -95,7 +95,7 @@ pub(super) fn id(n: u64) -> NodeId {
 
 /// Returns the first instance of node `n`.
 pub(crate) fn who(n: u64) -> Instance {
-    Instance { node: id(n), id: rules::instance(InstanceId(1)) }
+    Instance { node: id(n), id: rules::current(InstanceId(1)) }
 }
 
 pub(super) fn origin(n: u64) -> gossip::Origin {
@@ -194,7 +194,7 @@ pub(super) fn value_of(view: View) -> Value {
 
 /// Returns the record of a member of group 1, in a first view of three.
 pub(crate) fn record() -> Record {
-    Record::of(1, [rules::instance(InstanceId(1))].into(), value_of(first_view(3)))
+    Record::of(1, [rules::current(InstanceId(1))].into(), value_of(first_view(3)))
 }
 
 pub(super) fn saves(record: Record) -> Line {

@@ -19,7 +19,7 @@ impl Scenario {
 /// Draws a unique and reproducible instance id. It is marked, so the node uses it unchanged.
 pub(super) fn draw_instance(dice: &mut Dice) -> InstanceId {
     let id = InstanceId(u128::from(dice.number()) << 64 | u128::from(dice.number()));
-    rules::instance(id)
+    rules::current(id)
 }
 
 /// Changes the instance id in the settings of a node and of its protocols.

@@ -110,7 +110,7 @@ impl<'a> Play<'a> {
         };
         play.prepare_network();
         for (index, name) in script.nodes.iter().enumerate() {
-            let config = config(script, index, rules::instance(InstanceId(index as u128 + 1)));
+            let config = config(script, index, rules::current(InstanceId(index as u128 + 1)));
             play.instances.insert(name.id(), Instance::with(&config));
             play.sim.add(name.id(), Stack::new(config), Clock::default(), Time::ZERO);
         }

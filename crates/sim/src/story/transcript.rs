@@ -60,7 +60,7 @@ impl NodeNames for Vec<Name> {
     }
 
     fn is_later_instance(&self, origin: Origin) -> bool {
-        origin.life > rules::instance(InstanceId(self.len() as u128))
+        origin.life > rules::current(InstanceId(self.len() as u128))
     }
 
     fn width(&self) -> usize {

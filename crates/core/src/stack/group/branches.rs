@@ -4,6 +4,7 @@ use super::Group;
 use crate::{
     branch::Branch,
     change::{self, Body, Claim},
+    holds::Holds,
     id::NodeId,
     multicast,
     mutation::Mutation,
@@ -146,6 +147,7 @@ impl Group {
     /// Drops all guards, and replaces the record by one that leads the next instance to the winner.
     fn give_way(&mut self, to: NodeId, group_id: u64, winner: &Branch, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
+        self.with_holds(cx, Holds::leave_view);
         self.drive_order(Input::Command(multicast::Command::Out), cx);
         cx.emit(Event::Change(change::Event::GaveWay { to }));
 

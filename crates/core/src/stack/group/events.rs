@@ -5,7 +5,9 @@
 
 use super::{Group, Leaving};
 use crate::{
-    bootstrap, change, jobs, multicast,
+    bootstrap, change,
+    holds::Holds,
+    jobs, multicast,
     protocol::Input,
     stack::{Cx, Event},
     tokenring,
@@ -110,6 +112,8 @@ impl Group {
     fn on_restored(&mut self, value: Value, cx: &mut Cx<'_>) {
         self.enter_branch(&value);
         self.change_group(&value, cx);
+        self.with_holds(cx, |holds, cx| holds.restore(&value, cx));
+        self.attach_holds(cx);
 
         let Value { view, order: cut, .. } = value;
         let command = multicast::Command::Restore { view: view.clone(), cut };
@@ -119,11 +123,13 @@ impl Group {
         self.adopt(view, cx);
     }
 
-    /// Freezes the lock and the total order, and reports their state (V2). A disabled protocol
+    /// Freezes the lock, the total order and the holds, and reports their state (V2). A disabled protocol
     /// reports an empty state.
     fn on_wedged(&mut self, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Wedge), cx);
         self.drive_order(Input::Command(multicast::Command::Wedge), cx);
+        self.with_holds(cx, |holds, _| holds.wedge());
+        self.attach_holds(cx);
 
         let members = self.change.machine.view().map_or(0, View::len);
         let order = self.order_report(members);
@@ -140,7 +146,7 @@ impl Group {
     fn on_installed(&mut self, value: Value, joins: bool, cx: &mut Cx<'_>) {
         self.change_group(&value, cx);
 
-        let Value { view, order: cut, lock: placement, loss, .. } = value;
+        let Value { view, order: cut, lock: placement, loss, later, .. } = value;
         if !joins && view.number > 1 {
             let close = multicast::Command::Close { cut: cut.clone().into() };
             self.drive_order(Input::Command(close), cx);
@@ -159,6 +165,8 @@ impl Group {
             self.adopt(view.clone(), cx);
         }
 
+        // The lock must know the holds before it grants anything (L2).
+        self.with_holds(cx, |holds, cx| holds.install(&view, &later, joins, cx));
         let command = tokenring::Command::Install { view: view.clone(), placement, joins };
         self.drive_lock(Input::Command(command), cx);
         self.jobs.command(jobs::Command::Install(view.clone()), cx);
@@ -178,6 +186,7 @@ impl Group {
     /// Ends the view of all protocols. The node then tries to rejoin, unless it is leaving.
     fn on_out(&mut self, left: bool, slow: bool, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
+        self.with_holds(cx, Holds::leave_view);
         self.jobs.command(jobs::Command::Out, cx);
         self.drive_order(Input::Command(multicast::Command::Out), cx);
 

@@ -58,6 +58,7 @@ impl Group {
                 self.drive_order(Input::Command(command), cx);
             }
             Command::Jobs(command) => self.jobs.command(command, cx),
+            Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
             Command::Gossip(_) | Command::Holders(_) | Command::Leave => {}
         }
     }
@@ -77,6 +78,7 @@ impl Group {
 
         self.change.command(change::Command::Beat, cx);
         self.drive_lock(Input::Command(tokenring::Command::Beat), cx);
+        self.on_holds_beat(cx);
     }
 
     /// The others learn at once that a slow transfer has begun or ended (V10).
@@ -147,7 +149,12 @@ impl Group {
             return;
         }
 
+        let is_promise = matches!(message.body, change::Body::Promise { .. });
         self.change.handle(Input::Message { from, message }, cx);
+        if is_promise {
+            self.ask_for_tables(Some(from), cx);
+        }
+
         if let Some(branch) = decided
             && self.change.machine.is_outside()
         {

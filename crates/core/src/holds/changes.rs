@@ -1,0 +1,166 @@
+//! Applies changes to the table of this member, saves them, and replies.
+
+use super::{
+    hold::{Hold, HoldId, State},
+    machine::{Cx, Holds, Notice},
+    mutation::Mutation,
+    types::{Body, Change, Event},
+};
+use crate::time::Time;
+
+impl Holds {
+    /// Handles the changes of the member at `from`, which may be this one.
+    pub(super) fn on_changes(
+        &mut self,
+        from: usize,
+        number: u64,
+        changes: &[Change],
+        cx: &mut Cx<'_>,
+    ) {
+        // A late copy must not add a hold again that has ended since.
+        let applied = self.applied[from];
+        if number < applied {
+            return;
+        }
+
+        let is_repeated = number == applied;
+        if !is_repeated {
+            self.applied[from] = number;
+            for change in changes {
+                self.apply(change, cx.now());
+            }
+            self.save(cx);
+        }
+
+        // A disk that has missed an end still has the hold as closed, which is safe.
+        let needs_save = changes.iter().any(|change| !matches!(change, Change::End(_)))
+            && !self.omits(Mutation::RepliesBeforeSave);
+        let reply = self.confirmation(number, changes);
+        match &mut self.disk {
+            Some(disk) if needs_save && disk.is_busy() => disk.delay(from, reply, is_repeated),
+            _ => self.reply(from, reply, cx),
+        }
+    }
+
+    /// Sends the replies that have waited for this save (L11).
+    pub(super) fn on_saved(&mut self, number: u64, cx: &mut Cx<'_>) {
+        let Some(disk) = &mut self.disk else { return };
+
+        for (to, reply) in disk.on_saved(number) {
+            self.reply(to, reply, cx);
+        }
+    }
+
+    /// Closes a hold here at once, so that no renewal succeeds any more, and then at all members (L6).
+    pub(super) fn close(&mut self, id: HoldId) {
+        if !self.table.contains(id) {
+            return;
+        }
+
+        if self.omits(Mutation::EndsAtOnce) {
+            self.remove(id);
+            self.requests.ending.insert(id);
+        } else {
+            self.advance_state(id, State::Closed);
+            self.requests.closing.insert(id);
+        }
+    }
+
+    /// Passes the changes since the last save to the driver.
+    pub(super) fn save(&mut self, cx: &mut Cx<'_>) {
+        let Some(view) = self.role.members().map(|members| members.view.number) else { return };
+        let Some(disk) = &mut self.disk else { return };
+
+        if let Some(save) = disk.next_save(view, &self.table) {
+            cx.emit(Event::Save(save.into()));
+        }
+    }
+
+    /// Withdraws the wait for a guard in place of this hold, if there is one (L14).
+    pub(super) fn revoke_return(&mut self, id: HoldId) {
+        if let Some((lock, ticket)) = self.returns.remove(&id)
+            && !self.omits(Mutation::ReturnsClosed)
+        {
+            self.notices.push_back(Notice::Revoked { lock, ticket });
+        }
+    }
+
+    fn apply(&mut self, change: &Change, now: Time) {
+        match change {
+            Change::Take(hold) => self.add(Hold { state: State::Held, ..Hold::clone(hold) }, now),
+            Change::Break { ids, .. } if self.omits(Mutation::BreakEnds) => {
+                for id in ids {
+                    self.close(*id);
+                }
+            }
+            Change::Break { ids, by } => {
+                for id in ids {
+                    self.advance_state(*id, State::Broken(by.clone()));
+                }
+            }
+            Change::Close(id) => self.advance_state(*id, State::Closed),
+            Change::End(id) => self.remove(*id),
+            Change::Switch(switches) => self.switch(*switches),
+        }
+    }
+
+    fn confirmation(&self, number: u64, changes: &[Change]) -> Body {
+        let refused = changes.iter().filter_map(|change| match change {
+            Change::Take(hold) if !self.table.contains(hold.id) => Some(hold.id),
+            _ => None,
+        });
+
+        Body::Changed {
+            number,
+            refused: refused.collect(),
+            has_disk: self.disk.is_some(),
+            holds: self.table.len() as u64,
+        }
+    }
+
+    fn add(&mut self, hold: Hold, now: Time) {
+        let id = hold.id;
+        if self.table.contains(id) || !self.table.has_room_for(&hold) {
+            return;
+        }
+
+        self.notices.push_back(Notice::Added(hold.clone()));
+        self.table.insert(hold);
+        self.restart_timer(id, now);
+        self.note_change(id);
+    }
+
+    fn advance_state(&mut self, id: HoldId, state: State) {
+        if self.table.advance(id, state) {
+            self.revoke_return(id);
+            self.note_change(id);
+        }
+    }
+
+    fn remove(&mut self, id: HoldId) {
+        let Some(hold) = self.table.remove(id) else { return };
+
+        self.revoke_return(id);
+        self.expiry.remove(id);
+        self.requests.closing.remove(&id);
+        self.notices.push_back(Notice::Ended(hold));
+        self.note_change(id);
+    }
+
+    fn switch(&mut self, switches: u64) {
+        if switches <= self.table.switches {
+            return;
+        }
+
+        self.table.switches = switches;
+        if let Some(disk) = &mut self.disk {
+            disk.note_switch();
+        }
+    }
+
+    fn note_change(&mut self, id: HoldId) {
+        if let Some(disk) = &mut self.disk {
+            disk.note_change(id);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! An exchange: a message to all members of the view, which is repeated until each has replied.
+
+use super::{
+    machine::Cx,
+    types::{Body, Message},
+};
+use crate::{
+    id::{Name, NodeId},
+    rules,
+    view::{
+        View,
+        positions::{all, contains, each, select},
+    },
+};
+use core::time::Duration;
+
+/// The interval of [`Timer::Tick`](super::Timer::Tick).
+pub(super) const TICK: Duration = Duration::from_millis(100);
+/// The pause between repetitions doubles up to this number of ticks, so that they do not fill a slow link.
+const PAUSE_TICKS_MAX: u32 = 8;
+
+/// The members of a view that exchange holds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Members {
+    pub(super) view: View,
+    /// The position of this node.
+    pub(super) me: usize,
+    /// The positions of the members whose version has holds.
+    pub(super) storing: u64,
+}
+
+/// A message that waits for its replies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Exchange {
+    number: u64,
+    pub(super) body: Body,
+    /// The positions that have not replied. The sender replies to itself, too.
+    awaited: u64,
+    ticks: u32,
+}
+
+impl Members {
+    pub(super) fn new(view: View, me: usize) -> Self {
+        let has_holds =
+            |position: usize| rules::known_to(view.members[position].life) >= rules::HOLDS;
+        let storing = select(all(view.len()), has_holds) | 1 << me;
+        Self { view, me, storing }
+    }
+
+    /// Returns a member whose version has no holds (L12).
+    pub(super) fn old_member(&self) -> Option<&Name> {
+        let old = all(self.view.len()) & !self.storing;
+        each(old).next().map(|position| self.name(position))
+    }
+
+    pub(super) fn name(&self, position: usize) -> &Name {
+        &self.view.members[position].name
+    }
+
+    /// Returns the position of another member.
+    pub(super) fn peer_position(&self, peer: NodeId) -> Option<usize> {
+        self.view.position(peer).filter(|position| *position != self.me)
+    }
+
+    /// Sends a message to these positions, except for the own one.
+    pub(super) fn send(&self, to: u64, body: Body, cx: &mut Cx<'_>) {
+        let peers = each(to & !(1 << self.me)).map(|position| self.view.members[position].id);
+        cx.send_many(&peers.collect(), Message { view: self.view.number, body });
+    }
+}
+
+impl Exchange {
+    /// Sends a message to all other members.
+    pub(super) fn begin(number: u64, body: Body, members: &Members, cx: &mut Cx<'_>) -> Self {
+        members.send(members.storing, body.clone(), cx);
+        Self { number, body, awaited: members.storing, ticks: 0 }
+    }
+
+    /// Counts a reply, and returns whether this exchange has waited for it.
+    pub(super) fn on_reply(&mut self, from: usize, number: u64) -> bool {
+        let is_awaited = number == self.number && contains(self.awaited, from);
+        if is_awaited {
+            self.awaited &= !(1 << from);
+        }
+        is_awaited
+    }
+
+    pub(super) fn on_tick(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        self.ticks = self.ticks.wrapping_add(1);
+
+        // The first tick may come directly after the message.
+        let is_due = self.ticks.is_power_of_two() || self.ticks.is_multiple_of(PAUSE_TICKS_MAX);
+        if is_due && self.ticks > 1 {
+            members.send(self.awaited, self.body.clone(), cx);
+        }
+    }
+
+    /// Returns whether all members have replied. Only a mutation is content with a majority.
+    pub(super) fn is_complete(&self, members: &Members, by_majority: bool) -> bool {
+        let replies = (members.storing & !self.awaited).count_ones() as usize;
+        self.awaited == 0 || (by_majority && replies >= members.view.majority())
+    }
+}

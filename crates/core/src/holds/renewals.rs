@@ -1,0 +1,169 @@
+//! Renews holds at all members (L3).
+//!
+//! Renewals have exchanges of their own, so that they never wait for a disk.
+
+use super::{
+    exchange::{Exchange, Members, TICK},
+    hold::{HoldId, State},
+    machine::{Cx, Holds, answer},
+    mutation::Mutation,
+    types::{Answer, Body, Refusal, Renewal},
+};
+use crate::{time::Time, tokenring::Ticket};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::mem;
+
+/// The most ids that may wait for an exchange. Each request counts as one more.
+const WAITING_MAX: usize = 1 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Renewals {
+    /// The requests for the next exchange.
+    waiting: BTreeMap<Ticket, Vec<HoldId>>,
+    /// The size of these requests, for [`WAITING_MAX`].
+    size: usize,
+    pub(super) batch: Option<Batch>,
+    /// The next exchange does not begin earlier, so that one serves many clients.
+    not_before: Time,
+}
+
+/// The requests of the exchange that is under way.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Batch {
+    pub(super) exchange: Exchange,
+    requests: BTreeMap<Ticket, Vec<HoldId>>,
+    /// The holds that no member has refused so far.
+    accepted: BTreeSet<HoldId>,
+}
+
+impl Renewals {
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.batch.is_none()
+    }
+
+    pub(super) fn cancel(&mut self, ticket: Ticket) {
+        if let Some(ids) = self.waiting.remove(&ticket) {
+            self.size -= ids.len() + 1;
+        } else if let Some(batch) = &mut self.batch {
+            batch.requests.remove(&ticket);
+        }
+    }
+
+    /// Lets the requests of an exchange that cannot complete wait for the next view.
+    pub(super) fn end_view(&mut self) {
+        for (ticket, ids) in self.batch.take().into_iter().flat_map(|batch| batch.requests) {
+            self.push(ticket, ids);
+        }
+    }
+
+    /// Drops all requests, and returns their tickets. Call [`Self::end_view`] first.
+    pub(super) fn clear(&mut self) -> impl Iterator<Item = Ticket> + use<> {
+        mem::take(self).waiting.into_keys()
+    }
+
+    pub(super) fn on_renewed(&mut self, from: usize, number: u64, refused: &[HoldId]) {
+        if let Some(batch) = &mut self.batch
+            && batch.exchange.on_reply(from, number)
+        {
+            for id in refused {
+                batch.accepted.remove(id);
+            }
+        }
+    }
+
+    fn push(&mut self, ticket: Ticket, ids: Vec<HoldId>) {
+        self.size += ids.len() + 1;
+        self.waiting.insert(ticket, ids);
+    }
+}
+
+impl Holds {
+    pub(super) fn request_renewal(&mut self, ticket: Ticket, ids: Vec<HoldId>, cx: &mut Cx<'_>) {
+        if self.role.members().is_none() {
+            answer(ticket, Answer::Refused(Refusal::Outside), cx);
+        } else if self.renewals.size + ids.len() >= WAITING_MAX {
+            answer(ticket, Answer::Refused(Refusal::TooMany), cx);
+        } else {
+            self.renewals.push(ticket, ids);
+        }
+    }
+
+    /// Restarts the timers for the member at `from`, which may be this one. A late copy only delays an expiry.
+    pub(super) fn on_renew(&mut self, from: usize, number: u64, ids: &[HoldId], cx: &mut Cx<'_>) {
+        let mut refused = Vec::new();
+        for id in ids {
+            if self.is_renewable(*id) {
+                self.restart_timer(*id, cx.now());
+            } else {
+                refused.push(*id);
+            }
+        }
+
+        self.reply(from, Body::Renewed { number, refused }, cx);
+    }
+
+    /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
+    pub(super) fn advance_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        self.finish_renewals(members, cx);
+
+        let renewals = &self.renewals;
+        if renewals.batch.is_none()
+            && !renewals.waiting.is_empty()
+            && renewals.not_before <= cx.now()
+        {
+            self.begin_renewals(members, cx);
+            self.finish_renewals(members, cx);
+        }
+    }
+
+    fn begin_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        let requests = mem::take(&mut self.renewals.waiting);
+        self.renewals.size = 0;
+        self.renewals.not_before = cx.now() + TICK;
+
+        let wanted = requests.values().flatten().copied();
+        let accepted: BTreeSet<HoldId> = wanted.filter(|id| self.is_renewable(*id)).collect();
+        let ids: Vec<HoldId> = accepted.iter().copied().collect();
+
+        let number = self.next_exchange();
+        let exchange =
+            Exchange::begin(number, Body::Renew { number, ids: ids.clone() }, members, cx);
+        self.renewals.batch = Some(Batch { exchange, requests, accepted });
+        self.on_renew(members.me, number, &ids, cx);
+    }
+
+    fn finish_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        let by_majority = self.omits(Mutation::RenewedByMajority);
+        let is_complete = |batch: &mut Batch| batch.exchange.is_complete(members, by_majority);
+        let Some(mut batch) = self.renewals.batch.take_if(is_complete) else { return };
+
+        // A member of an earlier version would grant these locks (L12).
+        if self.old_member().is_some() {
+            batch.accepted.clear();
+        }
+
+        for (ticket, ids) in batch.requests {
+            let results = ids.iter().map(|id| self.renewal_of(*id, batch.accepted.contains(id)));
+            answer(ticket, Answer::Renewed(results.collect()), cx);
+        }
+    }
+
+    fn is_renewable(&self, id: HoldId) -> bool {
+        self.table.is_held(id) || (self.omits(Mutation::RenewsClosed) && self.table.contains(id))
+    }
+
+    /// Returns the result for a hold after all members have replied.
+    fn renewal_of(&self, id: HoldId, is_accepted: bool) -> Renewal {
+        let Some(hold) = self.table.get(id) else { return Renewal::Ended };
+
+        match &hold.state {
+            _ if is_accepted && self.is_renewable(id) => Renewal::Extended(hold.terms.ttl),
+            State::Broken(by) => Renewal::Broken(by.clone()),
+            // The member that has closed the hold may be excluded already, while the next view renews the hold.
+            State::Held | State::Closed => Renewal::Undecided,
+        }
+    }
+}
