@@ -30,7 +30,161 @@ pub struct LockRequest {
     /// of the lease minus a second (a quarter of a lease below 4 s) fails with FAILED_PRECONDITION.
     #[prost(uint64, tag = "8")]
     pub grace_ms: u64,
+    /// Lets the lock become a hold, which belongs to the group and outlives every agent. The event "held" reports that.
+    /// If the call then ends without "lost", the work may go on until its last deadline: repeat the request with "resume"
+    /// until the agent is back. Ending a call still releases the lock.
+    #[prost(bool, tag = "9")]
+    pub hold: bool,
+    /// Time to live of the hold, from 2 seconds to 366 days: how long the lock outlasts its last renewal. It needs "hold",
+    /// and makes the lock a hold before it is granted, or the call fails with FAILED_PRECONDITION. More than twice the
+    /// lease needs a data directory on every member. 0: twice the lease, as soon as the group can store holds.
+    #[prost(uint64, tag = "10")]
+    pub ttl_ms: u64,
+    /// A text for others who want the lock: one line of at most 200 bytes. Fails with FAILED_PRECONDITION while a member
+    /// runs a version without holds.
+    #[prost(string, tag = "11")]
+    pub note: ::prost::alloc::string::String,
+    /// Id of a hold that an earlier call on this machine has got. The call continues it: its events are "held" and
+    /// "granted", with a new ticket, and then the usual ones. After UNAVAILABLE or an error without an outcome, try again.
+    /// Any other error means that the lock is lost. Do not end this call before the work has ended, even if it is slow.
+    #[prost(string, tag = "12")]
+    pub resume: ::prost::alloc::string::String,
+    /// Set by an observer to its own name.
+    #[prost(string, tag = "13")]
+    pub machine: ::prost::alloc::string::String,
+    /// Set by an observer to the id of a hold that returns to an ordinary lock.
+    #[prost(string, tag = "14")]
+    pub replaces: ::prost::alloc::string::String,
+    /// Set with "replaces": the fencing token that the client knows.
+    #[prost(uint64, tag = "15")]
+    pub known_fence: u64,
 }
+/// A lock that belongs to the group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Hold {
+    /// 16 hexadecimal digits.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub lock: ::prost::alloc::string::String,
+    /// As in Granted.
+    #[prost(uint64, tag = "3")]
+    pub fence: u64,
+    #[prost(uint32, optional, tag = "4")]
+    pub slot: ::core::option::Option<u32>,
+    /// Name of the agent through which it was acquired.
+    #[prost(string, tag = "5")]
+    pub machine: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub note: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub ttl_ms: u64,
+    /// Time since the grant, in milliseconds.
+    #[prost(uint64, tag = "8")]
+    pub held_ms: u64,
+    #[prost(bool, tag = "9")]
+    pub detached: bool,
+    /// Time for which the hold was still valid when this agent answered, in milliseconds.
+    #[prost(uint64, tag = "10")]
+    pub valid_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// Id of the hold.
+    #[prost(string, tag = "2")]
+    pub hold: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BreakRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// Name of the person or program, at most 100 bytes. The holders learn it, with the name of this agent.
+    #[prost(string, tag = "2")]
+    pub by: ::prost::alloc::string::String,
+    /// Set by an agent: "by" is complete.
+    #[prost(bool, tag = "3")]
+    pub relayed: bool,
+    /// Set by a member: stop only the clients that have got the lock from this agent, with these fencing tokens.
+    #[prost(uint64, repeated, tag = "4")]
+    pub fences: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BreakResponse {
+    /// The holders that were told to stop. Empty if the lock was free.
+    #[prost(message, repeated, tag = "1")]
+    pub broken: ::prost::alloc::vec::Vec<LockHolder>,
+    /// The holders that cannot be told, because they use the library instead of an agent, or because their member does
+    /// not answer.
+    #[prost(message, repeated, tag = "2")]
+    pub unreachable: ::prost::alloc::vec::Vec<LockHolder>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchHoldsRequest {
+    #[prost(bool, tag = "1")]
+    pub on: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchHoldsResponse {
+    /// Number of holds that the group still has.
+    #[prost(uint64, tag = "1")]
+    pub remaining: u64,
+    /// Names of their locks, or of some of them if there are many.
+    #[prost(string, repeated, tag = "2")]
+    pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeHoldRequest {
+    /// Ticket of the grant.
+    #[prost(uint64, tag = "1")]
+    pub ticket: u64,
+    /// 0: twice the lease.
+    #[prost(uint64, tag = "2")]
+    pub ttl_ms: u64,
+    #[prost(bool, tag = "3")]
+    pub detached: bool,
+    /// Time since the client has got the lock, in milliseconds.
+    #[prost(uint64, tag = "4")]
+    pub held_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewHoldsRequest {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub holds: ::prost::alloc::vec::Vec<u64>,
+}
+/// The holds that are in none of the lists are renewed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RenewHoldsResponse {
+    /// Holds that no longer exist.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub ended: ::prost::alloc::vec::Vec<u64>,
+    /// Holds that were broken, and by whom.
+    #[prost(map = "fixed64, string", tag = "2")]
+    pub broken: ::std::collections::HashMap<u64, ::prost::alloc::string::String>,
+    /// Holds that are not renewed, but may be by the next call.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub undecided: ::prost::alloc::vec::Vec<u64>,
+    /// Whether holds should return to ordinary locks.
+    #[prost(bool, tag = "4")]
+    pub must_return: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishJobRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// Fencing token of the run.
+    #[prost(uint64, tag = "2")]
+    pub fence: u64,
+    #[prost(uint32, tag = "3")]
+    pub exit_code: u32,
+    #[prost(uint64, tag = "4")]
+    pub duration_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishJobResponse {}
 /// A call of a job that one machine runs once per period.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
@@ -122,7 +276,7 @@ pub struct HoldersResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockEvent {
-    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<lock_event::Kind>,
 }
 /// Nested message and enum types in `LockEvent`.
@@ -143,7 +297,17 @@ pub mod lock_event {
         /// Only for a job: it is not due, because this run has succeeded.
         #[prost(message, tag = "6")]
         Skipped(super::Run),
+        /// Only if the request has "hold". It may come before "granted".
+        #[prost(message, tag = "7")]
+        Held(super::Held),
     }
+}
+/// The lock has become a hold, or an ordinary lock again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Held {
+    /// Id for LockRequest.resume. Empty for an ordinary lock, which is lost when its call ends.
+    #[prost(string, tag = "1")]
+    pub hold: ::prost::alloc::string::String,
 }
 /// The request is queued.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -166,7 +330,8 @@ pub struct Granted {
     /// Deadline in nanoseconds on the boot clock (CLOCK_BOOTTIME) of this machine.
     #[prost(uint64, tag = "3")]
     pub deadline_ns: u64,
-    /// Lease of the group in milliseconds. No deadline is further in the future.
+    /// Lease of the group in milliseconds, or the time to live if that is shorter. Only the deadline of a hold can be
+    /// further in the future.
     #[prost(uint64, tag = "4")]
     pub lease_ms: u64,
     /// Number of the permit, from 0, if the lock has permits. Only one holder has it at a time. Compare fencing tokens
@@ -239,7 +404,7 @@ pub struct LocksResponse {
 pub struct LockInfo {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
-    /// Member that holds the lock or held it last.
+    /// Machine that holds the lock, or the member that had it last.
     #[prost(string, tag = "2")]
     pub at: ::prost::alloc::string::String,
     /// Fencing token of the holder, if the lock is held.
@@ -267,7 +432,7 @@ pub struct LockInfo {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockHolder {
-    /// Member whose client holds the lock.
+    /// Name of the agent whose client holds the lock: a member or an observer.
     #[prost(string, tag = "1")]
     pub member: ::prost::alloc::string::String,
     /// Fencing token. If another member holds several permits, the newest one.
@@ -279,6 +444,18 @@ pub struct LockHolder {
     /// Time since the grant, in milliseconds, if the agent of the holder reports it.
     #[prost(uint64, optional, tag = "4")]
     pub held_ms: ::core::option::Option<u64>,
+    /// See LockRequest.note.
+    #[prost(string, tag = "5")]
+    pub note: ::prost::alloc::string::String,
+    /// Set for a hold: the time until it has expired if it is not renewed, in milliseconds, according to one member.
+    #[prost(uint64, optional, tag = "6")]
+    pub expires_ms: ::core::option::Option<u64>,
+    /// Id of a detached hold.
+    #[prost(string, tag = "7")]
+    pub detached: ::prost::alloc::string::String,
+    /// Who has broken the lock, if somebody has.
+    #[prost(string, tag = "8")]
+    pub broken_by: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}
@@ -419,6 +596,21 @@ pub struct StatusResponse {
     /// The first group in the history of this one, or 0 if that is unknown. Force does not change it.
     #[prost(fixed64, tag = "23")]
     pub origin: u64,
+    /// Not set by versions without holds.
+    #[prost(message, optional, tag = "24")]
+    pub holds: ::core::option::Option<HoldsStatus>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldsStatus {
+    /// Number of holds in the group.
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// Whether SwitchHolds has turned them off.
+    #[prost(bool, tag = "2")]
+    pub off: bool,
+    /// A member, or a node that wants to become one, whose version has no holds. Clients then get ordinary locks.
+    #[prost(string, tag = "3")]
+    pub old_member: ::prost::alloc::string::String,
 }
 /// A node of another group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -788,10 +980,14 @@ pub struct DrainRequest {
     #[prost(uint64, tag = "1")]
     pub limit_ms: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelDrainRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelDrainResponse {}
 /// The state of an agent that drains.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Draining {
-    /// The locks that its clients hold, at most 100.
+    /// The locks that the agent waits for, at most 100.
     #[prost(string, repeated, tag = "1")]
     pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Time until it stops their commands, in milliseconds.
@@ -884,7 +1080,7 @@ pub mod agent_client {
         /// wait_ms, the call fails with DEADLINE_EXCEEDED.
         ///
         /// Ending the call or the connection releases the lock, so first end the work that it protects. If the call ends
-        /// by itself, or its deadline passes, the lock is lost.
+        /// by itself, or its deadline passes, the lock is lost, unless it is a hold (see LockRequest.hold).
         pub async fn lock(
             &mut self,
             request: impl tonic::IntoRequest<super::LockRequest>,
@@ -929,6 +1125,128 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
+        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
+        /// not available, or if a member has no data directory.
+        pub async fn detach(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LockRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Detach",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Detach"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets a hold last for its time to live again, counted from the moment at which this call was sent. Any agent
+        /// accepts it. Fails with NOT_FOUND if the hold has ended or belongs to another lock, and with ABORTED if it was broken.
+        pub async fn renew(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Renew",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Renew"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
+        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, which only Break ends.
+        pub async fn release(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HoldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Release",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Release"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tells all holders of a lock to stop, wherever they run. The next client gets the lock when they have released it,
+        /// or when their deadlines have passed. Fails with FAILED_PRECONDITION while a member runs a version without holds.
+        pub async fn r#break(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BreakRequest>,
+        ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Break",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
+        /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
+        pub async fn switch_holds(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SwitchHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SwitchHoldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/SwitchHolds",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SwitchHolds"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the locks that are in use or were used recently.
@@ -1350,8 +1668,8 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes the agent leave its group and exit, after it has handed over its locks. Commands that hold a lock through
-        /// it are stopped first.
+        /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
+        /// hold a lock are stopped first.
         pub async fn leave(
             &mut self,
             request: impl tonic::IntoRequest<super::LeaveRequest>,
@@ -1399,6 +1717,129 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
+        /// FAILED_PRECONDITION if the agent does not drain, or does so because of SIGTERM.
+        pub async fn cancel_drain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelDrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelDrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/CancelDrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "CancelDrain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores a lock that this member has granted as a hold. The caller then releases the grant.
+        pub async fn take_hold(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TakeHoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/TakeHold",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "TakeHold"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Renews many holds, as Renew does.
+        pub async fn renew_holds(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenewHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/RenewHolds",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "RenewHolds"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Releases a hold whose client has stopped.
+        pub async fn end_hold(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HoldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/EndHold",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "EndHold"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records the result of a job whose lock has become a hold.
+        pub async fn finish_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/FinishJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1425,7 +1866,7 @@ pub mod agent_server {
         /// wait_ms, the call fails with DEADLINE_EXCEEDED.
         ///
         /// Ending the call or the connection releases the lock, so first end the work that it protects. If the call ends
-        /// by itself, or its deadline passes, the lock is lost.
+        /// by itself, or its deadline passes, the lock is lost, unless it is a hold (see LockRequest.hold).
         async fn lock(
             &self,
             request: tonic::Request<super::LockRequest>,
@@ -1435,6 +1876,40 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
+        /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
+        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
+        /// not available, or if a member has no data directory.
+        async fn detach(
+            &self,
+            request: tonic::Request<super::LockRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status>;
+        /// Lets a hold last for its time to live again, counted from the moment at which this call was sent. Any agent
+        /// accepts it. Fails with NOT_FOUND if the hold has ended or belongs to another lock, and with ABORTED if it was broken.
+        async fn renew(
+            &self,
+            request: tonic::Request<super::HoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status>;
+        /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
+        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, which only Break ends.
+        async fn release(
+            &self,
+            request: tonic::Request<super::HoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status>;
+        /// Tells all holders of a lock to stop, wherever they run. The next client gets the lock when they have released it,
+        /// or when their deadlines have passed. Fails with FAILED_PRECONDITION while a member runs a version without holds.
+        async fn r#break(
+            &self,
+            request: tonic::Request<super::BreakRequest>,
+        ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status>;
+        /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
+        /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
+        async fn switch_holds(
+            &self,
+            request: tonic::Request<super::SwitchHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SwitchHoldsResponse>,
+            tonic::Status,
+        >;
         /// Lists the locks that are in use or were used recently.
         async fn locks(
             &self,
@@ -1571,8 +2046,8 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
-        /// Makes the agent leave its group and exit, after it has handed over its locks. Commands that hold a lock through
-        /// it are stopped first.
+        /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
+        /// hold a lock are stopped first.
         async fn leave(
             &self,
             request: tonic::Request<super::LeaveRequest>,
@@ -1589,6 +2064,41 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<Self::DrainStream>, tonic::Status>;
+        /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
+        /// FAILED_PRECONDITION if the agent does not drain, or does so because of SIGTERM.
+        async fn cancel_drain(
+            &self,
+            request: tonic::Request<super::CancelDrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelDrainResponse>,
+            tonic::Status,
+        >;
+        /// Stores a lock that this member has granted as a hold. The caller then releases the grant.
+        async fn take_hold(
+            &self,
+            request: tonic::Request<super::TakeHoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status>;
+        /// Renews many holds, as Renew does.
+        async fn renew_holds(
+            &self,
+            request: tonic::Request<super::RenewHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        >;
+        /// Releases a hold whose client has stopped.
+        async fn end_hold(
+            &self,
+            request: tonic::Request<super::HoldRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status>;
+        /// Records the result of a job whose lock has become a hold.
+        async fn finish_job(
+            &self,
+            request: tonic::Request<super::FinishJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        >;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -1741,6 +2251,221 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnlockSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Detach" => {
+                    #[allow(non_camel_case_types)]
+                    struct DetachSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::LockRequest>
+                    for DetachSvc<T> {
+                        type Response = super::Hold;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LockRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::detach(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DetachSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Renew" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenewSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for RenewSvc<T> {
+                        type Response = super::Hold;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HoldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::renew(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenewSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Release" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleaseSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for ReleaseSvc<T> {
+                        type Response = super::ReleaseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HoldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::release(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReleaseSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Break" => {
+                    #[allow(non_camel_case_types)]
+                    struct BreakSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
+                    for BreakSvc<T> {
+                        type Response = super::BreakResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BreakRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::r#break(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BreakSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/SwitchHolds" => {
+                    #[allow(non_camel_case_types)]
+                    struct SwitchHoldsSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::SwitchHoldsRequest>
+                    for SwitchHoldsSvc<T> {
+                        type Response = super::SwitchHoldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SwitchHoldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::switch_holds(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SwitchHoldsSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -2585,6 +3310,221 @@ pub mod agent_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/CancelDrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelDrainSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::CancelDrainRequest>
+                    for CancelDrainSvc<T> {
+                        type Response = super::CancelDrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelDrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::cancel_drain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelDrainSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/TakeHold" => {
+                    #[allow(non_camel_case_types)]
+                    struct TakeHoldSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::TakeHoldRequest>
+                    for TakeHoldSvc<T> {
+                        type Response = super::Hold;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TakeHoldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::take_hold(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TakeHoldSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/RenewHolds" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenewHoldsSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::RenewHoldsRequest>
+                    for RenewHoldsSvc<T> {
+                        type Response = super::RenewHoldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenewHoldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::renew_holds(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenewHoldsSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/EndHold" => {
+                    #[allow(non_camel_case_types)]
+                    struct EndHoldSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for EndHoldSvc<T> {
+                        type Response = super::ReleaseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HoldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::end_hold(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EndHoldSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/FinishJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishJobSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::FinishJobRequest>
+                    for FinishJobSvc<T> {
+                        type Response = super::FinishJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::finish_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishJobSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
