@@ -13,7 +13,7 @@ pub struct Traffic {
     pub founding: u64,
     /// Messages of view changes, including those that accompany heartbeats.
     pub change: u64,
-    /// Requests, tokens and acknowledgements of locks.
+    /// Requests, tokens and acknowledgements of locks, and the messages about jobs and holds.
     pub lock: u64,
     /// Clock readings for the lease, which accompany heartbeats.
     pub lease: u64,
@@ -94,7 +94,7 @@ impl Counters {
                 tokenring::Body::Stamp { .. } => &self.lease,
                 _ => &self.lock,
             },
-            Message::Jobs(_) | Message::Holders(_) => &self.lock,
+            Message::Jobs(_) | Message::Holders(_) | Message::Holds(_) => &self.lock,
             Message::Order(message) => match &message.body {
                 multicast::Body::Data { .. } => &self.order_data,
                 multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => {

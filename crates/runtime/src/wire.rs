@@ -11,6 +11,7 @@ mod fast_path;
 mod fields;
 mod frame;
 mod hello;
+mod holds;
 pub(crate) mod jobs;
 mod parts;
 #[cfg(test)]

@@ -114,7 +114,7 @@ pub struct Frame {
 /// A message of one protocol.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Message {
-    #[prost(oneof = "message::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14")]
+    #[prost(oneof = "message::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14, 15")]
     pub kind: ::core::option::Option<message::Kind>,
 }
 /// Nested message and enum types in `Message`.
@@ -143,6 +143,8 @@ pub mod message {
         WhoHolds(super::WhoHolds),
         #[prost(message, tag = "14")]
         Clients(super::Clients),
+        #[prost(message, tag = "15")]
+        Holds(super::Holds),
     }
 }
 /// The names of the senders of the deliveries in the next message.
@@ -235,6 +237,108 @@ pub struct Holder {
     pub fence: u64,
     #[prost(uint64, tag = "2")]
     pub held_ms: u64,
+}
+/// A message about the locks that all members store. Only members of the same view handle it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Holds {
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    #[prost(oneof = "holds::Body", tags = "2, 3, 4, 5, 6, 7")]
+    pub body: ::core::option::Option<holds::Body>,
+}
+/// Nested message and enum types in `Holds`.
+pub mod holds {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Body {
+        #[prost(message, tag = "2")]
+        Changes(super::HoldChanges),
+        #[prost(message, tag = "3")]
+        Changed(super::HoldsChanged),
+        /// Restarts the timers of these holds.
+        #[prost(message, tag = "4")]
+        Renew(super::HoldIds),
+        /// Confirms a renewal, except for these holds.
+        #[prost(message, tag = "5")]
+        Renewed(super::HoldIds),
+        /// A restarted member asks for the holds with which the view ends.
+        #[prost(message, tag = "6")]
+        AskTable(super::Empty),
+        #[prost(message, tag = "7")]
+        Table(super::HoldTable),
+    }
+}
+/// Changes for the table of each member, in order. A message with an unknown change is skipped as a whole.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HoldChanges {
+    /// The number of the exchange at the sender.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub changes: ::prost::alloc::vec::Vec<HoldChange>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldChange {
+    #[prost(oneof = "hold_change::Kind", tags = "1, 2, 3, 4, 5")]
+    pub kind: ::core::option::Option<hold_change::Kind>,
+}
+/// Nested message and enum types in `HoldChange`.
+pub mod hold_change {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// A new hold, in its stored form.
+        #[prost(bytes, tag = "1")]
+        Take(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Broken(super::BrokenHolds),
+        /// The id of a hold whose holder has stopped.
+        #[prost(fixed64, tag = "3")]
+        Close(u64),
+        /// The id of a hold that all members have closed.
+        #[prost(fixed64, tag = "4")]
+        End(u64),
+        /// How often holds were turned off or on. They are off while the number is odd.
+        #[prost(uint64, tag = "5")]
+        Switches(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BrokenHolds {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+    /// Who breaks the holds.
+    #[prost(string, tag = "2")]
+    pub by: ::prost::alloc::string::String,
+}
+/// Confirms HoldChanges. A member with a disk has saved them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldsChanged {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The new holds that the member has no room for.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub refused: ::prost::alloc::vec::Vec<u64>,
+    #[prost(bool, tag = "3")]
+    pub has_disk: bool,
+    /// The number of holds that the member has now.
+    #[prost(uint64, tag = "4")]
+    pub holds: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldIds {
+    /// The number of the exchange.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldTable {
+    /// The holds, in their stored form.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub table: ::prost::bytes::Bytes,
+    /// False if the holds come from a disk, which may be an old copy.
+    #[prost(bool, tag = "2")]
+    pub is_complete: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Detector {
@@ -1034,6 +1138,26 @@ pub struct Kept {
     /// An encoded Record. Missing before the first view.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// The first row of the saved holds. Each row begins with a checksum.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptHolds {
+    /// The view in which the holds were saved.
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    /// How often holds were turned off or on.
+    #[prost(uint64, tag = "2")]
+    pub switches: u64,
+    /// The number of further rows.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+}
+/// A further row of the saved holds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptHold {
+    /// The hold, in its stored form.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub hold: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Gossip {

@@ -11,7 +11,7 @@ use super::{
     },
     frame::MESSAGE_BYTES_MAX,
     hello::to_address,
-    jobs,
+    holds, jobs,
     parts::{Part, to_part},
     v1,
 };
@@ -90,6 +90,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
         Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),
         Kind::WhoHolds(message) => Some(Message::Holders(jobs::to_question(message)?)),
         Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
+        Kind::Holds(message) => holds::to_holds(message)?.map(Message::Holds),
         Kind::Order(message) => to_order(message, cache)?.map(Message::Order),
         Kind::Gossip(message) => to_gossip(message, cache)?.map(Message::Gossip),
         // These are never split into parts.

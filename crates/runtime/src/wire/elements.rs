@@ -78,6 +78,7 @@ const CHANGE: Content = Items(&[
 const NAMES: Content = Items(&[(1, LEAF)]);
 const JOBS: Content = Items(&[(4, LEAF)]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
+const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
 
 /// The field of `Message` for view changes.
 const CHANGE_FIELD: u32 = 6;
@@ -92,6 +93,7 @@ pub(super) const MESSAGE: Lists = &[
     (8, NAMES),
     (12, JOBS),
     (14, CLIENTS),
+    (15, HOLDS),
 ];
 
 /// Rejects an encoded message with too many elements.

@@ -6,7 +6,7 @@ use super::{
     fast_path,
     fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
     frame::{MESSAGE_BYTES_MAX, append, messages},
-    jobs, parts, v1,
+    holds, jobs, parts, v1,
 };
 use bytes::{Bytes, BytesMut};
 use change::from_change;
@@ -78,6 +78,7 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
         Message::Lock(message) => Kind::Lock(from_lock(message)),
         Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(message)),
         Message::Holders(message) => jobs::from_holders(message),
+        Message::Holds(message) => Kind::Holds(holds::from_holds(message)),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
         _ => unreachable!("the core has the same version, so all its messages are listed"),

@@ -5,6 +5,7 @@ use crate::wire::{
         Checked, IfKnown, check, required, to_instance, to_kind, to_lock_name, to_name,
         to_position, to_received, to_slots, to_taken, to_vector, to_view,
     },
+    holds::STORED_TABLE_BYTES_MAX,
     v1,
 };
 use roundelay_core::{
@@ -15,9 +16,6 @@ use roundelay_core::{
     tokenring::{self, LockName, Permits, Placed, Placement, Sent},
     view::{Ballot, MEMBERS_MAX, Record, Recovery, Value},
 };
-
-/// The maximum size of the extension field of a decision, in bytes.
-const LATER_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn to_change(change: v1::Change) -> IfKnown<Message> {
     let Some(body) = change.body else { return Ok(None) };
@@ -123,7 +121,7 @@ fn to_value(value: v1::Value) -> IfKnown<Value> {
     let order = to_cut(required(value.order, "cut")?, view.len())?;
     let lock = to_placement(required(value.lock, "placement")?, view.len())?;
     let lineage = value.lineage.map(to_recovery);
-    check(value.later.len() <= LATER_BYTES_MAX, "addition")?;
+    check(value.later.len() <= STORED_TABLE_BYTES_MAX, "addition")?;
 
     Ok(Some(Value { view, order, lock, loss: value.loss, lineage, later: value.later }))
 }
