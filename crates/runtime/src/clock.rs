@@ -2,7 +2,7 @@
 //! (§4). On other systems it may stop.
 
 use roundelay_core::Time;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// A clock that starts at zero. Copies show the same time.
 #[derive(Clone, Copy)]
@@ -27,6 +27,12 @@ impl Clock {
         let left = time.since(self.now());
         Instant::now() + left
     }
+}
+
+/// Reads the wall clock, in milliseconds since 1970.
+pub(crate) fn wall_ms() -> u64 {
+    let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
+    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(target_os = "linux")]

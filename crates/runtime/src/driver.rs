@@ -22,7 +22,7 @@
 //! | `sockets` | opens and closes the sockets of the node |
 //! | `links` | one link per peer and direction, and the messages of this batch |
 //! | `members` | the names and addresses of members |
-//! | `data_dir` | the saved record and the durable log |
+//! | `data_dir` | the saved record, the saved holds and the durable log |
 //! | `giving_way`, `log_limiter` | sets the data of a losing branch aside; limits repeated log lines |
 //! | `timers` | the timers of the core, and the alarm that wakes the loop |
 //!
@@ -61,7 +61,7 @@ use bytes::Bytes;
 use executor::Executor;
 use peers::Peers;
 use requests::RequestHandler;
-use roundelay_core::{Input, multicast, stack::Command};
+use roundelay_core::{Input, holds, multicast, stack::Command};
 use sockets::Sockets;
 use std::{
     future::poll_fn,
@@ -126,6 +126,8 @@ enum Wakeup {
     Read(usize),
     /// The durable log is on disk up to this entry, or the data directory has failed.
     Appended(Result<u64, StorageError>),
+    /// The holds are on disk up to this save, or the data directory has failed.
+    HoldsSaved(Result<u64, StorageError>),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -209,7 +211,9 @@ impl Driver {
             Source::Publications => self.requests.next_publication(executor).map(Wakeup::Publish),
             Source::Reader => self.shared.unread.take_read().map(Wakeup::Read),
             Source::DataDir => {
-                if_ready(executor.data_dir().poll_appended(cx)).map(Wakeup::Appended)
+                let data_dir = executor.data_dir();
+                let saved = if_ready(data_dir.poll_holds_saved(cx)).map(Wakeup::HoldsSaved);
+                saved.or_else(|| if_ready(data_dir.poll_appended(cx)).map(Wakeup::Appended))
             }
             Source::Snapshot => {
                 let (position, state) = if_ready(executor.application().poll_snapshot(cx))?;
@@ -231,7 +235,12 @@ impl Driver {
             Wakeup::Publish(publish) => self.requests.on_publish(publish, executor),
             Wakeup::Read(bytes) => executor.on_read(bytes),
             Wakeup::Appended(Ok(number)) => executor.input(Input::Appended(number)),
-            Wakeup::Appended(Err(error)) => executor.on_storage_error(error),
+            Wakeup::HoldsSaved(Ok(number)) => {
+                executor.command(Command::Holds(holds::Command::Saved(number)));
+            }
+            Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
+                executor.on_storage_error(error);
+            }
             Wakeup::Snapshot(position, state) => {
                 executor.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }
@@ -302,7 +311,9 @@ impl Driver {
                 Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) }) => {
                     self.executor.links().on_end(peer, link);
                 }
-                Wakeup::Appended(Err(error)) => self.executor.on_storage_error(error),
+                Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
+                    self.executor.on_storage_error(error);
+                }
                 _ => {}
             }
         }

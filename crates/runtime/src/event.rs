@@ -74,7 +74,7 @@ pub enum Event {
         /// An address where its group can be joined, `host:port`.
         address: String,
     },
-    /// A message for operators about a link.
+    /// A message for operators about a link, or about a node that cannot join the group.
     Link(String),
     /// The [recording](crate::Builder::record) has ended with this error. The node continues.
     RecordingEnded(String),

@@ -1,7 +1,9 @@
 //! Finds out who holds a lock.
 
 use crate::{
+    clock::wall_ms,
     error::LockError,
+    holds::{Listed, State},
     node::Node,
     request::{OpenQuery, Request},
 };
@@ -17,6 +19,7 @@ use roundelay_core::{
     tokenring::{LockName, LockStatus},
 };
 use std::{
+    collections::BTreeSet,
     fmt,
     ops::Bound,
     pin::Pin,
@@ -25,7 +28,7 @@ use std::{
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 /// How long the members may take to answer.
@@ -43,7 +46,7 @@ pub struct Holders {
     /// How many clients wait for the lock.
     pub waiting: u64,
     /// The members that did not answer in time, or are too old to answer. They may have further
-    /// clients.
+    /// clients. A node that cannot confirm that it is still a member lists all others, because it may have missed holds.
     pub silent: Vec<Name>,
 }
 
@@ -51,12 +54,14 @@ pub struct Holders {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Holder {
-    /// The member of the client.
+    /// The member of the client, or the machine of its hold.
     pub member: Name,
     /// Its fencing token.
     pub fence: u64,
     /// The time since the grant.
     pub held_for: Duration,
+    /// The [hold](crate::holds) of the client, if it has one.
+    pub hold: Option<Listed>,
 }
 
 impl Holders {
@@ -71,12 +76,31 @@ impl Holders {
 
         for (fence, held_ms) in clients.holders {
             let held_for = Duration::from_millis(held_ms);
-            self.holders.push(Holder { member: member.clone(), fence, held_for });
+            self.holders.push(Holder { member: member.clone(), fence, held_for, hold: None });
         }
     }
 
-    fn fences(&self) -> Vec<u64> {
-        self.holders.iter().map(|holder| holder.fence).collect()
+    /// Adds the holds whose holders have not stopped. A hold replaces the guard from which it was taken.
+    fn add_holds(&mut self, mut holds: Vec<Listed>) {
+        holds.retain(|listed| listed.hold.state != State::Closed);
+        let fences: BTreeSet<u64> = holds.iter().map(|listed| listed.hold.fence).collect();
+        self.holders.retain(|holder| !fences.contains(&holder.fence));
+
+        let now_ms = wall_ms();
+        self.holders.extend(holds.into_iter().map(|listed| Holder {
+            member: listed.hold.terms.machine.clone(),
+            fence: listed.hold.fence,
+            held_for: Duration::from_millis(now_ms.saturating_sub(listed.hold.terms.since_ms)),
+            hold: Some(listed),
+        }));
+
+        // A take that was repeated can leave two holds of one grant for a moment.
+        self.holders.sort_by_key(|holder| holder.fence);
+        self.holders.dedup_by_key(|holder| holder.fence);
+    }
+
+    fn grants(&self) -> Vec<(u64, Name)> {
+        self.holders.iter().map(|holder| (holder.fence, holder.member.clone())).collect()
     }
 }
 
@@ -104,14 +128,22 @@ impl Node {
             .map(|member| member.id)
             .collect();
         let ticket = self.shared().ticket();
-        let question = Box::new(Question { ticket, lock, members });
+        let question = Box::new(Question { ticket, lock: lock.clone(), members });
 
         let _open = OpenQuery::new(self.requests(), ticket);
         let (replies, answers) = mpsc::channel(view.len());
         let request = Request::Holders { question, replies };
         self.requests().send(request).await.map_err(|_| LockError::Stopped)?;
 
-        Ok(collect_answers(&view, answers).await)
+        let mut all = collect_answers(&view, answers).await;
+        if all.silent.is_empty() && !self.knows_all_holds().await {
+            let names = view.members.iter().map(|member| &member.name);
+            all.silent = names.filter(|name| *name != self.name()).cloned().collect();
+        }
+
+        // The table is read last, because a guard is released only after all members have its hold.
+        all.add_holds(self.holds_of(lock).await);
+        Ok(all)
     }
 
     /// Returns the holders of a lock, first the current ones and then after each change.
@@ -139,7 +171,7 @@ impl Node {
         N: TryInto<LockName, Error: Into<LockError>>,
     {
         let lock = lock.try_into().map_err(Into::into)?;
-        let watcher = Watcher { node: self.clone(), lock, fences: None };
+        let watcher = Watcher { node: self.clone(), lock, grants: None };
 
         let changes = stream::unfold(watcher, |mut watcher| async move {
             let holders = watcher.next_change().await?;
@@ -153,6 +185,12 @@ impl Node {
         let locks =
             self.inspect(move |core| Some(core.lock()?.lock_statuses(from.as_ref(), limit)));
         locks.await.unwrap_or_default()
+    }
+
+    /// Returns whether the table of holds is up to date. The group may have excluded a member that has no lease.
+    async fn knows_all_holds(&self) -> bool {
+        let has_lease = !self.shared().lease.left().is_zero();
+        has_lease || timeout(ANSWER_TIMEOUT, self.confirm_holds()).await == Ok(Ok(()))
     }
 }
 
@@ -185,15 +223,15 @@ impl fmt::Debug for HolderChanges {
 struct Watcher {
     node: Node,
     lock: LockName,
-    /// The fencing tokens of the holders that were reported last.
-    fences: Option<Vec<u64>>,
+    /// The fencing tokens and machines of the holders that were reported last.
+    grants: Option<Vec<(u64, Name)>>,
 }
 
 impl Watcher {
     /// Waits until the holders differ from those reported last. Returns `None` after the node has stopped.
     async fn next_change(&mut self) -> Option<Holders> {
         loop {
-            if self.fences.is_some() {
+            if self.grants.is_some() {
                 sleep(POLL_INTERVAL).await;
             }
 
@@ -203,9 +241,9 @@ impl Watcher {
                 Err(_) => Holders::default(),
             };
 
-            let fences = Some(holders.fences());
-            if fences != self.fences {
-                self.fences = fences;
+            let grants = Some(holders.grants());
+            if grants != self.grants {
+                self.grants = grants;
                 return Some(holders);
             }
         }
@@ -232,7 +270,6 @@ async fn collect_answers(view: &View, mut answers: mpsc::Receiver<(NodeId, Clien
         }
     }
 
-    all.holders.sort_by_key(|holder| holder.fence);
     all.silent = silent.iter().map(|member| member.name.clone()).collect();
     all
 }

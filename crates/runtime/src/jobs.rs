@@ -20,6 +20,7 @@
 //! ```
 
 use crate::{
+    clock::wall_ms,
     lock::Guard,
     node::Node,
     request::{OpenQuery, Request},
@@ -30,7 +31,7 @@ use roundelay_core::{
     jobs::{Answer, Command, Jobs, Refusal},
     tokenring::{Access, LockName},
 };
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// Whether the holder of the lock has to run the job.
 #[derive(Debug)]
@@ -85,8 +86,7 @@ impl Node {
     /// Creates the argument for [`Guard::begin_job`], with the current time. Call this before you
     /// wait for the lock.
     pub fn job_call(&self, period: Duration) -> Call {
-        let time_ms = millis(UNIX_EPOCH.elapsed().unwrap_or_default());
-        Call { machine: self.name().clone(), time_ms, period_ms: millis(period) }
+        Call { machine: self.name().clone(), time_ms: wall_ms(), period_ms: millis(period) }
     }
 
     /// Returns the records of all jobs that this node knows, in the order of their names.
@@ -96,6 +96,47 @@ impl Node {
             records.filter(|record| record.last.is_some()).cloned().collect()
         })
         .await
+    }
+
+    /// Like [`Guard::finish_job`], for a job whose lock has become a [hold](crate::holds). Any member can record the
+    /// outcome of the run with this fencing token. The call can be repeated: a run keeps its first outcome.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: this member does not know the run yet, a later run has replaced it, or the node is not a
+    /// member. The job may run again.
+    pub async fn finish_job_of(
+        &self,
+        lock: LockName,
+        fence: u64,
+        outcome: Outcome,
+    ) -> Result<(), JobError> {
+        let name = lock.clone();
+        let run = self.inspect(move |core| {
+            let record = core.jobs()?.records().find(|record| record.lock == name)?;
+            record.last.iter().chain(&record.success).find(|run| run.fence == fence).cloned()
+        });
+        let mut run = Box::new(run.await.ok_or(JobError::Lost)?);
+
+        // A run that has its outcome is sent again, because other members may lack it.
+        run.outcome.get_or_insert(outcome);
+        self.ask_jobs(|ticket| Command::Finish { ticket, lock, run }).await?;
+        Ok(())
+    }
+
+    /// Sends a command to the core, and waits for its answer.
+    async fn ask_jobs(&self, command: impl FnOnce(u64) -> Command) -> Result<Answer, JobError> {
+        let ticket = self.shared().ticket();
+        let _open = OpenQuery::new(self.requests(), ticket);
+        let command = Box::new(command(ticket));
+
+        match self.ask(|reply| Request::Job { ticket, command, reply }).await {
+            Ok(Answer::Refused(Refusal::Outside)) | Err(_) => Err(JobError::Lost),
+            Ok(Answer::Refused(Refusal::OldMember(name))) => Err(JobError::OldMember(name)),
+            Ok(Answer::Refused(Refusal::TooLate)) => Err(JobError::TooLate),
+            Ok(Answer::Refused(Refusal::TooMany)) => Err(JobError::TooMany),
+            Ok(answer) => Ok(answer),
+        }
     }
 }
 
@@ -166,28 +207,12 @@ impl Guard {
             return Err(JobError::NotExclusive);
         }
 
-        let node = self.node();
-        let ticket = node.shared().ticket();
-        let _open = OpenQuery::new(node.requests(), ticket);
-        let command = Box::new(command(ticket, self.lock().clone()));
-
         let answer = tokio::select! {
             biased;
-            _ = self.lost() => None,
-            answer = node.ask(|reply| Request::Job { ticket, command, reply }) => answer.ok(),
+            _ = self.lost() => return Err(JobError::Lost),
+            answer = self.node().ask_jobs(|ticket| command(ticket, self.lock().clone())) => answer,
         };
-        let Some(answer) = answer else { return Err(JobError::Lost) };
-        if !self.is_valid() {
-            return Err(JobError::Lost);
-        }
-
-        match answer {
-            Answer::Refused(Refusal::Outside) => Err(JobError::Lost),
-            Answer::Refused(Refusal::OldMember(name)) => Err(JobError::OldMember(name)),
-            Answer::Refused(Refusal::TooLate) => Err(JobError::TooLate),
-            Answer::Refused(Refusal::TooMany) => Err(JobError::TooMany),
-            answer => Ok(answer),
-        }
+        if self.is_valid() { answer } else { Err(JobError::Lost) }
     }
 }
 

@@ -4,6 +4,7 @@
 //!
 //! * **Locks.** [`Node::lock`] gives one client at a time exclusive access. Each grant has a fencing token, and the
 //!   [`Guard`] reports when the lock is lost. [`Node::holders`] says who has it, and [`jobs`] run once per period.
+//!   A lock can become a [hold](holds), which outlives the node that granted it.
 //! * **Gossip.** [`Node::publish`] sends a rumor to every connected node, and [`Node::subscribe`] receives rumors.
 //! * **Total order.** [`Node::multicast`] sends messages that all members deliver at the same positions
 //!   ([`Node::deliveries`]).
@@ -66,6 +67,7 @@ mod event;
 pub mod file;
 mod gossip;
 mod holders;
+pub mod holds;
 pub mod jobs;
 mod lease;
 mod limits;

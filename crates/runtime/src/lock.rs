@@ -1,12 +1,16 @@
 //! The lock: methods of the node, and the guard of a lock that is held.
 
 use crate::{
+    bounded_queue::Stopped,
     error::{LockError, Loss},
     lease::{Grant, Lease},
     node::Node,
-    request::Request,
+    request::{Reply, Request},
 };
-use roundelay_core::tokenring::{Access, LockName, Wait};
+use roundelay_core::{
+    holds::Hold,
+    tokenring::{Access, LockName, Refusal, Wait},
+};
 use std::{
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
@@ -190,6 +194,31 @@ impl Guard {
         let _ = released.await;
     }
 
+    /// Waits for a guard in place of a hold (L14).
+    pub(crate) async fn beside(
+        node: &Node,
+        lock: &LockName,
+        hold: &Hold,
+    ) -> Result<Result<Self, Refusal>, Stopped> {
+        let since = Instant::now();
+        loop {
+            let mut claim = Claim::new(node, lock, hold.access);
+            let request =
+                |lock, ticket, reply| Request::ReturnHold { lock, ticket, id: hold.id, reply };
+            let answer = claim.ask(request).await?;
+
+            match answer.map(|grant| Self::new(claim, grant, since)) {
+                // The lease may have expired since the grant, if this task was delayed (§4).
+                Ok(guard) if !guard.is_valid() => {}
+                answer => return Ok(answer),
+            }
+        }
+    }
+
+    fn new(claim: Claim, grant: Grant, since: Instant) -> Self {
+        Self { claim, grant, waited: since.elapsed(), lost: AtomicBool::new(false) }
+    }
+
     pub(crate) fn node(&self) -> &Node {
         &self.claim.node
     }
@@ -217,21 +246,25 @@ impl Claim {
     }
 
     async fn wait(&mut self, wait: Wait) -> Result<Grant, LockError> {
+        let access = self.access;
+        let request = |lock, ticket, reply| Request::Lock { lock, ticket, access, wait, reply };
+
+        let answer = self.ask(request).await.map_err(|Stopped| LockError::Stopped)?;
+        answer.map_err(|refusal| LockError::from_refusal(refusal, access))
+    }
+
+    async fn ask(
+        &mut self,
+        request: impl FnOnce(LockName, u64, Reply<Grant, Refusal>) -> Request,
+    ) -> Result<Result<Grant, Refusal>, Stopped> {
         let (reply, answer) = oneshot::channel();
-        let request = Request::Lock {
-            lock: self.lock.clone(),
-            ticket: self.ticket,
-            access: self.access,
-            wait,
-            reply,
-        };
-        self.node.requests().send(request).await.map_err(|_| LockError::Stopped)?;
+        self.node.requests().send(request(self.lock.clone(), self.ticket, reply)).await?;
         self.is_sent = true;
 
-        let answer = answer.await.map_err(|_| LockError::Stopped)?;
+        let answer = answer.await.map_err(|_| Stopped)?;
         // The driver forgets a request that it has refused.
         self.is_sent = answer.is_ok();
-        answer.map_err(|refusal| LockError::from_refusal(refusal, self.access))
+        Ok(answer)
     }
 
     fn release(&mut self, done: Option<oneshot::Sender<()>>) {
@@ -263,7 +296,7 @@ async fn acquire(
     loop {
         let mut claim = Claim::new(&node, &lock, access);
         let grant = claim.wait(wait).await?;
-        let guard = Guard { claim, grant, waited: since.elapsed(), lost: AtomicBool::new(false) };
+        let guard = Guard::new(claim, grant, since);
 
         // The lease may have expired since the grant, if this task was delayed (§4).
         if guard.is_valid() {

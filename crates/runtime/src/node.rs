@@ -180,6 +180,11 @@ impl Node {
         self.inspect(stack::Stack::status).await
     }
 
+    /// Like [`Node::status`], without the list of locks. The cost does not depend on their number.
+    pub async fn brief_status(&self) -> Status {
+        self.inspect(stack::Stack::brief_status).await
+    }
+
     /// Returns the members of the network that this node has [joined](crate::Gossip::join), including itself. With
     /// fixed neighbors, and after the node has stopped, the list is empty.
     pub async fn members(&self) -> Vec<Member> {

@@ -53,7 +53,7 @@ impl Node {
     }
 
     async fn why_not_ready(&self) -> NotReady {
-        let status = self.status().await;
+        let status = self.brief_status().await;
         let Some(bootstrap) = status.founding else { return NotReady::NoGroup };
         if let Some(link) = self.failed_links().into_iter().next() {
             return NotReady::Link(link);

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use roundelay_core::{
     Name, NodeId, View, bootstrap, change,
     gossip::{FOLLOWED_MAX, Topic},
-    holders, jobs, stack,
+    holders,
+    holds::{self, HoldId},
+    jobs, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
 };
@@ -47,6 +49,12 @@ pub(crate) enum Request {
     Holders { question: Box<holders::Question>, replies: mpsc::Sender<(NodeId, holders::Clients)> },
     /// Ends the `Job` or `Holders` request with this ticket.
     EndQuery(u64),
+    /// Takes, renews, releases, breaks or switches holds.
+    Hold { ticket: u64, command: Box<holds::Command>, reply: oneshot::Sender<holds::Answer> },
+    /// Withdraws the `Hold` request with this ticket, whose caller has not read the answer.
+    AbandonHold { ticket: u64, answer: oneshot::Receiver<holds::Answer> },
+    /// Like `Lock`, for a guard in place of a hold.
+    ReturnHold { lock: LockName, ticket: u64, id: HoldId, reply: Reply<Grant, Refusal> },
     /// Reads the state of the core.
     Inspect(Box<dyn FnOnce(&stack::Stack) + Send>),
     /// Returns the state of the outgoing links.

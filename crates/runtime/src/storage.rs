@@ -1,4 +1,5 @@
-//! The data directory of a node. One redb file stores the *record*, which has the current view.
+//! The data directory of a node. One redb file stores the *record*, which has the current view, and the
+//! holds.
 //!
 //! A save replaces the record in a two-phase transaction. After a crash, the file contains either the old or
 //! the new record, whatever part of the write has reached the disk. A one-phase transaction would be faster,
@@ -11,6 +12,7 @@ mod backend;
 mod checksum;
 pub(crate) mod dir_check;
 mod envelope;
+pub(crate) mod holds;
 pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
@@ -19,14 +21,22 @@ mod saver;
 pub(crate) mod tests;
 pub(crate) mod writer;
 
-use crate::file::{self, Staged};
+use crate::{
+    file::{self, Staged},
+    sync,
+};
 use envelope::{Envelope, Unreadable};
-use roundelay_core::{Name, view::Record};
+use holds::{Index, RowChanges, Saves};
+use roundelay_core::{
+    Name, View,
+    holds::{Saved, forbids_downgrade},
+    view::Record,
+};
 use std::{
     fs::{self, File, TryLockError},
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 const FILE: &str = "view.redb";
@@ -82,7 +92,7 @@ pub enum StorageError {
         /// The version that wrote it.
         program: String,
     },
-    /// The record is damaged.
+    /// The record or the holds are damaged.
     #[error(
         "{} is damaged ({reason}); move the data directory away and restart, and this node joins its group as a \
          new member. Do not restore an older copy, because it lacks what the node has agreed to since",
@@ -144,7 +154,7 @@ fn remedy(error: &io::Error) -> &'static str {
 
 type Result<T> = std::result::Result<T, StorageError>;
 
-/// The record of a node.
+/// The record and the holds of a node.
 #[derive(Debug)]
 pub(crate) struct Storage {
     // Declared before the lock, so that it is closed first.
@@ -153,6 +163,32 @@ pub(crate) struct Storage {
     pub(crate) path: PathBuf,
     /// The directory stays locked until all copies are dropped.
     pub(crate) lock: Option<Arc<File>>,
+    /// Locked throughout a write, because two threads write. `None` until the first write.
+    content: Mutex<Option<Content>>,
+}
+
+/// The parts of the file that decide on the format of the envelope.
+#[derive(Debug)]
+struct Content {
+    record: Option<Record>,
+    holds: Index,
+}
+
+impl Content {
+    fn forbids_downgrade(&self) -> bool {
+        let Index { view, ids } = &self.holds;
+        self.record
+            .as_ref()
+            .is_some_and(|record| forbids_downgrade(record, *view, ids.len() as u64))
+    }
+
+    fn view(&self) -> Option<&View> {
+        self.record.as_ref().map(|record| &record.installed.view)
+    }
+
+    fn envelope(&self, node: &Name) -> Envelope {
+        Envelope::new(node, self.record.as_ref()).forbidding_downgrade(self.forbids_downgrade())
+    }
 }
 
 impl Storage {
@@ -167,7 +203,8 @@ impl Storage {
         }
 
         let database = backend::open(&path)?;
-        let storage = Self { database, node: node.clone(), path, lock: Some(Arc::new(lock)) };
+        let lock = Some(Arc::new(lock));
+        let storage = Self { database, node: node.clone(), path, lock, content: Mutex::default() };
         storage.check_owner(dir)?;
 
         make_private(dir)?;
@@ -178,18 +215,65 @@ impl Storage {
         self.envelope()?.record().map_err(|error| self.unreadable(error))
     }
 
+    pub(crate) fn load_holds(&self) -> Result<Saved> {
+        let rows = backend::read_holds(&self.database, &self.path)?;
+        holds::decode(&rows).map_err(|error| self.unreadable(error))
+    }
+
     /// Replaces the record, and syncs it to disk. After an error, the file contains either the old or the new
     /// record, and further saves fail.
     pub(crate) fn save(&self, record: &Record) -> Result<()> {
-        self.write(&Envelope::new(&self.node, Some(record)))
+        self.with_content(|content| {
+            // The holds of an earlier view must not return if another group reaches the same number.
+            let is_same_view = content.view() == Some(&record.installed.view);
+            let rows = if is_same_view { RowChanges::default() } else { content.holds.clear() };
+
+            content.record = Some(record.clone());
+            self.write(Some(&content.envelope(&self.node)), &rows)
+        })
     }
 
-    /// Copies the record and the log to a new subdirectory, which is a data directory itself.
+    /// Changes the holds, and syncs them to disk. The same transaction changes the format of the envelope if necessary.
+    pub(crate) fn save_holds(&self, saves: &Saves) -> Result<()> {
+        self.with_content(|content| {
+            // The record of a later view has overtaken these saves, and has all holds that count.
+            if content.view().is_some_and(|view| view.number > saves.view) {
+                return Ok(());
+            }
+
+            let was_forbidden = content.forbids_downgrade();
+            let rows = content.holds.apply(saves);
+
+            let has_new_format = content.forbids_downgrade() != was_forbidden;
+            let envelope = has_new_format.then(|| content.envelope(&self.node));
+            self.write(envelope.as_ref(), &rows)
+        })
+    }
+
+    /// Copies the record, the holds and the log to a new subdirectory, which is a data directory itself.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
+        let _no_writes = sync::lock(&self.content);
+        let written = backend::read_holds(&self.database, &self.path)?;
+        let rows = RowChanges { written, ..RowChanges::default() };
+
         let aside = self.next_aside();
-        Self::open(&aside, &self.node)?.write(&self.envelope()?)?;
+        Self::open(&aside, &self.node)?.write(Some(&self.envelope()?), &rows)?;
         log::copy(&self.path.with_file_name("."), &aside)?;
         Ok(aside)
+    }
+
+    /// Runs a write that keeps the content up to date.
+    fn with_content(&self, write: impl FnOnce(&mut Content) -> Result<()>) -> Result<()> {
+        let mut cached = sync::lock(&self.content);
+        let mut content = match cached.take() {
+            Some(content) => content,
+            None => Content { record: self.load()?, holds: Index::of(&self.load_holds()?) },
+        };
+
+        // After an error, the content may differ from the file, and is dropped.
+        write(&mut content)?;
+        *cached = Some(content);
+        Ok(())
     }
 
     fn check_owner(&self, dir: &Path) -> Result<()> {
@@ -227,8 +311,9 @@ impl Storage {
         }
     }
 
-    fn write(&self, envelope: &Envelope) -> Result<()> {
-        backend::write(&self.database, &self.path, &envelope.encode())
+    fn write(&self, envelope: Option<&Envelope>, holds: &RowChanges) -> Result<()> {
+        let record = envelope.map(Envelope::encode);
+        backend::write(&self.database, &self.path, record.as_deref(), holds)
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn with_neighbors(name: &str, peers: &[(&str, SocketAddr)]) -> Builde
 pub(crate) async fn sees(node: &Node, peer: &str, state: PeerState) {
     let mut events = node.events();
     let seen = async {
-        while !node.status().await.peers.contains(&(name(peer).id(), state)) {
+        while !node.brief_status().await.peers.contains(&(name(peer).id(), state)) {
             events.next().await;
         }
     };

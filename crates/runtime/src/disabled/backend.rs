@@ -1,6 +1,9 @@
 //! Replaces `storage/backend.rs` without the feature `disk`.
 
-use super::Result;
+use super::{
+    Result,
+    holds::{Row, RowChanges},
+};
 use roundelay_core::multicast::LogEntry;
 use std::path::Path;
 
@@ -21,7 +24,11 @@ pub(super) fn read(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
     match *database {}
 }
 
-pub(super) fn write(database: &Database, _: &Path, _: &[u8]) -> Result<()> {
+pub(super) fn read_holds(database: &Database, _: &Path) -> Result<Vec<Row>> {
+    match *database {}
+}
+
+pub(super) fn write(database: &Database, _: &Path, _: Option<&[u8]>, _: &RowChanges) -> Result<()> {
     match *database {}
 }
 

@@ -5,6 +5,11 @@
 //!
 //! **Durable log:** A thread writes batches of entries, with one `fdatasync` each. The driver continues, and
 //! learns how far the log is on disk.
+//!
+//! **Holds:** Another thread writes them to the file of the record, whose save may therefore wait for one transaction.
+
+mod holds;
+mod stopwatch;
 
 use crate::{
     bounded_queue::DriverWaker,
@@ -15,11 +20,13 @@ use crate::{
         dir_check::DirCheck,
         log::{self, Batch, Log},
         members::{Members, Roster},
-        writer::{Writer, Written},
+        writer::Writer,
     },
 };
+use holds::HoldSaver;
 use roundelay_core::{
     Name, Time,
+    holds::{Save, Saved as SavedHolds},
     multicast::LogEntry,
     view::{Record, Saved},
 };
@@ -27,25 +34,23 @@ use std::{
     future::poll_fn,
     io, mem,
     path::{Path, PathBuf},
+    sync::Arc,
     task::{self, Poll, ready},
     thread,
-    time::Duration,
 };
+use stopwatch::{SECOND, Stopwatch, TIMEOUT_SECONDS, timed_out};
 use tokio::{sync::oneshot, time::timeout};
-
-/// How many seconds a write may take. Other members wait for this node.
-const TIMEOUT_SECONDS: u32 = 30;
-/// The timeout is counted in ticks, so that a suspension of the process is one tick at most.
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The data directory of a node, if it has one.
 #[derive(Default)]
 pub(super) struct DataDir {
     // Declared before the storage, so that its last save ends while the directory is locked.
     members: Option<Members>,
-    storage: Option<Storage>,
+    storage: Option<Arc<Storage>>,
+    holds: Option<HoldSaver>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
     saved: Option<Saved>,
+    saved_holds: Option<SavedHolds>,
     /// Whether writing has failed. The node has stopped then.
     has_failed: bool,
     journal: Option<Journal>,
@@ -59,15 +64,23 @@ struct Journal {
     /// The entries for the next write.
     batch: Batch,
     state: State,
-    writer: Writer,
+    /// The thread owns the log and the batch during a write.
+    writer: Writer<(Log, Batch), Written>,
     timeout_seconds: u32,
+}
+
+struct Written {
+    log: Log,
+    /// An empty batch, whose memory can be used again.
+    batch: Batch,
+    /// The number of the last durable entry.
+    until: Result<u64, StorageError>,
 }
 
 enum State {
     /// Nothing is being written. The batch is an empty spare.
     Idle(Log, Batch),
-    /// A write has taken this many seconds. The next second ends at `next_tick`.
-    Writing { seconds: u32, next_tick: Time },
+    Writing(Stopwatch),
     /// A write has failed.
     Broken,
     /// The disk does not respond.
@@ -77,8 +90,9 @@ enum State {
 impl DataDir {
     pub(super) fn open(plan: &Plan, driver: &DriverWaker) -> Result<Self, StartError> {
         let Some(dir) = &plan.options.data_dir else { return Ok(Self::default()) };
-        let storage = Storage::open(dir, &plan.name)?;
+        let storage = Arc::new(Storage::open(dir, &plan.name)?);
         let record = storage.load()?;
+        let saved_holds = storage.load_holds()?;
 
         let (journal, log) = if plan.options.durable {
             let (journal, log) = Journal::open(dir, &plan.name, &storage, record.as_ref())?;
@@ -91,11 +105,14 @@ impl DataDir {
 
         let dir_check = DirCheck::new(dir, plan.options.durable)?;
         let lost = dir_check.clone().watch(DriverWaker::clone(driver));
+        let holds = HoldSaver::start(Arc::clone(&storage), &plan.name);
 
         Ok(Self {
             members: Some(Members::open(dir).map_err(StartError::System)?),
             storage: Some(storage),
+            holds: Some(holds.map_err(StartError::System)?),
             saved: record.map(|record| Saved { record, log }),
+            saved_holds: Some(saved_holds),
             has_failed: false,
             journal,
             dir_check: Some(dir_check),
@@ -109,6 +126,11 @@ impl DataDir {
 
     pub(super) fn take_saved(&mut self) -> Option<Saved> {
         self.saved.take()
+    }
+
+    /// Returns the holds that the previous instance has saved, or `None` if the node has no data directory.
+    pub(super) fn take_holds(&mut self) -> Option<SavedHolds> {
+        self.saved_holds.take()
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {
@@ -140,9 +162,16 @@ impl DataDir {
         storage.save(record)
     }
 
-    /// Copies the record and the log to a new subdirectory, and returns its path.
+    /// Queues a change of the holds. [`Self::poll_holds_saved`] reports when it is on disk.
+    pub(super) fn save_holds(&mut self, save: Save) {
+        if let Some(holds) = &mut self.holds {
+            holds.push(save);
+        }
+    }
+
+    /// Copies the record, the holds and the log to a new subdirectory, and returns its path.
     pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
-        self.storage.as_ref().map(Storage::set_aside).transpose()
+        self.storage.as_deref().map(Storage::set_aside).transpose()
     }
 
     pub(super) fn append(&mut self, entry: &LogEntry) {
@@ -162,6 +191,17 @@ impl DataDir {
         if let Some(journal) = &mut self.journal {
             journal.flush(now);
         }
+        if let Some(holds) = &mut self.holds {
+            holds.flush(now);
+        }
+    }
+
+    /// Returns the number of the last durable save of holds when it changes.
+    pub(super) fn poll_holds_saved(
+        &mut self,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Result<u64, StorageError>> {
+        self.holds.as_mut().map_or(Poll::Pending, |holds| holds.poll_saved(cx))
     }
 
     /// Returns the last durable entry when it changes, or an error of the data directory. Registers the waker
@@ -184,20 +224,31 @@ impl DataDir {
 
     /// Returns when [`Self::check`] has to be called next.
     pub(super) fn deadline(&self) -> Option<Time> {
-        match self.journal.as_ref()?.state {
-            State::Writing { next_tick, .. } => Some(next_tick),
-            _ => None,
-        }
+        let of_journal = self.journal.as_ref().and_then(Journal::deadline);
+        let of_holds = self.holds.as_ref().and_then(HoldSaver::deadline);
+        of_journal.into_iter().chain(of_holds).min()
     }
 
     /// Fails if a write has taken too long.
     pub(super) fn check(&mut self, now: Time) -> Result<(), StorageError> {
-        let Some(journal) = &mut self.journal else { return Ok(()) };
-        journal.check(now)
+        if let Some(journal) = &mut self.journal {
+            journal.check(now)?;
+        }
+        self.holds.as_mut().map_or(Ok(()), |holds| holds.check(now))
     }
 
-    /// Waits until all entries are on disk, so that the next instance finds a complete log.
+    /// Waits until all entries and holds are on disk, so that the next instance finds them.
     pub(super) async fn finish(&mut self, now: Time) -> Result<(), StorageError> {
+        self.finish_log(now).await?;
+
+        // A disk that has failed may also hang, and no member waits for the remaining saves.
+        match &mut self.holds {
+            Some(holds) if !self.has_failed => holds.finish(now).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn finish_log(&mut self, now: Time) -> Result<(), StorageError> {
         loop {
             self.flush(now);
             if !self.journal.as_ref().is_some_and(Journal::is_writing) {
@@ -238,14 +289,26 @@ impl Journal {
         }
 
         let state = State::Idle(log.locked(storage.lock.clone()), Batch::default());
-        let writer = Writer::start(format!("roundelay-{name}-log")).map_err(StartError::System)?;
+        let writer = Writer::start(format!("roundelay-{name}-log"), Self::write);
+        let writer = writer.map_err(StartError::System)?;
         let journal =
             Self { batch: Batch::default(), state, writer, timeout_seconds: TIMEOUT_SECONDS };
         Ok((journal, entries))
     }
 
+    /// Runs on the thread of the writer.
+    fn write((mut log, mut batch): (Log, Batch)) -> Written {
+        let until = log.write(&mut batch);
+        Written { log, batch, until }
+    }
+
     fn is_writing(&self) -> bool {
-        matches!(self.state, State::Writing { .. })
+        matches!(self.state, State::Writing(_))
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        let State::Writing(stopwatch) = &self.state else { return None };
+        Some(stopwatch.next_tick())
     }
 
     fn flush(&mut self, now: Time) {
@@ -253,11 +316,11 @@ impl Journal {
             return;
         }
 
-        let writing = State::Writing { seconds: 0, next_tick: now + SECOND };
+        let writing = State::Writing(Stopwatch::start(now));
         match mem::replace(&mut self.state, writing) {
             State::Idle(log, spare) => {
                 let batch = mem::replace(&mut self.batch, spare);
-                self.writer.write(log, batch);
+                self.writer.write((log, batch));
             }
             not_idle => self.state = not_idle,
         }
@@ -283,14 +346,8 @@ impl Journal {
     }
 
     fn check(&mut self, now: Time) -> Result<(), StorageError> {
-        let State::Writing { seconds, next_tick } = &mut self.state else { return Ok(()) };
-        if now < *next_tick {
-            return Ok(());
-        }
-
-        *seconds += 1;
-        *next_tick = now + SECOND;
-        if *seconds >= self.timeout_seconds {
+        let State::Writing(stopwatch) = &mut self.state else { return Ok(()) };
+        if stopwatch.seconds(now) >= self.timeout_seconds {
             return Err(self.give_up());
         }
         Ok(())
@@ -299,9 +356,7 @@ impl Journal {
     /// Stops waiting for a disk that does not respond, and returns the error.
     fn give_up(&mut self) -> StorageError {
         self.state = State::Hanging;
-
-        let reason = format!("the disk did not respond for {} s", self.timeout_seconds);
-        StorageError::Unwritten(io::Error::new(io::ErrorKind::TimedOut, reason))
+        StorageError::Unwritten(timed_out(self.timeout_seconds))
     }
 }
 
@@ -315,6 +370,7 @@ mod tests {
         testing::{local, soon},
     };
     use roundelay_core::multicast::Line;
+    use std::time::Duration;
     use tempfile::{TempDir, tempdir};
 
     fn builder() -> Builder {
@@ -338,7 +394,7 @@ mod tests {
         let mut builder = builder();
         let mut events = builder.events();
         let (node, mut task) = prepare(builder.check().unwrap()).await.unwrap();
-        task.driver.executor.data_dir().storage = Some(stored_until(Power::Until(writes)));
+        task.driver.executor.data_dir().storage = Some(stored_until(Power::Until(writes)).into());
         tokio::spawn(task.run());
 
         let mut has_view = false;

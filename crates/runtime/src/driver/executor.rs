@@ -14,7 +14,7 @@ use crate::{
     storage::{StorageError, jobs::JobFile},
 };
 use roundelay_core::{
-    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, jobs, multicast,
+    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, jobs, multicast,
     stack::{self, Command, Message, Stack, Timer},
     view::Record,
 };
@@ -92,6 +92,10 @@ impl Executor {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
         }
         self.input(Input::Start(saved.map(Box::new)));
+
+        if let Some(saved) = self.data_dir.take_holds() {
+            self.command(Command::Holds(holds::Command::Load(Box::new(saved))));
+        }
 
         let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
         if !records.is_empty() {
@@ -323,6 +327,7 @@ impl Executor {
             }
             stack::Event::Lock(event) => self.application.on_lock(event),
             stack::Event::Jobs(event) => self.on_jobs(event),
+            stack::Event::Holds(event) => self.on_holds(event),
             stack::Event::Holders(member, clients) => {
                 self.application.replies().on_holders(member, clients);
             }
@@ -387,6 +392,24 @@ impl Executor {
         let Some(file) = &self.job_file else { return };
         let records = self.stack().jobs().into_iter().flat_map(jobs::Jobs::records);
         file.save(records.cloned().collect());
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_holds(&mut self, event: holds::Event) {
+        match event {
+            holds::Event::Answered { ticket, answer } => {
+                self.application.replies().on_hold_answer(ticket, answer);
+            }
+            holds::Event::Save(save) => self.data_dir.save_holds(*save),
+            holds::Event::JoinerWaits(name) => {
+                let warning = format!(
+                    "{name} runs an earlier version without holds, and can join when all holds have ended; running \
+                     commands return their holds by themselves, but detached holds have to be released"
+                );
+                self.application.emit(&Event::Link(warning));
+            }
+            _ => unreachable!("the core has the same version, so all its events are listed"),
+        }
     }
 
     fn on_gossip(&mut self, event: gossip::Event) {

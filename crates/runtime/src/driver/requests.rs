@@ -13,7 +13,7 @@ use crate::{
 use roundelay_core::{
     Name, Time, View, bootstrap,
     change::ForceError,
-    gossip, jobs, multicast,
+    gossip, holds, jobs, multicast,
     stack::Command,
     stray::Contact,
     tokenring::{self, Wait},
@@ -129,7 +129,9 @@ impl RequestHandler {
             Request::FindOtherGroup(reply) => find_other_group(reply, executor),
 
             // Locks and jobs.
-            Request::Lock { reply, .. } if self.departure.has_begun() => {
+            Request::Lock { reply, .. } | Request::ReturnHold { reply, .. }
+                if self.departure.has_begun() =>
+            {
                 drop(reply.send(Err(tokenring::Refusal::Leaving)));
             }
             Request::Lock { lock, ticket, access, wait, reply } => {
@@ -153,6 +155,16 @@ impl RequestHandler {
                 executor.command(Command::Holders(*question));
             }
             Request::EndQuery(ticket) => end_query(ticket, executor),
+
+            // Holds.
+            Request::Hold { ticket, command, reply } => {
+                ask_holds(ticket, *command, reply, executor);
+            }
+            Request::AbandonHold { ticket, answer } => abandon_hold(ticket, answer, executor),
+            Request::ReturnHold { lock, ticket, id, reply } => {
+                executor.application().replies().await_grant(ticket, reply);
+                executor.command(Command::Holds(holds::Command::Return { ticket, lock, id }));
+            }
 
             // Gossip.
             Request::Follow { sequence, reach } => follow(sequence, reach, executor),
@@ -245,6 +257,36 @@ fn end_query(ticket: u64, executor: &mut Executor) {
     let is_open_job = executor.application().replies().end_query(ticket);
     if is_open_job {
         executor.command(Command::Jobs(jobs::Command::Cancel(ticket)));
+    }
+}
+
+fn ask_holds(
+    ticket: u64,
+    command: holds::Command,
+    reply: oneshot::Sender<holds::Answer>,
+    executor: &mut Executor,
+) {
+    // A node without a group would ignore the command.
+    if executor.stack().holds().is_none() {
+        return drop(reply.send(holds::Answer::Refused(holds::Refusal::Outside)));
+    }
+
+    executor.application().replies().await_hold(ticket, reply);
+    executor.command(Command::Holds(command));
+}
+
+/// Cancels a request. If it has taken a hold already, this releases the hold, because nobody knows its id.
+fn abandon_hold(
+    ticket: u64,
+    mut answer: oneshot::Receiver<holds::Answer>,
+    executor: &mut Executor,
+) {
+    if executor.application().replies().forget_hold(ticket) {
+        executor.command(Command::Holds(holds::Command::Cancel(ticket)));
+    } else if let Ok(holds::Answer::Taken(hold)) = answer.try_recv() {
+        let holds::Hold { lock, id, .. } = *hold;
+        let release = holds::Command::Release { ticket, lock, id, is_holder: true };
+        executor.command(Command::Holds(release));
     }
 }
 

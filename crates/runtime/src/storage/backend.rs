@@ -1,14 +1,19 @@
-//! The libraries of the feature `disk`: redb keeps the record, and postcard encodes the entries of the log.
+//! The libraries of the feature `disk`: redb keeps the record and the holds, and postcard encodes the entries of the log.
 
 pub(super) use redb::Database;
 
-use super::{Result, StorageError};
-use redb::{ReadableDatabase as _, TableDefinition};
+use super::{
+    Result, StorageError,
+    holds::{Row, RowChanges},
+};
+use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError};
 use roundelay_core::multicast::LogEntry;
 use std::{io, path::Path};
 
 const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node");
 const KEY: &str = "view";
+/// This table exists only while it has rows. Earlier versions ignore it.
+const HOLDS: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("holds");
 /// The size of redb's cache, in bytes. A record needs less.
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -16,7 +21,7 @@ const CACHE_BYTES: usize = 4 << 20;
 pub(super) fn create(path: &Path, record: &[u8]) -> Result<()> {
     let database =
         settings().create(path).map_err(|error| explain(error.into(), "create", path))?;
-    write(&database, path, record)?;
+    write(&database, path, Some(record), &RowChanges::default())?;
     database.close().map_err(|error| explain(error.into(), "write", path))
 }
 
@@ -28,8 +33,19 @@ pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> 
     get(database).map_err(|error| explain(error, "read", path))
 }
 
-pub(super) fn write(database: &Database, path: &Path, record: &[u8]) -> Result<()> {
-    replace(database, record).map_err(|error| explain(error, "write", path))
+/// Returns the rows of the holds, in the order of their keys.
+pub(super) fn read_holds(database: &Database, path: &Path) -> Result<Vec<Row>> {
+    get_rows(database).map_err(|error| explain(error, "read", path))
+}
+
+/// Replaces the record, if one is given, and changes the holds. Both reach the disk together.
+pub(super) fn write(
+    database: &Database,
+    path: &Path,
+    record: Option<&[u8]>,
+    holds: &RowChanges,
+) -> Result<()> {
+    commit(database, record, holds).map_err(|error| explain(error, "write", path))
 }
 
 /// Appends an entry to `bytes`.
@@ -47,11 +63,46 @@ fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error>
     Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
 }
 
-/// Replaces the record in one transaction, which redb syncs to disk.
-pub(super) fn replace(database: &Database, bytes: &[u8]) -> std::result::Result<(), redb::Error> {
+fn get_rows(database: &Database) -> std::result::Result<Vec<Row>, redb::Error> {
+    let table = match database.begin_read()?.open_table(HOLDS) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
+        opened => opened?,
+    };
+
+    let mut rows = Vec::new();
+    for row in table.iter()? {
+        let (key, value) = row?;
+        rows.push((key.value().to_vec(), value.value().to_vec()));
+    }
+    Ok(rows)
+}
+
+/// Makes all changes in one transaction, which redb syncs to disk.
+fn commit(
+    database: &Database,
+    record: Option<&[u8]>,
+    holds: &RowChanges,
+) -> std::result::Result<(), redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
-    transaction.open_table(TABLE)?.insert(KEY, bytes)?;
+
+    if let Some(record) = record {
+        transaction.open_table(TABLE)?.insert(KEY, record)?;
+    }
+
+    if holds.clears {
+        transaction.delete_table(HOLDS)?;
+    }
+    if !holds.written.is_empty() || !holds.removed.is_empty() {
+        let mut table = transaction.open_table(HOLDS)?;
+        for (key, value) in &holds.written {
+            table.insert(key.as_slice(), value.as_slice())?;
+        }
+        for key in &holds.removed {
+            table.remove(key.as_slice())?;
+        }
+    }
+
     Ok(transaction.commit()?)
 }
 

@@ -9,11 +9,14 @@ use roundelay_core::{Name, view::Record};
 /// The version of the format. Optional fields need no new version, because they are skipped. Version 2 has
 /// permits, which must not be skipped: the node would ignore them when it decides on the next view (H8).
 const FORMAT: u32 = 2;
+/// The version while the directory has holds. It keeps earlier programs out, which would ignore them (L12).
+const FORMAT_WITH_HOLDS: u32 = 3;
 
 /// A record, and the node that it belongs to.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Envelope {
     pub(super) node: Name,
+    format: u32,
     program: String,
     record: Option<v1::Record>,
 }
@@ -28,6 +31,10 @@ pub(super) enum Unreadable {
     /// The checksum is correct, but the content is not valid.
     #[error("its record is impossible: {0}")]
     Impossible(#[from] WireError),
+    #[error("one of its holds is not readable")]
+    Hold,
+    #[error("some of its holds are missing")]
+    MissingHolds,
     /// A newer version has written the record.
     #[error("written by version {program}")]
     Newer { program: String },
@@ -42,12 +49,17 @@ impl From<prost::DecodeError> for Unreadable {
 impl Envelope {
     pub(super) fn new(node: &Name, record: Option<&Record>) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
-        Self { node: node.clone(), program, record: record.map(wire::from_record) }
+        Self { node: node.clone(), format: FORMAT, program, record: record.map(wire::from_record) }
+    }
+
+    /// Chooses whether earlier programs refuse this envelope.
+    pub(super) fn forbidding_downgrade(self, forbids: bool) -> Self {
+        Self { format: if forbids { FORMAT_WITH_HOLDS } else { FORMAT }, ..self }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
         seal(&v1::Kept {
-            format: FORMAT,
+            format: self.format,
             program: self.program.clone(),
             node: self.node.to_string(),
             record: self.record.as_ref().map(|record| record.encode_to_vec().into()),
@@ -57,13 +69,13 @@ impl Envelope {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
         let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
-        if format > FORMAT {
+        if format > FORMAT_WITH_HOLDS {
             return Err(Unreadable::Newer { program });
         }
 
         let node = Name::new(&node).map_err(|_| WireError::Field("name"))?;
         let record = record.map(v1::Record::decode).transpose()?;
-        Ok(Self { node, program, record })
+        Ok(Self { node, format, program, record })
     }
 
     pub(super) fn record(self) -> Result<Option<Record>, Unreadable> {

@@ -3,7 +3,7 @@
 pub(crate) mod disk;
 
 use super::{
-    backend::{explain, replace, settings},
+    backend::{explain, settings},
     checksum::seal,
     envelope::{Envelope, Unreadable},
     *,
@@ -51,14 +51,14 @@ impl Storage {
         let path = PathBuf::from(FILE);
         let opened = settings().create_with_backend(disk.powered(power));
         let database = opened.map_err(|error| explain(error.into(), "open", &path))?;
-        Ok(Self { database, node: name("p1"), path, lock: None })
+        Ok(Self { database, node: name("p1"), path, lock: None, content: Mutex::default() })
     }
 
     /// Creates a disk with an empty record.
     fn new_disk() -> Disk {
         let disk = Disk::default();
         let storage = Self::on(&disk, Power::Stable).unwrap();
-        storage.write(&Envelope::new(&storage.node, None)).unwrap();
+        storage.write(Some(&Envelope::new(&storage.node, None)), &RowChanges::default()).unwrap();
         drop(storage);
         disk
     }
@@ -242,7 +242,7 @@ fn newer_record_names_its_version() {
     assert_eq!(read(kept()), Ok(None));
 
     let newer = Err(Unreadable::Newer { program: "9.9.9".into() });
-    assert_eq!(read(v1::Kept { format: 3, node: String::new(), ..kept() }), newer);
+    assert_eq!(read(v1::Kept { format: 4, node: String::new(), ..kept() }), newer);
 
     // An unknown mode.
     let mut record = crate::wire::from_record(&records(1)[0]);
@@ -311,12 +311,12 @@ fn storage_errors_name_a_remedy() {
     fs::write(&file, &intact).unwrap();
     let write = |bytes: &[u8]| {
         let database = settings().open(&file).unwrap();
-        replace(&database, bytes).unwrap();
+        backend::write(&database, &file, Some(bytes), &RowChanges::default()).unwrap();
     };
     write(b"????");
     assert!(open().unwrap_err().to_string().contains("the checksum of its record is wrong"));
 
-    write(&seal(&v1::Kept { format: 3, ..kept() }));
+    write(&seal(&v1::Kept { format: 4, ..kept() }));
     let newer = open().unwrap_err().to_string();
     assert!(newer.contains("was written by version 9.9.9, and this version"), "{newer}");
 

@@ -1,10 +1,6 @@
-//! The thread that writes the durable log. A blocking task would not do, because the runtime waits
+//! A thread that writes to the disk for the driver. A blocking task would not do, because the runtime waits
 //! for those when it shuts down, even if the disk hangs.
 
-use super::{
-    Result,
-    log::{Batch, Log},
-};
 use std::{
     io,
     sync::mpsc as from_node,
@@ -13,55 +9,44 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// A batch and its log. The thread owns both during the write.
-type Job = (Log, Batch);
-
-pub(crate) struct Written {
-    pub(crate) log: Log,
-    /// An empty batch, whose memory can be used again.
-    pub(crate) batch: Batch,
-    /// The number of the last durable entry.
-    pub(crate) until: Result<u64>,
-}
-
-/// Controls the thread. The thread ends when this is dropped and nothing is being written.
-pub(crate) struct Writer {
+/// Controls the thread, which turns each `Job` into a `Done`. The thread ends when this is dropped and nothing is being
+/// written.
+pub(crate) struct Writer<Job, Done> {
     jobs: from_node::Sender<Job>,
-    written: mpsc::UnboundedReceiver<Written>,
+    written: mpsc::UnboundedReceiver<Done>,
 }
 
-impl Writer {
-    pub(crate) fn start(name: String) -> io::Result<Self> {
-        let (jobs, next) = from_node::channel::<Job>();
+impl<Job: Send + 'static, Done: Send + 'static> Writer<Job, Done> {
+    pub(crate) fn start(name: String, write: fn(Job) -> Done) -> io::Result<Self> {
+        let (jobs, next) = from_node::channel();
         let (done, written) = mpsc::unbounded_channel();
 
         thread::Builder::new().name(name).spawn(move || {
-            for (mut log, mut batch) in next {
-                let until = log.write(&mut batch);
-                // If the node has stopped, this closes the log.
-                drop(done.send(Written { log, batch, until }));
+            for job in next {
+                // If the node has stopped, this closes the files of the job.
+                drop(done.send(write(job)));
             }
         })?;
 
         Ok(Self { jobs, written })
     }
 
-    pub(crate) fn write(&self, log: Log, batch: Batch) {
+    pub(crate) fn write(&self, job: Job) {
         // If the thread has panicked, `poll` reports it.
-        drop(self.jobs.send((log, batch)));
+        drop(self.jobs.send(job));
     }
 
     /// Returns the result of a write, or `None` if the thread has ended. Registers the waker for later writes, too.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Written>> {
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Done>> {
         self.written.poll_recv(cx)
     }
 }
 
 #[cfg(test)]
-impl Writer {
+impl<Job, Done> Writer<Job, Done> {
     /// Creates a writer whose disk never responds.
     pub(crate) fn hanging() -> Self {
-        let (jobs, next) = from_node::channel::<Job>();
+        let (jobs, next) = from_node::channel();
         let (done, written) = mpsc::unbounded_channel();
         std::mem::forget((next, done));
         Self { jobs, written }

@@ -8,7 +8,9 @@ use crate::{
     request::Reply,
     rumor::Reach,
 };
-use roundelay_core::{NodeId, View, bootstrap, change::ForceError, holders, jobs, tokenring};
+use roundelay_core::{
+    NodeId, View, bootstrap, change::ForceError, holders, holds, jobs, tokenring,
+};
 use std::{collections::HashMap, mem};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -19,6 +21,7 @@ pub(crate) struct Replies {
     sends: ByTicket<Result<u64, SendError>>,
     publications: ByTicket<Result<u64, PublishError>>,
     jobs: ByTicket<jobs::Answer>,
+    holds: ByTicket<holds::Answer>,
     holders: HashMap<u64, mpsc::Sender<(NodeId, holders::Clients)>>,
     /// The callers that track a rumor, by its sequence number.
     followers: HashMap<u64, Vec<Follower>>,
@@ -105,6 +108,22 @@ impl Replies {
     pub(crate) fn end_query(&mut self, ticket: u64) -> bool {
         self.holders.remove(&ticket);
         self.jobs.remove(&ticket).is_some()
+    }
+}
+
+// Holds.
+impl Replies {
+    pub(crate) fn await_hold(&mut self, ticket: u64, reply: oneshot::Sender<holds::Answer>) {
+        self.holds.insert(ticket, reply);
+    }
+
+    pub(crate) fn on_hold_answer(&mut self, ticket: u64, result: holds::Answer) {
+        answer(&mut self.holds, ticket, result);
+    }
+
+    /// Forgets the caller of a request. Returns true if the core has not answered yet.
+    pub(crate) fn forget_hold(&mut self, ticket: u64) -> bool {
+        self.holds.remove(&ticket).is_some()
     }
 }
 
