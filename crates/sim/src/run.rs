@@ -25,7 +25,7 @@ use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
-use roundelay_core::{gossip, id::NodeId, protocol::Input, stack, time::Time};
+use roundelay_core::{gossip, holds, id::NodeId, protocol::Input, stack, time::Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run with more steps than this counts as endless.
@@ -149,7 +149,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         let mut sim = Simulator::new(dice.split(), scenario.settings);
         scenario.fault_plan.apply(&mut sim.network);
         for node in &scenario.nodes {
-            sim.add(node.id(), P::new(node.config.clone()), node.clock, node.start);
+            sim.add_stack(node.config.clone(), node.clock, node.start);
         }
         let application = |node: &NodePlan| {
             (node.id(), Application::new(scenario.name(node.id()), node.plan.clone()))
@@ -339,7 +339,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     fn react(&mut self, who: Instance, reaction: Reaction) {
-        let Reaction { commands, links, has_started, has_left } = reaction;
+        let Reaction { commands, links, saves, has_started, has_left } = reaction;
         let (node, now) = (who.node, self.sim.now());
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
@@ -348,6 +348,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             } else {
                 self.sim.command_at(now + after, node, command);
             }
+        }
+        for save in saves {
+            self.sim.save_holds(node, save);
         }
         if has_started {
             if self.scenario.joined { self.join(node) } else { self.link(node) }
@@ -369,6 +372,7 @@ struct Reaction {
     commands: Vec<(Duration, stack::Command)>,
     /// The events that may concern the links of gossip.
     links: Vec<gossip::Event>,
+    saves: Vec<holds::Save>,
     has_started: bool,
     has_left: bool,
 }
@@ -384,6 +388,10 @@ impl Reaction {
             _ => None,
         });
         let has_left = step.events().any(|event| matches!(event, stack::Event::LeaveDone));
-        Self { commands, links: links.collect(), has_started, has_left }
+        let saves = step.events().filter_map(|event| match event {
+            stack::Event::Holds(holds::Event::Save(save)) => Some(holds::Save::clone(save)),
+            _ => None,
+        });
+        Self { commands, links: links.collect(), saves: saves.collect(), has_started, has_left }
     }
 }

@@ -7,6 +7,7 @@
 
 mod clock;
 mod disk;
+mod stacks;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -24,6 +25,7 @@ use core::{
 };
 pub(crate) use disk::Disk;
 use roundelay_core::{
+    holds,
     id::NodeId,
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
@@ -42,8 +44,12 @@ pub struct Settings {
     pub lateness_max: Duration,
     /// The longest time until an appended entry is durable.
     pub append_max: Duration,
+    /// The longest time until a save of holds is durable.
+    pub save_max: Duration,
     /// The rule that all nodes leave out.
     pub mutation: Option<Mutation>,
+    /// The rule of holds that all nodes leave out.
+    pub hold_mutation: Option<holds::Mutation>,
 }
 
 impl Default for Settings {
@@ -52,7 +58,9 @@ impl Default for Settings {
             batch_max: Duration::from_micros(200),
             lateness_max: Duration::from_millis(1),
             append_max: Duration::from_millis(5),
+            save_max: Duration::from_millis(5),
             mutation: None,
+            hold_mutation: None,
         }
     }
 }
@@ -158,6 +166,8 @@ enum Event<P: Protocol> {
     Timer(P::Timer),
     /// The disk has finished a sync.
     Synced,
+    /// The disk has finished the saves of holds up to this number. The command says so.
+    HoldsSaved(u64, P::Command),
     Pause,
     Wake,
 }
@@ -206,6 +216,7 @@ impl<P: Protocol> Simulator<P> {
         let slot = self.slot(node);
         slot.state = State::Absent;
         slot.timers.clear();
+        slot.disk.interrupt_saves(&mut slot.dice);
         slot.generation += 1;
         slot.crash_point = None;
     }
@@ -401,6 +412,10 @@ impl<P: Protocol> Simulator<P> {
                 let up_to = slot.disk.end_sync();
                 self.sync(event.node);
                 Some(Input::Appended(up_to))
+            }
+            Event::HoldsSaved(number, command) => {
+                slot.disk.end_saves(number);
+                Some(Input::Command(command))
             }
             Event::Timer(_) | Event::Pause | Event::Wake => None,
         }

@@ -1,6 +1,7 @@
 //! The system under test: a node, or a modified node.
 
 use roundelay_core::{
+    holds,
     protocol::Protocol,
     recording::Header,
     stack::{self, Stack},
@@ -24,6 +25,9 @@ pub trait SystemUnderTest:
 
     /// Returns the inner node.
     fn node(&self) -> &Stack;
+
+    /// Leaves out a rule of holds.
+    fn omit(&mut self, mutation: holds::Mutation);
 }
 
 impl SystemUnderTest for Stack {
@@ -37,5 +41,10 @@ impl SystemUnderTest for Stack {
 
     fn node(&self) -> &Stack {
         self
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "simulated nodes can leave out a rule")]
+    fn omit(&mut self, mutation: holds::Mutation) {
+        Self::omit(self, mutation);
     }
 }

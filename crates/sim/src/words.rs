@@ -1,6 +1,7 @@
 //! The wording of messages, timers, commands and events, which traces and transcripts share.
 
 mod events;
+mod holds;
 mod jobs;
 mod messages;
 
@@ -53,6 +54,7 @@ impl Wording<'_> {
             stack::Timer::Change(timer) => ("view change", timer),
             stack::Timer::Lock(timer) => ("lock", timer),
             stack::Timer::Jobs(timer) => ("jobs", timer),
+            stack::Timer::Holds(timer) => ("holds", timer),
             stack::Timer::Order(timer) => ("order", timer),
             stack::Timer::Gossip(timer) => ("gossip", timer),
             other => ("stack", other),
@@ -69,6 +71,7 @@ impl Wording<'_> {
             }
             stack::Command::AllowAbsent => "agree to starts without absent members".into(),
             stack::Command::Jobs(command) => jobs::command(command),
+            stack::Command::Holds(command) => holds::command(command),
             stack::Command::Holders(question) => format!("ask who holds {}", question.lock),
             stack::Command::Leave => "leave".into(),
             stack::Command::Force(dead) => {

@@ -4,6 +4,7 @@
 
 use rand_core::SeedableRng as _;
 use roundelay_core::{
+    holds,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     recording::{Header, Recorder},
     stack::{self, Stack},
@@ -99,5 +100,9 @@ impl SystemUnderTest for Modified {
 
     fn node(&self) -> &Stack {
         &self.node
+    }
+
+    fn omit(&mut self, mutation: holds::Mutation) {
+        SystemUnderTest::omit(&mut self.node, mutation);
     }
 }

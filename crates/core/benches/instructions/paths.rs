@@ -224,7 +224,7 @@ const LAST_LEVEL: u8 = 32;
 fn member(n: usize) -> gossip::Member {
     gossip::Member {
         name: Name::new(&format!("machine-{n}")).expect("the name is valid"),
-        life: rules::instance(InstanceId(1)),
+        life: rules::current(InstanceId(1)),
         address: format!("10.0.{}.{}:7464", n >> 8, n & 255),
         incarnation: 0,
         state: gossip::MemberState::Alive,

@@ -40,7 +40,8 @@ fn node_and_stack_emit_the_same_events() {
     let commands = [Command::Start, Command::Lock(lock), Command::Order(send), Command::Leave];
 
     let of_node = hash_of_run(Node::new, commands.to_vec());
-    let of_stack = hash_of_run(Stack::new, commands.map(Into::into).to_vec());
+    let with_rules_of_node = |config: Config| Stack::keeping_id(config.marked(rules::NODE));
+    let of_stack = hash_of_run(with_rules_of_node, commands.map(Into::into).to_vec());
 
     assert_eq!(of_node, of_stack);
 }

@@ -31,9 +31,10 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
             };
             cannot_continue || (scenario.mode == Mode::Circulate && circulates)
         }
-        stack::Message::Bootstrap(_) | stack::Message::Order(_) | stack::Message::Jobs(_) => {
-            cannot_continue
-        }
+        stack::Message::Bootstrap(_)
+        | stack::Message::Order(_)
+        | stack::Message::Jobs(_)
+        | stack::Message::Holds(_) => cannot_continue,
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
         stack::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => {
             !scenario.gossip_retains()

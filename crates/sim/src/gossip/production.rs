@@ -15,7 +15,7 @@ use roundelay_core::{
 };
 
 /// No node restarts.
-const INSTANCE: InstanceId = rules::instance(InstanceId(1));
+const INSTANCE: InstanceId = rules::current(InstanceId(1));
 /// Replaces [`TABLES_MAX`] if nodes die silently. So many member tables take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.

@@ -175,7 +175,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let starts = scenario.node(node).starts() && !scenario.is_open();
         let plan = Plan::draw_after_restart(self.dice_of(node), scenario.protocols, starts);
         self.applications.insert(node, Application::new(config.name.as_str(), plan));
-        self.sim.restart(node, P::new(config), keeps_disk);
+        self.sim.restart_stack(config, keeps_disk);
     }
 
     /// Whether the disk of another node has the newest view on any disk. Otherwise, a restarted

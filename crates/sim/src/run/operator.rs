@@ -21,6 +21,7 @@ use core::time::Duration;
 use ledger::Ledger;
 use roundelay_core::{
     change::{self, ForceError},
+    holds,
     id::{Name, NodeId},
     multicast,
     protocol::Input,
@@ -276,7 +277,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             self.ledger.forget(node);
         }
         let config = self.scenario.draw_next_instance(node, &mut self.dice);
-        self.sim.restart(node, P::new(config), true);
+        self.sim.restart_stack(config, true);
         for peer in self.neighbors(node) {
             self.sim.input(node, Input::LinkUp(peer));
             self.sim.input(peer, Input::LinkUp(node));
@@ -336,6 +337,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
                 checked.map_err(|violation| Failure::Violation { violation, name })?;
                 self.sim.command_at(now + KEEP, node, unlock(lock, ticket));
             }
+            Event::Holds(holds::Event::Save(save)) => self.sim.save_holds(node, *save),
             Event::Change(change::Event::Split { .. }) => self.split.extend([node]),
             Event::Change(change::Event::GaveWay { .. }) => self.restart(node, None),
             Event::Change(change::Event::ForceRefused(error)) => match error {

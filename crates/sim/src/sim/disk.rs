@@ -1,9 +1,10 @@
 //! The data that survives a restart or a loss of power.
 
 use crate::dice::Dice;
-use roundelay_core::{multicast::LogEntry, view::Record};
+use roundelay_core::{holds, multicast::LogEntry, view::Record};
+use std::collections::VecDeque;
 
-/// The disk of one node: a record that is replaced atomically, and a log that becomes durable
+/// The disk of one node: a record that is replaced atomically, and a log and holds that become durable
 /// later. The log exists before the first record, so an empty log proves that no message was
 /// acknowledged. Tests with real disks cover a log that was deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +18,10 @@ pub(crate) struct Disk {
     /// The entry at the end of the log that was written only in part, so that its checksum is
     /// wrong.
     torn: Option<LogEntry>,
+    /// The durable holds.
+    holds: holds::Saved,
+    /// The saves of holds that are not durable yet, in order.
+    saving: VecDeque<holds::Save>,
 }
 
 impl Disk {
@@ -28,6 +33,32 @@ impl Disk {
     /// Returns the log, including entries that are not durable yet.
     pub(crate) fn log(&self) -> &[LogEntry] {
         &self.log
+    }
+
+    /// Returns the durable holds.
+    pub(super) fn holds(&self) -> &holds::Saved {
+        &self.holds
+    }
+
+    /// Begins a save of holds.
+    pub(super) fn begin_save(&mut self, save: holds::Save) {
+        self.saving.push_back(save);
+    }
+
+    /// Makes the saves of holds up to this number durable.
+    pub(super) fn end_saves(&mut self, number: u64) {
+        while let Some(save) = self.saving.pop_front_if(|save| save.number <= number) {
+            self.holds.apply(&save);
+        }
+    }
+
+    /// Ends the process that saves the holds. Any prefix of its remaining saves may reach the disk.
+    pub(super) fn interrupt_saves(&mut self, dice: &mut Dice) {
+        if let Some(first) = self.saving.front() {
+            let kept = dice.index(self.saving.len() + 1) as u64;
+            self.end_saves(first.number + kept - 1);
+            self.saving.clear();
+        }
     }
 
     /// Replaces the record durably.
@@ -78,6 +109,7 @@ impl Disk {
     pub(super) fn open(&mut self) {
         self.torn = None;
         self.syncing = None;
+        self.saving.clear();
         // A node without a view was no member, so nobody relies on its log.
         if self.record.as_ref().is_none_or(Record::is_blank) {
             self.log.clear();

@@ -15,7 +15,10 @@ pub(crate) fn protocol(message: &stack::Message) -> &'static str {
         stack::Message::Detector(_) => "detector",
         stack::Message::Bootstrap(_) => "bootstrap",
         stack::Message::Change(_) => "change",
-        stack::Message::Lock(_) | stack::Message::Jobs(_) | stack::Message::Holders(_) => "lock",
+        stack::Message::Lock(_)
+        | stack::Message::Jobs(_)
+        | stack::Message::Holds(_)
+        | stack::Message::Holders(_) => "lock",
         stack::Message::Order(_) => "order",
         stack::Message::Gossip(_) => "gossip",
         _ => "other",
@@ -37,6 +40,7 @@ impl Wording<'_> {
             stack::Message::Change(message) => self.change_message(message),
             stack::Message::Lock(message) => self.lock_message(message),
             stack::Message::Jobs(message) => super::jobs::message(message),
+            stack::Message::Holds(message) => super::holds::message(message),
             stack::Message::Holders(_) => "holders".into(),
             stack::Message::Order(message) => self.order_message(message),
             stack::Message::Gossip(message) => self.gossip_message(message),

@@ -73,7 +73,7 @@ fn decision_with_wrong_view_is_ignored() {
 
     let mut value = group.records[&0].installed.clone();
     let mut members = value.view.members.to_vec();
-    members[2].life = instance_id(100);
+    members[2].life = group.node(2).instance();
     members[2].incarnation = 2;
     value.view.members = members.into();
     value.view.number = 3;
