@@ -74,8 +74,8 @@ pub struct Agent {
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
     pub lease: Duration,
 
-    /// On SIGTERM, wait up to this time for commands that hold locks, as `roundelay leave --drain` does [default: stop
-    /// them immediately]
+    /// On SIGTERM, wait up to this time for commands whose locks are not holds, such as beside a member of an earlier
+    /// version. Other commands go on without the agent [default: stop them immediately]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub drain: Option<Duration>,
 

@@ -7,6 +7,7 @@ use crate::options::Options;
 use roundelay::{
     FailedLink, Node, NodeId, PeerState, Standing, View,
     core::{node::Status, time::longest_elsewhere},
+    holds::default_ttl,
 };
 use std::{
     collections::BTreeSet,
@@ -35,7 +36,7 @@ pub(crate) struct GroupState {
     pub(crate) alone_until: Option<Instant>,
     /// Without a data directory, the agent cannot know which locks an earlier instance has granted.
     is_stateless: bool,
-    /// The latest end of such locks. Set if a stateless agent has bootstrapped its group.
+    /// The latest end of such locks and holds. Set if a stateless agent has bootstrapped its group.
     created_until: OnceLock<Instant>,
     /// None before the first view.
     leases_end: watch::Sender<Option<LeasesEnd>>,
@@ -71,7 +72,8 @@ impl GroupState {
         let clock = SystemTime::now() + left;
 
         if self.is_stateless && view.number == 1 {
-            self.created_until.get_or_init(|| at);
+            self.created_until
+                .get_or_init(|| Instant::now() + longest_elsewhere(default_ttl(view.lease)));
         }
         self.leases_end.send_replace(Some(LeasesEnd { view: view.number, at, clock }));
     }
@@ -124,7 +126,7 @@ impl GroupState {
     /// Whether the group has been stable long enough to grant all locks. If so, a refused lock is
     /// held by another client.
     pub(crate) async fn is_stable(&self) -> bool {
-        let Some(change) = self.node.status().await.change else { return false };
+        let Some(change) = self.node.brief_status().await.change else { return false };
         let number = change.view.map_or(0, |view| view.number);
         let is_healthy = change.member && change.quorum && change.unheard.is_empty();
 

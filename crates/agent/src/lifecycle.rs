@@ -128,8 +128,11 @@ async fn flush_rumors(node: &Node) {
 
 /// Makes clients release their locks, and returns whether they did so in time. That may take long,
 /// and unread messages would stall the group meanwhile.
-async fn end_locks(state: &AgentState, deliveries: &mut Deliveries) -> bool {
-    let mut ending = pin!(state.end_locks());
+async fn end_locks(state: &AgentState, changes_group: bool, deliveries: &mut Deliveries) -> bool {
+    // The next instance can continue holds only in the same group.
+    let mut ending = pin!(async {
+        if changes_group { state.end_locks().await } else { state.hand_over_locks().await }
+    });
     loop {
         tokio::select! {
             are_released = &mut ending => return are_released,
@@ -275,7 +278,7 @@ impl Program for Daemon<'_> {
 
     /// Reports absent members, or the probable problem if all are running.
     async fn on_absence(&mut self) {
-        let status = self.node.status().await;
+        let status = self.node.brief_status().await;
         let Some(bootstrap) = status.founding else { return };
 
         // The monitor does not know the peers from the data directory.
@@ -363,7 +366,7 @@ impl Daemon<'_> {
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
 
-        let are_released = end_locks(&state, &mut deliveries).await;
+        let are_released = end_locks(&state, rejoins, &mut deliveries).await;
         // A node that has given way has no locks left that a late client could rely on.
         if !are_released && winning_branch(&node).is_none() {
             // Leaving or dropping the guards would release locks that clients still rely on. The

@@ -194,7 +194,7 @@ impl Messages {
 
         self.group.joined().await;
         loop {
-            let gossip = self.node.status().await.gossip.unwrap_or_default();
+            let gossip = self.node.brief_status().await.gossip.unwrap_or_default();
             let known: BTreeSet<NodeId> =
                 gossip.group.iter().chain(&gossip.gone).map(|node| node.name.id()).collect();
 

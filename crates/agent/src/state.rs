@@ -5,7 +5,8 @@ use crate::{
     group::{GroupState, observer::Upstream},
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
-        acquire::Acquirer, drain::Drain, grants::Grants, sessions::LockSessions, table::LockTable,
+        acquire::Acquirer, drain::Drain, grants::Grants, holds::MemberHolds,
+        sessions::LockSessions, table::LockTable,
     },
     messages::{Messages, message_log::MessageLog, rumor_log::RumorLog},
     options::Options,
@@ -63,10 +64,16 @@ impl AgentState {
             grants: grants.clone(),
             drain: drain.clone(),
         });
+        let holds = Arc::new(MemberHolds {
+            node: node.clone(),
+            group: group.clone(),
+            grants: grants.clone(),
+        });
         let acquirer = Acquirer {
             node: node.clone(),
             group: group.clone(),
             table: table.clone(),
+            holds: holds.clone(),
             upstream: upstream.clone(),
         };
 
@@ -76,6 +83,7 @@ impl AgentState {
             group: group.clone(),
             upstream: upstream.clone(),
             drain: drain.clone(),
+            holds: holds.clone(),
             log: log.clone(),
             shutdown: shutdown.clone(),
         });
@@ -95,10 +103,10 @@ impl AgentState {
             messages: Arc::new(messages),
             rumors: RumorLog::new(node.clone(), rumors),
             examiner,
-            shutdown: shutdown.clone(),
             left: Shutdown::new(),
             grants,
             drain,
+            holds,
             table,
             log,
             status,
@@ -120,10 +128,15 @@ impl AgentState {
         let tools = discovery::routes(self.calls.status.clone());
         server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
         let filling = tokio::spawn(async move { calls.rumors.fill().await });
+        let calls = self.calls.clone();
+        let upkeep = tokio::spawn(async move {
+            tokio::join!(calls.sessions.renewer.run(), calls.drain.exit_when_done());
+        });
 
         self.calls.left.requested().await;
         server.close().await;
         filling.abort();
+        upkeep.abort();
     }
 
     fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
@@ -160,7 +173,12 @@ impl AgentState {
 
     /// Tells all clients to stop their work. Returns whether all locks were released in time.
     pub async fn end_locks(&self) -> bool {
-        self.calls.sessions.end_all().await
+        self.calls.sessions.end_all(false).await
+    }
+
+    /// Like [`Self::end_locks`], but clients with a hold go on, unless the agent was told to leave for good.
+    pub(crate) async fn hand_over_locks(&self) -> bool {
+        self.calls.sessions.end_all(!self.calls.drain.ends_commands()).await
     }
 
     /// Ends all connections, after the node has left its group.

@@ -3,8 +3,11 @@
 pub(crate) mod examine;
 
 use crate::{
-    group::{GroupState, missing_nodes, observer::Upstream},
-    locks::drain::Drain,
+    group::{
+        GroupState, missing_nodes,
+        observer::{Upstream, holds_status},
+    },
+    locks::{drain::Drain, holds::MemberHolds},
     messages::message_log::MessageLog,
 };
 use roundelay::{MemberState, Node, NodeId, PeerState, Standing, Time, core::node};
@@ -27,6 +30,7 @@ pub(crate) struct StatusSource {
     pub(crate) group: Arc<GroupState>,
     pub(crate) upstream: Option<Arc<Upstream>>,
     pub(crate) drain: Arc<Drain>,
+    pub(crate) holds: Arc<MemberHolds>,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) shutdown: Shutdown,
 }
@@ -35,7 +39,7 @@ impl StatusSource {
     /// All nodes that this agent knows.
     pub(crate) async fn members(&self) -> v1::MembersResponse {
         let node = &self.node;
-        let status = node.status().await;
+        let status = node.brief_status().await;
         let view = node.view();
 
         let mut known: BTreeMap<NodeId, PeerState> = BTreeMap::new();
@@ -86,7 +90,7 @@ impl StatusSource {
     /// The state of this agent.
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
         let node = &self.node;
-        let status = node.status().await;
+        let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = missing(node, &status);
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
@@ -112,6 +116,7 @@ impl StatusSource {
             draining: self.drain.status(),
             joins_other: self.group.stray.other_group(),
             strays: self.group.stray.callers(),
+            holds: Some(self.holds.status().await),
         };
 
         // An observer reports the state of the group as its member sees it.
@@ -120,6 +125,7 @@ impl StatusSource {
         };
         let member = member.status;
         v1::StatusResponse {
+            holds: Some(holds_status(&member)),
             through: member.node,
             group: member.group,
             origin: member.origin,
@@ -148,7 +154,7 @@ impl StatusSource {
     /// Checks that the node runs and responds.
     pub(crate) async fn is_alive(&self) -> Result<(), &'static str> {
         // A stopped node answers at once, with an empty status.
-        match timeout(NODE_TIMEOUT, self.node.status()).await {
+        match timeout(NODE_TIMEOUT, self.node.brief_status()).await {
             Ok(status) if status.gossip.is_some() || status.order.is_some() => Ok(()),
             Ok(_) => Err("the node has stopped"),
             Err(_) => Err("the node does not respond"),
@@ -164,7 +170,7 @@ impl StatusSource {
             return Err("draining: leaving the group when the running commands have ended".into());
         }
 
-        let Ok(status) = timeout(NODE_TIMEOUT, self.node.status()).await else {
+        let Ok(status) = timeout(NODE_TIMEOUT, self.node.brief_status()).await else {
             return Err("the node does not respond".into());
         };
 

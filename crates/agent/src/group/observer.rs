@@ -9,7 +9,7 @@ use roundelay::{
     core::{bootstrap::GroupId, gossip::MemberState, view::EPOCH_VIEWS},
 };
 use roundelay_client::{
-    api::{OUTCOME, Reply, unavailable, unknown, v1},
+    api::{OUTCOME, Reply, refused, unavailable, unknown, v1},
     connection::{Agent, Client, MemberTarget},
 };
 use roundelay_program::{
@@ -21,7 +21,7 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The pause before another member is tried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -31,6 +31,8 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take for a call that it answers at once.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a member may take for a call that waits for all members. Its own limit is shorter.
+const GROUP_CALL_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// The connection of an observer to a member.
 pub(crate) struct Upstream {
@@ -84,6 +86,29 @@ impl Upstream {
     /// A client that sends ordered messages to the current member.
     pub(crate) fn member_for_messages(&self) -> Result<Client, Status> {
         self.current().map(|member| member.messages).ok_or_else(no_member)
+    }
+
+    /// Passes a call about holds on to the current member, which may have to wait for the group.
+    pub(crate) async fn relay_for_holds<T, F>(&self, call: impl FnOnce(Client) -> F) -> Reply<T>
+    where
+        F: Future<Output = Reply<T>>,
+    {
+        // The observer finds another member soon, if the last one has just gone.
+        drop(timeout(ANSWER_TIMEOUT, self.connected()).await);
+        let UpstreamMember { calls, status, .. } = self.current().ok_or_else(no_member)?;
+        if status.holds.is_none() {
+            let reason = format!("{} runs a version without holds; upgrade it first", status.node);
+            return Err(refused(Code::FailedPrecondition, reason));
+        }
+
+        let silent = |_| unknown("the member that this observer uses does not respond");
+        timeout(GROUP_CALL_TIMEOUT, call(calls)).await.map_err(silent)?.map_err(relay_error)
+    }
+
+    /// Asks the current member whether the group can store holds.
+    pub(crate) async fn holds_status(&self) -> Option<v1::HoldsStatus> {
+        let status = relayed_in_time(self.member().ok()?.status(v1::StatusRequest {})).await;
+        Some(holds_status(status.ok()?.get_ref()))
     }
 
     /// Waits until the observer is connected to a member.
@@ -216,7 +241,8 @@ impl Upstream {
 
     /// The addresses of members, according to gossip.
     async fn members(&self) -> Vec<String> {
-        let known = self.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+        let known =
+            self.node.brief_status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
         let members = known.filter(|member| member.state == MemberState::Alive);
         members.map(|member| member.address).collect()
     }
@@ -236,6 +262,12 @@ pub(crate) fn relay_error(error: Status) -> Status {
     }
     let reason = error.message();
     unknown(format!("the member that this observer uses closed the connection: {reason}"))
+}
+
+/// Returns whether the group of a member can store holds. An earlier version does not say, and cannot.
+pub(crate) fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
+    let old = || v1::HoldsStatus { old_member: member.node.clone(), ..Default::default() };
+    member.holds.clone().unwrap_or_else(old)
 }
 
 fn no_member() -> Status {

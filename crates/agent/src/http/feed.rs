@@ -3,17 +3,17 @@
 //! A feed polls the node ten times a second and reports what is new. It shows only a sample of a
 //! flood of messages, so its cost does not depend on the load.
 
-use super::dashboard::update::{Delivered, Happened, Rumor, State, Story, Update, text};
+use super::dashboard::update::{Delivered, Happened, LOCKS_MAX, Rumor, State, Story, Update, text};
 use crate::{
     group::GroupState,
     messages::message_log::{Cursor, MessageLog},
     options::Options,
 };
 use futures_util::{FutureExt, Stream, stream};
-use roundelay::{Event, Events, Node, Rumors};
+use roundelay::{Event, Events, Node, Rumors, holds::Listed};
 use roundelay_client::api::v1::delivery::Kind;
 use roundelay_program::files::Peer;
-use std::{sync::Arc, time::Duration};
+use std::{ops::Bound, sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::{Instant, sleep},
@@ -179,6 +179,13 @@ impl Feed {
         let node = &self.source.node;
         let view = node.view();
         let mut state = State::new(node.status().await, view.as_ref(), |id| node.name_of(*id));
+
+        // A member reports the holds of its own machine, and the first member all others.
+        for Listed { hold, .. } in node.known_holds(Bound::Unbounded, LOCKS_MAX).await {
+            let Some(view) = &view else { break };
+            let reporter = &view.members[view.position(hold.terms.machine.id()).unwrap_or(0)];
+            state.note_hold(&hold, reporter.name == *node.name());
+        }
 
         if let Some((_, until)) = self.source.group.leases_end() {
             state.note_leases(until);

@@ -74,7 +74,7 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
 /// The addresses of all members. Those from gossip take precedence over those in the file.
 async fn addresses(source: &Source) -> BTreeMap<Name, String> {
     let listed = source.listed.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
-    let known = source.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+    let known = source.node.brief_status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
     let present = known.filter(|member| member.state != MemberState::Left);
     listed.chain(present.map(|member| (member.name, member.address))).collect()
 }

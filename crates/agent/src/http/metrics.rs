@@ -50,6 +50,8 @@ impl Metrics {
 
         self.group(registry, &status);
         self.lock(registry, &status);
+        let holds = self.status.agent().await.holds.unwrap_or_default().count;
+        gauge(registry, "holds", "Holds in the whole group", holds);
         jobs::register(registry, &self.node.jobs().await);
         self.order(registry, &status);
         gossip(registry, &status);
@@ -98,7 +100,8 @@ impl Metrics {
         registry.register_with_unit("lock_release", help, Unit::Seconds, release_times.clone());
 
         let Some(lock) = &status.lock else { return };
-        let held = lock.locks.iter().filter(|lock| lock.fence.is_some()).count();
+        let held =
+            lock.locks.iter().filter(|lock| lock.fence.is_some()).count() + self.grants.holds();
         let waiters: usize = lock.locks.iter().map(|lock| lock.waiters).sum();
         gauge(registry, "locks_known", "Locks that this member knows", lock.locks.len());
         gauge(registry, "locks_held", "Locks held by clients of this member", held);

@@ -1,18 +1,23 @@
 //! Acquires locks for clients: from the node, or from a member if this agent is an observer.
 
 use super::{
+    any_member::Timed,
     call::{LockCall, NotGranted},
     grants::slot,
+    holds::{self, MemberHolds, check_available, check_versions},
     jobs,
     relayed::RelayedLock,
-    table::LockTable,
+    table::{LockTable, Usage},
 };
 use crate::group::{GroupState, observer::Upstream};
 use roundelay::{
     Guard, LockError, LockName, Node,
     jobs::{Running, Turn},
 };
-use roundelay_client::api::{grace::STOP_GRACE, refused, unavailable, unknown, v1};
+use roundelay_client::{
+    api::{grace::STOP_GRACE, invalid, refused, unavailable, unknown, v1},
+    boot,
+};
 use roundelay_program::output::describe_holders;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
@@ -28,7 +33,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A lock that was granted to a client of this agent.
 pub(crate) enum Grant {
     /// Granted by the node of this agent, with the run of the job if the call has one.
-    Own(Guard, Option<Running>),
+    Own(Arc<Guard>, Option<Running>),
     /// Granted by a member, because this agent is an observer.
     Relayed(Box<RelayedLock>),
 }
@@ -50,7 +55,7 @@ impl Grant {
     }
 
     /// Waits until the lock is lost, and returns the reason.
-    pub(crate) async fn lost(&mut self) -> String {
+    pub(crate) async fn lost(&self) -> String {
         match self {
             Self::Own(guard, _) => guard.lost().await.to_string(),
             Self::Relayed(lock) => Box::pin(lock.lost()).await,
@@ -78,7 +83,10 @@ impl Grant {
             Some((job, code)) => Box::pin(guard.finish_job(job, code)).await.map_err(unknown),
             None => Ok(()),
         };
-        guard.release().await;
+        // A take that is under way for an observer releases the guard when it ends.
+        if let Some(guard) = Arc::into_inner(guard) {
+            guard.release().await;
+        }
         recorded
     }
 }
@@ -88,10 +96,35 @@ pub(crate) struct Acquirer {
     pub(crate) node: Node,
     pub(crate) group: Arc<GroupState>,
     pub(crate) table: Arc<LockTable>,
+    pub(crate) holds: Arc<MemberHolds>,
     pub(crate) upstream: Option<Arc<Upstream>>,
 }
 
 impl Acquirer {
+    /// Refuses a call that cannot succeed, before it waits. An agent outside of its group checks after the grant.
+    pub(crate) async fn check(&self, call: &LockCall) -> Result<(), Status> {
+        call.check_grace(self.lease())?;
+
+        let request = &call.request;
+        if !request.replaces.is_empty() {
+            Ok(())
+        } else if request.ttl_ms > 0 {
+            check_available(&self.holds_status().await)
+        } else if !request.note.is_empty() {
+            check_versions(&self.holds_status().await)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether the group can store holds. An observer asks its member, and assumes so while it has none.
+    pub(crate) async fn holds_status(&self) -> v1::HoldsStatus {
+        match &self.upstream {
+            Some(upstream) => upstream.holds_status().await.unwrap_or_default(),
+            None => self.holds.status().await,
+        }
+    }
+
     /// Acquires the lock of a call within its time limit. Thousands of calls may wait, so the
     /// futures of rare cases are boxed.
     pub(crate) async fn acquire(&self, call: &LockCall) -> Result<Grant, NotGranted> {
@@ -100,22 +133,63 @@ impl Acquirer {
                 let lock = Box::pin(RelayedLock::acquire(upstream, call)).await?;
                 Ok(Grant::Relayed(Box::new(lock)))
             }
+            (None, _) if call.known_fence().is_some() => {
+                Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
+            }
             (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,
-            (None, None) => Ok(Grant::Own(self.lock(call).await?, None)),
+            (None, None) => Ok(Grant::Own(self.lock(call).await?.into(), None)),
         }
+    }
+
+    /// Acquires an ordinary lock in place of the hold with this id. The client keeps its fencing token.
+    pub(crate) async fn replace(&self, call: &LockCall, hold: &str, fence: u64) -> Option<Grant> {
+        match &self.upstream {
+            Some(upstream) => {
+                let lock = RelayedLock::replace(upstream, call, hold, fence).await.ok()?;
+                Some(Grant::Relayed(Box::new(lock)))
+            }
+            None => self.return_hold(call, hold).await.ok(),
+        }
+    }
+
+    /// Stores a granted lock as a hold, through the member that has granted it.
+    pub(crate) async fn take_hold(
+        &self,
+        call: &LockCall,
+        grant: &Grant,
+        request: v1::TakeHoldRequest,
+    ) -> Result<Timed<v1::Hold>, Status> {
+        let asked = boot::now();
+        let answer = match grant {
+            Grant::Own(guard, _) => {
+                holds::take(&self.node, guard, call.owner.clone(), request).await?
+            }
+            Grant::Relayed(lock) => lock.take_hold(request).await?,
+        };
+        Ok(Timed { asked, answer })
+    }
+
+    /// The longest time for which a client may rely on an ordinary lock.
+    pub(crate) fn lease_of(&self, call: &LockCall, grant: &Grant) -> Duration {
+        let lease = match grant {
+            Grant::Own(..) => self.lease(),
+            Grant::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
+        };
+        call.ttl().map_or(lease, |ttl| lease.min(ttl))
     }
 
     /// The event that reports a grant. The caller fills in the ticket and the deadline.
     pub(crate) fn granted(&self, call: &LockCall, grant: &Grant) -> v1::Granted {
+        let lease_ms = self.lease_of(call, grant).as_millis() as u64;
         match grant {
             Grant::Own(guard, _) => v1::Granted {
                 fence: guard.fence(),
                 slot: slot(guard.access(), guard.slot()),
-                lease_ms: self.lease().as_millis() as u64,
+                lease_ms,
                 grace_ms: call.request.grace_ms,
                 ..v1::Granted::default()
             },
-            Grant::Relayed(lock) => lock.granted,
+            Grant::Relayed(lock) => v1::Granted { lease_ms, ..lock.granted },
         }
     }
 
@@ -151,9 +225,17 @@ impl Acquirer {
 
         let guard = self.lock(call).await?;
         match guard.begin_job(job_call).await.map_err(jobs::explain)? {
-            Turn::Due(job) => Ok(Grant::Own(guard, Some(job))),
+            Turn::Due(job) => Ok(Grant::Own(guard.into(), Some(job))),
             Turn::Skipped(success) => Err(NotGranted::Skipped(jobs::skipped(success, job).into())),
             _ => Err(unavailable("the job cannot start now").into()),
+        }
+    }
+
+    async fn return_hold(&self, call: &LockCall, hold: &str) -> Result<Grant, Status> {
+        let id = hold.parse().map_err(invalid)?;
+        match self.node.return_hold(call.lock.clone(), id).await {
+            Ok(guard) => Ok(Grant::Own(guard.into(), None)),
+            Err(error) => Err(holds::explain(&error)),
         }
     }
 
@@ -192,7 +274,7 @@ impl Acquirer {
 
         loop {
             if self.node.view().is_some() && self.group.is_embargoed() {
-                call.announce_delay(limit + lease);
+                call.announce_delay(limit + 2 * lease);
                 self.group.embargo_ended().await;
             }
 
@@ -240,9 +322,11 @@ impl Acquirer {
 
     /// Whether a lock that was not available is known to be in use.
     async fn is_taken(&self, call: &LockCall) -> bool {
-        match self.table.is_taken(&call.lock, call.access).await {
-            Some(is_taken) => is_taken,
-            None => self.group.is_stable().await,
+        match self.table.usage(&call.lock, call.access).await {
+            Usage::Held => true,
+            Usage::Free => false,
+            // While the group changes, clients also wait for a lock that nobody holds.
+            Usage::Wanted | Usage::Unknown => self.group.is_stable().await,
         }
     }
 

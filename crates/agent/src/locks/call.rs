@@ -1,10 +1,13 @@
 //! One `Lock` call of a client: its validated request, and the channel for its events.
 
-use super::jobs;
+use super::{holds::Owner, jobs};
 use futures_util::Stream;
-use roundelay::{Access, LockName, Node};
+use roundelay::{
+    Access, LockName, Name, Node,
+    holds::{HoldError, HoldId, TTLS},
+};
 use roundelay_client::api::{
-    invalid, lock_name,
+    grace, invalid, lock_name, refused,
     v1::{self, lock_event::Kind},
 };
 use std::{
@@ -16,8 +19,8 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::sync::mpsc;
-use tonic::Status;
+use tokio::{sync::mpsc, time::Instant};
+use tonic::{Code, Status};
 
 /// The most unread events per call. Further renewals are dropped.
 const EVENTS_MAX: usize = 8;
@@ -33,6 +36,8 @@ pub(crate) struct LockCall {
     pub(crate) request: v1::LockRequest,
     pub(crate) lock: LockName,
     pub(crate) access: Access,
+    pub(crate) owner: Owner,
+    started: Instant,
     events: mpsc::Sender<Event>,
     closed_by_agent: ClosedByAgent,
 }
@@ -55,6 +60,8 @@ impl LockCall {
     ) -> Result<(Self, LockEvents), Status> {
         let lock = lock_name(&request.lock).map_err(invalid)?;
         jobs::complete(&mut request, node)?;
+        check_hold(&request)?;
+        let owner = owner(&request, node)?;
 
         let access = match (request.shared, u16::try_from(request.permits)) {
             (false, Ok(0)) => Access::Exclusive,
@@ -67,12 +74,65 @@ impl LockCall {
         };
 
         let (events, stream) = mpsc::channel(EVENTS_MAX);
-        Ok((Self { request, lock, access, events, closed_by_agent }, LockEvents(stream)))
+        let started = Instant::now();
+        Ok((
+            Self { request, lock, access, owner, started, events, closed_by_agent },
+            LockEvents(stream),
+        ))
     }
 
-    /// The longest time that the client waits for the lock.
+    /// The longest time that the client still waits for the lock.
     pub(crate) fn wait(&self) -> Option<Duration> {
-        self.request.wait_ms.map(Duration::from_millis)
+        let limit = Duration::from_millis(self.request.wait_ms?);
+        Some(limit.saturating_sub(self.started.elapsed()))
+    }
+
+    /// Whether this agent turns the lock into a hold. For a relayed call, the observer does.
+    pub(crate) fn wants_hold(&self) -> bool {
+        self.request.hold && !self.request.relayed
+    }
+
+    /// The time to live that the client has chosen, if this agent keeps its hold.
+    pub(crate) fn ttl(&self) -> Option<Duration> {
+        (self.wants_hold() && self.request.ttl_ms > 0)
+            .then(|| Duration::from_millis(self.request.ttl_ms))
+    }
+
+    /// The fencing token that the client already has, if the lock replaces its hold.
+    pub(crate) fn known_fence(&self) -> Option<u64> {
+        (!self.request.replaces.is_empty()).then_some(self.request.known_fence)
+    }
+
+    /// The request for a hold, after the client has had its lock for this long.
+    pub(crate) fn take_request(&self, held: Duration) -> v1::TakeHoldRequest {
+        let held_ms = held.as_millis() as u64;
+        v1::TakeHoldRequest { ttl_ms: self.request.ttl_ms, held_ms, ..Default::default() }
+    }
+
+    /// How long the client may take to stop its work, if its deadline allows that.
+    pub(crate) fn stop_time(&self) -> Duration {
+        grace::stop_time(Duration::from_millis(self.request.grace_ms))
+    }
+
+    /// Refuses a call whose grace period the lease does not allow.
+    pub(crate) fn check_grace(&self, lease: Duration) -> Result<(), Status> {
+        let grace = Duration::from_millis(self.request.grace_ms);
+        if let Some(ttl) = self.ttl()
+            && grace > grace::longest(ttl)
+        {
+            let longest = grace::longest(ttl);
+            let reason = format!(
+                "a grace period of {grace:?} is too long for a time to live of {ttl:?}; use at most {longest:?}, or a \
+                 longer time to live"
+            );
+            return Err(refused(Code::FailedPrecondition, reason));
+        }
+
+        // A node without a view has no lease to report, and its lock is lost already.
+        if lease.is_zero() {
+            return Ok(());
+        }
+        grace::check(grace, lease).map_err(|reason| refused(Code::FailedPrecondition, reason))
     }
 
     /// Sends an event. Returns false if the client is gone or has too many unread events.
@@ -101,6 +161,37 @@ impl LockCall {
     pub(crate) fn client_may_continue(&self) -> bool {
         self.request.relayed || self.closed_by_agent.load(Ordering::Acquire)
     }
+}
+
+fn check_hold(request: &v1::LockRequest) -> Result<(), Status> {
+    if request.ttl_ms > 0 && !TTLS.contains(&Duration::from_millis(request.ttl_ms)) {
+        return Err(invalid(HoldError::BadTtl));
+    }
+    if !request.hold && (request.ttl_ms > 0 || !request.resume.is_empty()) {
+        return Err(invalid("ttl_ms and resume need the field hold"));
+    }
+
+    for id in [&request.resume, &request.replaces].into_iter().filter(|id| !id.is_empty()) {
+        id.parse::<HoldId>().map_err(invalid)?;
+    }
+    if !request.replaces.is_empty() && !request.relayed {
+        return Err(invalid("only an agent can replace a hold"));
+    }
+    Ok(())
+}
+
+/// Returns the client of a request. An observer of an earlier version names itself only for a job.
+fn owner(request: &v1::LockRequest, node: &Node) -> Result<Owner, Status> {
+    let of_job = request.job.as_ref().map_or("", |job| job.machine.as_str());
+    let named = [request.machine.as_str(), of_job].into_iter().find(|name| !name.is_empty());
+    let machine = match named {
+        Some(name) if request.relayed => Name::new(name).map_err(invalid)?,
+        _ => node.name().clone(),
+    };
+
+    let note =
+        if request.note.is_empty() { None } else { Some(request.note.parse().map_err(invalid)?) };
+    Ok(Owner { machine, note })
 }
 
 impl Stream for LockEvents {

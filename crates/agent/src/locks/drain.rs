@@ -9,7 +9,14 @@ use roundelay_program::{
     output::{DrainLine, Output, Report},
 };
 use sd_notify::NotifyState;
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
@@ -24,50 +31,98 @@ const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 /// The time to leave the group after the commands have ended, with a margin.
 const LEAVE_TIME: Duration = Duration::from_secs(10);
 
-/// Whether the agent drains, and until when.
+/// Whether the agent drains, and what becomes of its commands when it exits.
 pub(crate) struct Drain {
     grants: Arc<Grants>,
     shutdown: Shutdown,
-    deadline: watch::Sender<Option<Instant>>,
+    plan: watch::Sender<Option<Plan>>,
+    /// Whether the agent exits for good, so that no later instance continues its holds.
+    ends_commands: AtomicBool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct Plan {
+    purpose: Purpose,
+    deadline: Instant,
+}
+
+/// The reason for a drain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// After SIGTERM, the agent waits only for the locks that are not holds.
+    Restart,
+    /// The agent waits for all commands.
+    Leave,
 }
 
 impl Drain {
     pub(crate) fn new(grants: Arc<Grants>, shutdown: Shutdown) -> Self {
-        Self { grants, shutdown, deadline: watch::Sender::new(None) }
-    }
-
-    /// Starts to drain, or changes the time limit.
-    pub(crate) fn start(self: &Arc<Self>, limit: Duration) {
-        let deadline = Instant::now() + limit.min(LIMIT_MAX);
-        let was_active = self.deadline.send_replace(Some(deadline)).is_some();
-        if !was_active {
-            tokio::spawn(Arc::clone(self).leave_when_done());
+        Self {
+            grants,
+            shutdown,
+            plan: watch::Sender::new(None),
+            ends_commands: AtomicBool::new(false),
         }
     }
 
+    /// Starts to drain, or changes the purpose and the time limit.
+    pub(crate) fn start(&self, purpose: Purpose, limit: Duration) {
+        let deadline = Instant::now() + limit.min(LIMIT_MAX);
+        self.plan.send_replace(Some(Plan { purpose, deadline }));
+    }
+
+    /// Ends a drain that an operator has started.
+    pub(crate) fn cancel(&self) -> Result<(), &'static str> {
+        let purpose = self.plan.borrow().map(|plan| plan.purpose);
+        match purpose {
+            _ if self.shutdown.is_requested() => Err("the agent is leaving its group already"),
+            None => Err("the agent does not drain"),
+            Some(Purpose::Restart) => {
+                Err("the agent drains because it has received SIGTERM, and has to exit")
+            }
+            Some(Purpose::Leave) => {
+                self.plan.send_replace(None);
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes the agent stop all commands and leave its group.
+    pub(crate) fn leave(&self) {
+        self.ends_commands.store(true, Ordering::Release);
+        self.shutdown.request();
+    }
+
+    pub(crate) fn ends_commands(&self) -> bool {
+        self.ends_commands.load(Ordering::Acquire)
+    }
+
     pub(crate) fn is_active(&self) -> bool {
-        self.deadline.borrow().is_some()
+        self.plan.borrow().is_some()
     }
 
     /// Waits until the agent drains.
     pub(crate) async fn started(&self) {
-        let _ = self.deadline.subscribe().wait_for(Option::is_some).await;
+        let _ = self.plan.subscribe().wait_for(Option::is_some).await;
     }
 
     /// The locks that the agent waits for, or None if it does not drain.
     pub(crate) fn status(&self) -> Option<v1::Draining> {
-        let left = (*self.deadline.borrow())?.saturating_duration_since(Instant::now());
-        let locks = self.grants.names().iter().take(NAMES_MAX).map(ToString::to_string).collect();
+        let Plan { purpose, deadline } = (*self.plan.borrow())?;
+        let left = deadline.saturating_duration_since(Instant::now());
+
+        let names = self.grants.names(purpose == Purpose::Restart);
+        let locks = names.iter().take(NAMES_MAX).map(ToString::to_string).collect();
         Some(v1::Draining { locks, left_ms: left.as_millis() as u64 })
     }
 
-    /// Yields the status when the held locks or the deadline change, and when the deadline passes.
+    /// Yields the status when the held locks or the deadline change, and when the deadline passes. Ends when the agent
+    /// does not drain.
     pub(crate) fn changes(self: Arc<Self>) -> impl Stream<Item = v1::Draining> {
         stream::unfold((self, None), |(drain, reported)| async move {
-            drain.started().await;
             loop {
                 let status = drain.status()?;
-                let deadline = (*drain.deadline.borrow())?;
+                let deadline = (*drain.plan.borrow())?.deadline;
                 let now = Some((status.locks.clone(), deadline, status.left_ms == 0));
                 if now != reported && !status.locks.is_empty() {
                     return Some((status, (drain, now)));
@@ -82,45 +137,75 @@ impl Drain {
     }
 
     /// Reports the progress of a drain to the log and the service manager. With a `limit`, SIGTERM
-    /// starts a drain instead of stopping the commands. Never returns.
+    /// starts a drain instead of stopping the agent at once. Never returns.
     pub(crate) async fn supervise(self: Arc<Self>, limit: Option<Duration>, output: Output) {
-        let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
-        let mut changes = pin!(Arc::clone(&self).changes());
-
         loop {
-            let status = tokio::select! {
-                            Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
-            if let Some(limit) = limit && !self.is_active() {
-            self.start(limit);
+            let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
+            tokio::select! {
+                () = self.started() => {}
+                Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
+                    self.start(Purpose::Restart, limit.unwrap_or_default());
+                }
             }
-                                self.status().unwrap_or_default()
-                            }
-                            Some(status) = changes.next() => {
-                                // A drain that was requested in another way survives SIGTERM, too.
-                                signals.get_or_insert_with(|| self.shutdown.intercept_sigterm());
 
-                                let line = DrainLine::from(status.clone());
-                                systemd::set_status(&line.to_string());
-                                output.report(Report::Draining(line)).await;
-                                status
-                            }
-                        };
-            extend_stop_timeout(Duration::from_millis(status.left_ms));
+            // A drain that was requested in another way survives SIGTERM, too.
+            let signals = signals.unwrap_or_else(|| self.shutdown.intercept_sigterm());
+            if !self.report(signals, &output).await {
+                output.line("the drain was cancelled; the agent stays in its group").await;
+                systemd::set_status("in the group");
+                continue;
+            }
+
+            // The service manager would kill an agent that ignores SIGTERM.
+            match limit {
+                Some(limit) => self.start(Purpose::Restart, limit),
+                None => self.shutdown.request(),
+            }
         }
     }
 
-    async fn leave_when_done(self: Arc<Self>) {
-        let mut deadline = self.deadline.subscribe();
+    /// Makes the agent exit when a drain has nothing to wait for, or its time is over.
+    pub(crate) async fn exit_when_done(&self) {
+        let mut plans = self.plan.subscribe();
         loop {
-            let end = deadline.borrow_and_update().expect("a drain is never cancelled");
+            self.started().await;
+            let Some(Plan { purpose, deadline }) = *plans.borrow_and_update() else { continue };
             tokio::select! {
-                () = self.grants.all_released() => break,
-                () = sleep_until(end) => break,
-                _ = deadline.changed() => {}
+                biased;
+                _ = plans.changed() => continue,
+                () = self.grants.all_released() => {}
+                () = self.grants.ordinary_released(), if purpose == Purpose::Restart => {}
+                () = sleep_until(deadline) => {}
             }
-        }
 
-        self.shutdown.request();
+            return match purpose {
+                Purpose::Restart => self.shutdown.request(),
+                Purpose::Leave => self.leave(),
+            };
+        }
+    }
+
+    /// Reports one drain until it is cancelled. Returns whether the agent has received SIGTERM meanwhile.
+    async fn report(self: &Arc<Self>, mut signals: watch::Receiver<()>, output: &Output) -> bool {
+        let mut changes = pin!(Arc::clone(self).changes());
+        let mut is_terminated = false;
+
+        loop {
+            let status = tokio::select! {
+                _ = signals.changed() => {
+                    is_terminated = true;
+                    self.status().unwrap_or_default()
+                }
+                status = changes.next() => {
+                    let Some(status) = status else { return is_terminated };
+                    let line = DrainLine::from(status.clone());
+                    systemd::set_status(&line.to_string());
+                    output.report(Report::Draining(line)).await;
+                    status
+                }
+            };
+            extend_stop_timeout(Duration::from_millis(status.left_ms));
+        }
     }
 }
 

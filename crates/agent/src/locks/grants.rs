@@ -1,10 +1,20 @@
 //! The locks that clients of this agent hold.
 
+use super::{
+    acquire::Grant,
+    call::LockCall,
+    holds::{Owner, note_text},
+    tenure::Form,
+};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use roundelay::{Access, LockName};
+use roundelay::{Access, Guard, LockName};
+use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::{
@@ -13,23 +23,46 @@ use tokio::{
 };
 use tonic::Status;
 
-/// The locks that clients hold, indexed by the ticket that releases them.
+/// The locks that clients hold. Each has a ticket, which releases it.
 pub(crate) struct Grants {
-    held: watch::Sender<BTreeMap<u64, Held>>,
+    all: watch::Sender<All>,
     first_ticket: u64,
     next_ticket: AtomicU64,
+    /// Since when the agent, which exits, has waited for ordinary locks to become holds.
+    awaits_holds: OnceLock<Instant>,
     pub(crate) wait_times: Histogram,
     pub(crate) hold_times: Histogram,
     pub(crate) release_times: Histogram,
 }
 
+#[derive(Default)]
+struct All {
+    locks: BTreeMap<u64, LockName>,
+    /// By lock and ticket.
+    clients: BTreeMap<(LockName, u64), Held>,
+    /// The tickets of the locks that are not holds.
+    ordinary: BTreeSet<u64>,
+}
+
 struct Held {
-    lock: LockName,
+    owner: Owner,
+    /// The fencing token that the client knows.
     fence: u64,
+    /// The fencing token that the group knows. It is larger after a hold has returned to an ordinary lock.
+    group_fence: u64,
+    /// The guard, if this member has granted the lock and it is not a hold.
+    guard: Weak<Guard>,
+    is_broken: bool,
     since: Instant,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
-    release: mpsc::Sender<Release>,
+    orders: mpsc::Sender<Order>,
+}
+
+/// A request to the session that holds a lock.
+pub(crate) enum Order {
+    Release(Release),
+    Break { by: String },
 }
 
 /// A request to release a lock.
@@ -41,6 +74,7 @@ pub(crate) struct Release {
     pub(crate) done: oneshot::Sender<Result<(), Status>>,
 }
 
+// For the sessions.
 impl Grants {
     pub(crate) fn new() -> Self {
         // Tickets begin at the start time, so that those of an earlier instance release no lock.
@@ -49,9 +83,10 @@ impl Grants {
         let buckets = || Histogram::new(exponential_buckets(0.0001, 4.0, 13));
 
         Self {
-            held: watch::Sender::default(),
+            all: watch::Sender::default(),
             first_ticket,
             next_ticket: first_ticket.into(),
+            awaits_holds: OnceLock::new(),
             wait_times: buckets(),
             hold_times: buckets(),
             // From 10 µs, one iteration of the event loop, to 40 s.
@@ -59,64 +94,184 @@ impl Grants {
         }
     }
 
-    /// Registers a held lock. Returns its ticket, and a receiver for requests to release it.
-    pub(crate) fn add(
+    /// Registers a held lock. Returns its ticket, and a receiver for requests about it.
+    pub(super) fn add(
         &self,
-        lock: LockName,
+        call: &LockCall,
         fence: u64,
         since: Instant,
-        stop_time: Duration,
-    ) -> (u64, mpsc::Receiver<Release>) {
+    ) -> (u64, mpsc::Receiver<Order>) {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
-        let (release, releases) = mpsc::channel(1);
+        let (orders, received) = mpsc::channel(1);
+        let held = Held {
+            owner: call.owner.clone(),
+            fence,
+            group_fence: fence,
+            guard: Weak::new(),
+            is_broken: false,
+            since,
+            stop_time: call.stop_time(),
+            orders,
+        };
 
-        let held = Held { lock, fence, since, stop_time, release };
-        self.held.send_modify(|all| drop(all.insert(ticket, held)));
-        (ticket, releases)
+        self.all.send_modify(|all| {
+            all.locks.insert(ticket, call.lock.clone());
+            all.clients.insert((call.lock.clone(), ticket), held);
+            all.ordinary.insert(ticket);
+        });
+        (ticket, received)
     }
 
-    pub(crate) fn remove(&self, ticket: u64) {
-        self.held.send_modify(|all| drop(all.remove(&ticket)));
+    /// Notes whether a lock is an ordinary one or a hold.
+    pub(super) fn set_form(&self, ticket: u64, form: &Form) {
+        let (group_fence, guard) = match form {
+            Form::Held(kept) => (kept.hold.fence, Weak::new()),
+            Form::Ordinary(grant) | Form::Returning(grant, _) => match grant {
+                Grant::Own(guard, _) => (guard.fence(), Arc::downgrade(guard)),
+                Grant::Relayed(lock) => (lock.granted.fence, Weak::new()),
+            },
+        };
+
+        self.all.send_modify(|all| {
+            let Some(lock) = all.locks.get(&ticket).cloned() else { return };
+            if let Some(held) = all.clients.get_mut(&(lock, ticket)) {
+                held.group_fence = group_fence;
+                held.guard = guard;
+            }
+
+            if let Form::Held(_) = form {
+                all.ordinary.remove(&ticket);
+            } else {
+                all.ordinary.insert(ticket);
+            }
+        });
     }
 
+    pub(super) fn remove(&self, ticket: u64) {
+        self.all.send_modify(|all| {
+            if let Some(lock) = all.locks.remove(&ticket) {
+                all.clients.remove(&(lock, ticket));
+            }
+            all.ordinary.remove(&ticket);
+        });
+    }
+
+    /// Counts a lock whose client does not stay.
+    pub(super) fn count_detached(&self, waited: Duration) {
+        self.next_ticket.fetch_add(1, Ordering::Relaxed);
+        self.wait_times.observe(waited.as_secs_f64());
+    }
+
+    /// Notes that the agent, which exits, waits for a lock to become a hold. Returns since when it has done so.
+    pub(super) fn await_hold(&self) -> Instant {
+        *self.awaits_holds.get_or_init(Instant::now)
+    }
+
+    pub(super) fn has_awaited_hold(&self) -> bool {
+        self.awaits_holds.get().is_some()
+    }
+}
+
+// For other calls, and for the agent itself.
+impl Grants {
     /// Releases the lock with this ticket. Returns None if there is no such lock.
     pub(crate) async fn release(
         &self,
         ticket: u64,
         exit_code: Option<u32>,
     ) -> Option<Result<(), Status>> {
-        let release = self.held.borrow().get(&ticket)?.release.clone();
+        let orders = self.all.borrow().get(ticket)?.orders.clone();
         let (done, released) = oneshot::channel();
-        release.send(Release { exit_code, done }).await.ok()?;
+        orders.send(Order::Release(Release { exit_code, done })).await.ok()?;
         released.await.ok()
     }
 
-    /// The locks that clients hold.
-    pub(crate) fn names(&self) -> BTreeSet<LockName> {
-        self.held.borrow().values().map(|held| held.lock.clone()).collect()
+    /// Returns the guard with this ticket and its client, unless the lock was broken.
+    pub(super) fn guard(&self, ticket: u64) -> Option<(Arc<Guard>, Owner)> {
+        let all = self.all.borrow();
+        let held = all.get(ticket).filter(|held| !held.is_broken)?;
+        Some((held.guard.upgrade()?, held.owner.clone()))
+    }
+
+    /// Tells the clients to stop whose locks the group knows by these fencing tokens, and describes them.
+    pub(super) fn break_clients(
+        &self,
+        lock: &LockName,
+        fences: &[u64],
+        by: &str,
+    ) -> Vec<v1::LockHolder> {
+        let fences: BTreeSet<u64> = fences.iter().copied().collect();
+        let mut broken = Vec::new();
+
+        self.all.send_modify(|all| {
+            let clients = all.clients.range_mut((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+            for (_, held) in clients.filter(|(_, held)| fences.contains(&held.group_fence)) {
+                held.is_broken = true;
+                // A full queue has a release or a break already.
+                let _ = held.orders.try_send(Order::Break { by: by.into() });
+                broken.push(held.describe());
+            }
+        });
+        broken
+    }
+
+    /// Describes the clients of a lock, by the fencing tokens that the group knows.
+    pub(super) fn clients_of(&self, lock: &LockName) -> BTreeMap<u64, v1::LockHolder> {
+        let all = self.all.borrow();
+        let clients = all.clients.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+        clients.map(|(_, held)| (held.group_fence, held.describe())).collect()
+    }
+
+    /// The locks that clients hold, or only those that are not holds.
+    pub(crate) fn names(&self, only_ordinary: bool) -> BTreeSet<LockName> {
+        let all = self.all.borrow();
+        let wanted =
+            all.locks.iter().filter(|(ticket, _)| !only_ordinary || all.ordinary.contains(ticket));
+        wanted.map(|(_, lock)| lock.clone()).collect()
+    }
+
+    /// The number of clients that have a hold.
+    pub(crate) fn holds(&self) -> usize {
+        let all = self.all.borrow();
+        all.locks.len() - all.ordinary.len()
     }
 
     /// How long the slowest client may take to stop its work.
     pub(crate) fn stop_time(&self) -> Duration {
-        self.held.borrow().values().map(|held| held.stop_time).max().unwrap_or_default()
+        self.all.borrow().clients.values().map(|held| held.stop_time).max().unwrap_or_default()
     }
 
     /// Waits until clients hold no locks.
     pub(crate) async fn all_released(&self) {
-        let _ = self.held.subscribe().wait_for(BTreeMap::is_empty).await;
+        let _ = self.all.subscribe().wait_for(|all| all.locks.is_empty()).await;
+    }
+
+    /// Waits until all locks that clients still have are holds.
+    pub(crate) async fn ordinary_released(&self) {
+        let _ = self.all.subscribe().wait_for(|all| all.ordinary.is_empty()).await;
     }
 
     /// How many locks clients have acquired so far.
     pub(crate) fn count(&self) -> u64 {
         self.next_ticket.load(Ordering::Relaxed) - self.first_ticket
     }
+}
 
-    /// For how many milliseconds clients have held their locks, by lock and fencing token.
-    pub(crate) fn ages(&self) -> BTreeMap<(LockName, u64), u64> {
-        let age = |held: &Held| {
-            ((held.lock.clone(), held.fence), held.since.elapsed().as_millis() as u64)
-        };
-        self.held.borrow().values().map(age).collect()
+impl All {
+    fn get(&self, ticket: u64) -> Option<&Held> {
+        self.clients.get(&(self.locks.get(&ticket)?.clone(), ticket))
+    }
+}
+
+impl Held {
+    fn describe(&self) -> v1::LockHolder {
+        v1::LockHolder {
+            member: self.owner.machine.to_string(),
+            fence: self.fence,
+            held_ms: Some(self.since.elapsed().as_millis() as u64),
+            note: note_text(self.owner.note.as_ref()),
+            ..v1::LockHolder::default()
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Jobs for clients and for Prometheus: their calls, their records and their errors.
 
+use super::table::LockTable;
 use futures_util::future::join_all;
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
@@ -21,7 +22,7 @@ pub(crate) fn complete(request: &mut v1::LockRequest, node: &Node) -> Result<(),
     if !PERIODS.contains(&period) {
         return Err(invalid("a period must be between 1 second and 366 days"));
     }
-    let is_try = request.wait_ms == Some(0) && !request.relayed;
+    let is_try = request.wait_ms == Some(0) && !request.relayed && request.resume.is_empty();
     if request.shared || request.permits > 0 || is_try {
         return Err(invalid("a job has to wait for its lock, and hold it exclusively"));
     }
@@ -67,11 +68,12 @@ pub(crate) fn skipped(mut success: Run, job: &v1::Job) -> v1::Run {
     to_api(&success)
 }
 
-pub(crate) async fn list(node: &Node) -> v1::JobsResponse {
+pub(crate) async fn list(table: &LockTable) -> v1::JobsResponse {
+    let node = &table.node;
     let info = async |Record { lock, last, success, .. }| {
         let running = match last.as_ref().filter(|run| run.outcome.is_none()) {
             Some(run) => {
-                let holders = node.holders(lock.clone()).await.unwrap_or_default().holders;
+                let holders = table.holders(&lock).await.unwrap_or_default().holders;
                 holders.iter().any(|holder| holder.fence == run.fence)
             }
             None => false,

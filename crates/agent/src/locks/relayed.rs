@@ -9,7 +9,7 @@ use crate::group::observer::{ANSWER_TIMEOUT, Upstream, relay_error};
 use roundelay::core::time::shortest_elsewhere;
 use roundelay_client::{
     api::{
-        OUTCOME, Reply, unavailable, unknown,
+        OUTCOME, Reply, refused, unavailable, unknown,
         v1::{self, lock_event::Kind},
     },
     boot,
@@ -21,7 +21,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout, timeout_at},
 };
-use tonic::{Response, Status, Streaming};
+use tonic::{Code, Response, Status, Streaming};
 
 /// The pause before another member is asked.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -62,7 +62,7 @@ impl RelayedLock {
                 turn += 1;
                 let left = wait.map(|wait| wait.saturating_sub(started.elapsed()));
                 let wait_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-                let request = v1::LockRequest { wait_ms, relayed: true, ..call.request.clone() };
+                let request = v1::LockRequest { wait_ms, ..relayed_request(call) };
 
                 match Self::attempt(upstream.member_for_locks(turn).await, request).await {
                     // The member has granted nothing, and another one may be available.
@@ -82,6 +82,41 @@ impl RelayedLock {
             None => attempts.await,
         };
         Ok(Self { waited: started.elapsed(), ..lock? })
+    }
+
+    /// Asks a member for an ordinary lock in place of a hold.
+    pub(super) async fn replace(
+        upstream: &Upstream,
+        call: &LockCall,
+        hold: &str,
+        fence: u64,
+    ) -> Result<Self, NotGranted> {
+        let request = v1::LockRequest {
+            replaces: hold.into(),
+            known_fence: fence,
+            resume: String::new(),
+            wait_ms: None,
+            job: None,
+            ..relayed_request(call)
+        };
+        Self::attempt(upstream.member_for_locks(fence as usize).await, request).await
+    }
+
+    /// Asks the member to store the lock as a hold.
+    pub(super) async fn take_hold(&self, request: v1::TakeHoldRequest) -> Result<v1::Hold, Status> {
+        let request = v1::TakeHoldRequest { ticket: self.granted.ticket, ..request };
+        let mut calls = self.calls.clone();
+
+        // A hold that the member has stored nevertheless expires by itself.
+        match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
+            Ok(Ok(hold)) => Ok(hold.into_inner()),
+            Ok(Err(error)) if error.code() == Code::Unimplemented => Err(refused(
+                Code::FailedPrecondition,
+                "the member that this observer uses has no holds; upgrade it first",
+            )),
+            Ok(Err(error)) if error.metadata().contains_key(OUTCOME) => Err(error),
+            Ok(Err(_)) | Err(_) => Err(unavailable("the member that granted the lock is gone")),
+        }
     }
 
     /// An error without an outcome means that the member is gone, or drains.
@@ -127,10 +162,11 @@ impl RelayedLock {
     }
 
     /// Waits until the lock is lost, and returns the reason. A suspended member reports nothing.
-    pub(super) async fn lost(&mut self) -> String {
+    pub(super) async fn lost(&self) -> String {
+        let mut validity = self.validity.clone();
         while !self.valid_for().is_zero() {
             let left = self.valid_for().min(boot::POLL);
-            let lost = self.validity.wait_for(|validity| validity.lost.is_some());
+            let lost = validity.wait_for(|validity| validity.lost.is_some());
             if let Ok(lost) = timeout(left, lost).await {
                 return lost.ok().and_then(|validity| validity.lost.clone()).unwrap_or_default();
             }
@@ -150,6 +186,15 @@ impl RelayedLock {
 
         tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
         if exit_code.is_some() { Err(error) } else { Ok(()) }
+    }
+}
+
+/// The request that a member gets for the call of a client.
+fn relayed_request(call: &LockCall) -> v1::LockRequest {
+    v1::LockRequest {
+        relayed: true,
+        machine: call.owner.machine.to_string(),
+        ..call.request.clone()
     }
 }
 

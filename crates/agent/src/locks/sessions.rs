@@ -1,152 +1,329 @@
-//! Holds locks for the clients of this agent.
-//!
-//! The agent sends a client a deadline for its lock, and keeps extending it. The client stops its
-//! work by that deadline, even if the agent has died, is suspended or is cut off. So the agent
-//! releases a lock before the deadline only if the client has asked for it or is gone (H11).
+//! Serves the calls of clients that want a lock, from the request to the release.
 
 use super::{
     acquire::{Acquirer, Grant},
+    any_member::AnyMember,
     call::{LockCall, NotGranted},
+    client::{Client, Work, deadline_of},
     drain::{Drain, extend_stop_timeout},
-    grants::{Grants, Release},
+    grants::Grants,
+    holds::{GROUP_TIMEOUT, check_available, name_of},
+    renewer::{Kept, Renewer},
+    tenure::{Form, HAND_OVER_TIME, Tenure},
 };
 use crate::group::stray;
 use roundelay_client::{
     api::{
-        grace::{self, STOP_GRACE},
+        grace::STOP_GRACE,
         refused, unavailable,
         v1::{self, lock_event::Kind},
     },
-    boot::{self, nanos},
+    boot::nanos,
 };
 use roundelay_program::Shutdown;
-use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, interval, sleep, timeout},
+use std::{
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-const RENEWALS_PER_LEASE: u32 = 8;
-/// A client with a grace period stops earlier before its deadline, so it needs a fresher one.
-const RENEWALS_WITH_GRACE: u32 = 32;
 /// How long a client has to confirm that it has stopped its command.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
-const LEAVING: &str = "the agent is leaving its group";
+pub(super) const LEAVING: &str = "the agent is leaving its group";
 const DRAINING: &str = "the agent is draining, and grants no locks until it is restarted";
 
 /// Serves the calls of clients that wait for a lock or hold one.
 pub(crate) struct LockSessions {
     pub(crate) acquirer: Acquirer,
-    grants: Arc<Grants>,
+    pub(crate) renewer: Arc<Renewer>,
+    pub(super) grants: Arc<Grants>,
     drain: Arc<Drain>,
-    leaving: Shutdown,
+    pub(super) leaving: Shutdown,
+    /// Whether clients with a hold go on when this agent exits.
+    is_sparing: AtomicBool,
 }
 
 impl LockSessions {
     pub(crate) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
-        Self { acquirer, grants, drain, leaving: Shutdown::new() }
+        let Acquirer { node, holds, upstream, .. } = &acquirer;
+        let members =
+            AnyMember { node: node.clone(), own: holds.clone(), upstream: upstream.clone() };
+        let renewer = Arc::new(Renewer::new(members));
+
+        let is_sparing = AtomicBool::new(false);
+        Self { acquirer, renewer, grants, drain, leaving: Shutdown::new(), is_sparing }
     }
 
-    /// Tells all clients to stop their work. Returns whether all locks were released in time.
-    pub(crate) async fn end_all(&self) -> bool {
+    /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all ordinary
+    /// locks were released in time. A hold does not depend on this agent.
+    pub(crate) async fn end_all(&self, spares_holds: bool) -> bool {
+        self.is_sparing.store(spares_holds, Ordering::Release);
         self.leaving.request();
+
         let stop_time = self.grants.stop_time();
         if stop_time > STOP_GRACE {
             extend_stop_timeout(stop_time);
         }
 
-        timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await.is_ok()
+        drop(timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await);
+        // A client that has waited in vain for its hold has learned of the end later.
+        let delay = if self.grants.has_awaited_hold() { HAND_OVER_TIME } else { Duration::ZERO };
+        timeout(delay, self.grants.ordinary_released()).await.is_ok()
     }
 
     /// Acquires a lock, and holds it for as long as the client wants and the group permits.
     /// Thousands of calls may wait, so the futures that waiting does not need are boxed.
     pub(crate) async fn serve(&self, call: &LockCall) {
-        // An agent that does not know the lease yet checks this after the grant.
-        if let Some(view) = self.acquirer.node.view()
-            && let Err(error) = check_grace(call, view.lease)
-        {
+        let served = if call.request.resume.is_empty() {
+            match self.acquire(call).await {
+                Ok(Some(grant)) => Box::pin(self.begin(call, grant)).await,
+                Ok(None) => Ok(()),
+                Err(error) => Err(error),
+            }
+        } else {
+            Box::pin(self.resume(call)).await
+        };
+
+        if let Err(error) = served {
             Box::pin(call.send(Err(error))).await;
-            return;
         }
+    }
+
+    /// Acquires a lock as a detached hold. Returns None if the client is gone.
+    pub(crate) async fn detach(&self, call: &LockCall) -> Result<Option<v1::Hold>, Status> {
+        let Some(grant) = self.acquire(call).await? else { return Ok(None) };
+        self.grants.count_detached(grant.waited());
+
+        let request = v1::TakeHoldRequest { detached: true, ..call.take_request(Duration::ZERO) };
+        let taken = self.acquirer.take_hold(call, &grant, request).await;
+        // Only the result of a job can fail to be recorded.
+        let _ = grant.release(None).await;
+        Ok(Some(taken?.into_hold()))
+    }
+
+    /// Releases a detached hold whose client has not received it.
+    pub(crate) async fn abandon(&self, hold: &v1::Hold) {
+        drop(timeout(GROUP_TIMEOUT, self.renewer.members.end(&name_of(hold))).await);
+    }
+
+    /// Stores an ordinary lock as a hold, and renews that from now on.
+    pub(super) async fn take_hold(
+        &self,
+        call: &LockCall,
+        grant: &Grant,
+        since: Instant,
+    ) -> Result<Kept, Status> {
+        let taken =
+            Box::pin(self.acquirer.take_hold(call, grant, call.take_request(since.elapsed())))
+                .await?;
+        self.renewer.keep(taken).ok_or_else(|| unavailable("the id of the hold is in use"))
+    }
+
+    pub(super) fn is_sparing(&self) -> bool {
+        self.is_sparing.load(Ordering::Acquire)
+    }
+
+    /// Waits until the agent exits and spares the clients that have a hold.
+    pub(super) async fn sparing(&self) {
+        self.leaving.requested().await;
+        if !self.is_sparing() {
+            pending::<()>().await;
+        }
+    }
+
+    /// Waits until a client with an ordinary lock has to stop, because the agent exits. Its lock first gets some time
+    /// to become a hold, if the client could then go on.
+    pub(super) async fn stops(&self, call: &LockCall) {
+        self.leaving.requested().await;
+
+        let could_go_on = call.request.hold && (call.request.relayed || self.is_sparing());
+        if could_go_on && check_available(&self.acquirer.holds_status().await).is_ok() {
+            tokio::time::sleep_until(self.grants.await_hold() + HAND_OVER_TIME).await;
+        }
+    }
+
+    /// Waits for the lock. Returns None if the call has ended without an error.
+    async fn acquire(&self, call: &LockCall) -> Result<Option<Grant>, Status> {
+        Box::pin(self.acquirer.check(call)).await?;
 
         let waits = call.request.wait_ms != Some(0);
         if waits && !call.try_send(Kind::Waiting(v1::Waiting::default())) {
-            return;
+            return Ok(None);
         }
 
-        let started = Instant::now();
-        let acquire = async {
-            tokio::select! {
-                biased;
-                problem = self.acquirer.group.stray.closed() => Err(stray::refusal(problem).into()),
-                // A command that holds a lock may need another one to finish.
-                () = self.drain.started(), if !call.request.nested => {
-                    Err(Box::pin(self.postpone(call, started)).await)
-                }
-                acquired = self.acquirer.acquire(call) => acquired,
-            }
-        };
         let acquired = tokio::select! {
-            acquired = acquire => acquired,
-            () = call.closed() => return,
-            () = self.leaving.requested() => Err(unavailable(LEAVING).into()),
+            biased;
+            problem = self.acquirer.group.stray.closed() => return Err(stray::refusal(problem)),
+            () = self.leaving.requested() => return Err(unavailable(LEAVING)),
+            () = call.closed() => return Ok(None),
+            acquired = self.acquire_unless_draining(call) => acquired,
         };
 
         match acquired {
-            Ok(grant) => Box::pin(self.hold(call, grant)).await,
-            Err(NotGranted::Skipped(success)) => _ = call.try_send(Kind::Skipped(*success)),
-            Err(NotGranted::Failed(error)) => Box::pin(call.send(Err(error))).await,
+            Ok(grant) => Ok(Some(grant)),
+            Err(NotGranted::Failed(error)) => Err(error),
+            Err(NotGranted::Skipped(success)) => {
+                call.try_send(Kind::Skipped(*success));
+                Ok(None)
+            }
+        }
+    }
+
+    async fn acquire_unless_draining(&self, call: &LockCall) -> Result<Grant, NotGranted> {
+        loop {
+            tokio::select! {
+                biased;
+                // A command that holds a lock may need another one to finish.
+                () = self.drain.started(), if !call.request.nested => Box::pin(self.postpone(call)).await?,
+                acquired = self.acquirer.acquire(call) => return acquired,
+            }
         }
     }
 
     /// Keeps a call waiting while the agent drains. Its client asks again after the restart, unless
     /// its time limit expires or another machine runs its job first.
-    async fn postpone(&self, call: &LockCall, started: Instant) -> NotGranted {
+    async fn postpone(&self, call: &LockCall) -> Result<(), NotGranted> {
         const POLL: Duration = Duration::from_secs(1);
         if call.request.relayed {
             // An error without an outcome makes the observer ask another member.
-            return Status::unavailable(DRAINING).into();
+            return Err(Status::unavailable(DRAINING).into());
         }
 
-        loop {
-            if let Err(skipped) = self.acquirer.check_due(call).await {
-                return skipped;
-            }
-            match call.wait().unwrap_or(Duration::MAX).checked_sub(started.elapsed()) {
-                Some(left) => sleep(left.min(POLL)).await,
-                None => return unavailable(DRAINING).into(),
+        while self.drain.is_active() {
+            self.acquirer.check_due(call).await?;
+            match call.wait().unwrap_or(Duration::MAX) {
+                Duration::ZERO => return Err(unavailable(DRAINING).into()),
+                left => sleep(left.min(POLL)).await,
             }
         }
+        Ok(())
     }
 
-    /// Holds a granted lock, and releases it at the end.
-    async fn hold(&self, call: &LockCall, mut grant: Grant) {
-        let grants = &self.grants;
-        let granted = self.acquirer.granted(call, &grant);
-        grants.wait_times.observe(grant.waited().as_secs_f64());
+    /// Gives a granted lock to its client.
+    async fn begin(&self, call: &LockCall, grant: Grant) -> Result<(), Status> {
         let since = Instant::now();
+        let granted = self.acquirer.granted(call, &grant);
+        let due = grant.due();
+        self.grants.wait_times.observe(grant.waited().as_secs_f64());
 
+        let form = self.first_form(call, grant, since).await?;
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
-            call.send(Err(unavailable(LEAVING))).await;
-            return;
-        }
-        if let Err(error) = check_grace(call, Duration::from_millis(granted.lease_ms)) {
-            // Only the result of a job can fail to be recorded.
-            let _ = grant.release(None).await;
-            call.send(Err(error)).await;
-            return;
+            if let Form::Held(kept) = form {
+                self.abandon(&kept.hold).await;
+            }
+            return Err(unavailable(LEAVING));
         }
 
-        let (ticket, mut releases) =
-            grants.add(call.lock.clone(), granted.fence, since, stop_time(call));
-        let granted = v1::Granted { ticket, ..granted };
-        let release = self.renew_until_done(call, &mut grant, granted, &mut releases).await;
+        if let Some(due) = due {
+            call.try_send(Kind::Due(due));
+        }
+        self.hold(call, form, granted, since).await;
+        Ok(())
+    }
+
+    /// Stores the lock as a hold before its client starts, if the client has chosen a time to live, or runs a job.
+    async fn first_form(
+        &self,
+        call: &LockCall,
+        grant: Grant,
+        since: Instant,
+    ) -> Result<Form, Status> {
+        let needs_hold = call.request.ttl_ms > 0;
+        let checked = call.check_grace(self.acquirer.lease_of(call, &grant));
+
+        let form = match checked {
+            Ok(()) if !call.wants_hold() || (!needs_hold && call.request.job.is_none()) => {
+                return Ok(Form::Ordinary(grant));
+            }
+            Ok(()) => match self.take_hold(call, &grant, since).await {
+                Err(_) if !needs_hold => return Ok(Form::Ordinary(grant)),
+                taken => taken.map(Form::Held),
+            },
+            Err(error) => Err(error),
+        };
+
+        // Only the result of a job can fail to be recorded.
+        let _ = grant.release(None).await;
+        form
+    }
+
+    /// Continues the hold of a client whose earlier call has ended.
+    async fn resume(&self, call: &LockCall) -> Result<(), Status> {
+        let request =
+            v1::HoldRequest { lock: call.lock.to_string(), hold: call.request.resume.clone() };
+        let renewed = tokio::select! {
+            biased;
+            () = self.leaving.requested() => return Err(unavailable(LEAVING)),
+            () = call.closed() => return Ok(()),
+            renewed = self.renewer.members.renew(&request) => renewed?,
+        };
+
+        // Only the agent of the holder can see that it is gone.
+        let hold = &renewed.answer;
+        if hold.detached || hold.machine != self.acquirer.node.name().as_str() {
+            let reason = "the hold does not belong to a running client of this agent";
+            return Err(refused(Code::FailedPrecondition, reason));
+        }
+
+        let since = Instant::now()
+            .checked_sub(Duration::from_millis(hold.held_ms))
+            .unwrap_or_else(Instant::now);
+        let granted = v1::Granted {
+            fence: hold.fence,
+            slot: hold.slot,
+            // This is the lease for the default time to live. An observer does not know it otherwise.
+            lease_ms: hold.ttl_ms / 2,
+            grace_ms: call.request.grace_ms,
+            ..v1::Granted::default()
+        };
+
+        let kept = self
+            .renewer
+            .keep(renewed)
+            .ok_or_else(|| unavailable("another call still has this hold"))?;
+        self.hold(call, Form::Held(kept), granted, since).await;
+        Ok(())
+    }
+
+    /// Reports the grant, keeps the lock for the client, and releases it at the end.
+    async fn hold(&self, call: &LockCall, form: Form, granted: v1::Granted, since: Instant) {
+        let grants = &self.grants;
+        let fence = call.known_fence().unwrap_or(granted.fence);
+        let (ticket, orders) = grants.add(call, fence, since);
+
+        let mut client =
+            Client { call, group: &self.acquirer.group, orders, deadline: Duration::ZERO };
+        client.deadline = match &form {
+            Form::Ordinary(grant) | Form::Returning(grant, _) => {
+                deadline_of(grant, Duration::from_millis(granted.lease_ms))
+            }
+            Form::Held(kept) => {
+                client.announce_hold(&kept.hold.id);
+                kept.validity.borrow().deadline
+            }
+        };
+        // If the client is gone, the tenure notices it.
+        call.try_send(Kind::Granted(v1::Granted {
+            ticket,
+            deadline_ns: nanos(client.deadline),
+            ..granted
+        }));
+
+        let mut tenure = Tenure { sessions: self, client, ticket, fence, since, releasing: None };
+        let mut ended = tenure.run(form).await;
+        let Work::Stopped(release) = &mut ended.work else { return grants.remove(ticket) };
+        let release = release.take();
 
         let released = Instant::now();
-        let recorded = grant.release(release.as_ref().and_then(|release| release.exit_code)).await;
+        let recorded =
+            tenure.release(ended, release.as_ref().and_then(|release| release.exit_code)).await;
         grants.release_times.observe(released.elapsed().as_secs_f64());
         grants.hold_times.observe(since.elapsed().as_secs_f64());
         grants.remove(ticket);
@@ -155,92 +332,5 @@ impl LockSessions {
             // An error means that the `Unlock` call has ended.
             let _ = release.done.send(recorded);
         }
-    }
-
-    /// Reports the grant and extends its deadline. Returns when the lock may be released, with the
-    /// client's request to release it if there is one.
-    async fn renew_until_done(
-        &self,
-        call: &LockCall,
-        grant: &mut Grant,
-        mut granted: v1::Granted,
-        releases: &mut mpsc::Receiver<Release>,
-    ) -> Option<Release> {
-        let lease = Duration::from_millis(granted.lease_ms);
-        let mut deadline = extended(Duration::ZERO, grant, lease);
-        granted.deadline_ns = nanos(deadline);
-
-        // If the client is gone, the loop below notices it.
-        if let Some(due) = grant.due() {
-            call.try_send(Kind::Due(due));
-        }
-        call.try_send(Kind::Granted(granted));
-
-        let per_lease =
-            if call.request.grace_ms > 0 { RENEWALS_WITH_GRACE } else { RENEWALS_PER_LEASE };
-        let mut renewals = interval((lease / per_lease).max(Duration::from_millis(1)));
-        let reason = loop {
-            tokio::select! {
-                () = call.closed() => {
-                    client_stopped(call, deadline).await;
-                    return None;
-                }
-                release = releases.recv() => return release,
-                reason = grant.lost() => break reason,
-                problem = self.acquirer.group.stray.closed() => break problem,
-                () = self.leaving.requested() => break LEAVING.to_owned(),
-                _ = renewals.tick() => {
-                    deadline = extended(deadline, grant, lease);
-                    // A client that does not read misses renewals, and only stops earlier.
-                    call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: nanos(deadline) }));
-                }
-            }
-        };
-
-        let lost =
-            v1::Lost { reason, deadline_ns: nanos(deadline.min(boot::now() + stop_time(call))) };
-        let report_loss = async {
-            call.send(Ok(Kind::Lost(lost))).await;
-            call.closed().await;
-            client_stopped(call, deadline).await;
-        };
-        tokio::select! {
-            biased; // The client learns of the loss in any case.
-            () = report_loss => None,
-            release = releases.recv() => release,
-            () = boot::sleep_until(deadline) => None,
-        }
-    }
-}
-
-/// Refuses a call whose grace period the lease does not allow.
-fn check_grace(call: &LockCall, lease: Duration) -> Result<(), Status> {
-    // A node without a view has no lease to report, and its lock is lost already.
-    if lease.is_zero() {
-        return Ok(());
-    }
-
-    let checked = grace::check(Duration::from_millis(call.request.grace_ms), lease);
-    checked.map_err(|reason| refused(Code::FailedPrecondition, reason))
-}
-
-/// How long the client may take to stop its work, if its deadline allows that.
-fn stop_time(call: &LockCall) -> Duration {
-    grace::stop_time(Duration::from_millis(call.request.grace_ms))
-}
-
-/// The next deadline of a client, on the boot clock.
-fn extended(deadline: Duration, grant: &Grant, lease: Duration) -> Duration {
-    // The clock is read first, so that a delay between the two makes the deadline earlier.
-    let now = boot::now();
-    // Even in a group of one, a client must not wait longer than a lease for a silent agent.
-    let left = grant.valid_for().min(lease);
-    if left.is_zero() { deadline } else { deadline.max(now + left) }
-}
-
-/// Waits until the client of an ended call has certainly stopped its work.
-async fn client_stopped(call: &LockCall, deadline: Duration) {
-    if call.client_may_continue() {
-        boot::sleep_until(deadline).await;
     }
 }

@@ -3,9 +3,11 @@
 use crate::{
     group::observer::{Upstream, relay_error, relayed_in_time},
     locks::{
+        breaking,
         call::{ClosedByAgent, LockCall, LockEvents},
-        drain::Drain,
+        drain::{Drain, Purpose},
         grants::Grants,
+        holds::{GROUP_TIMEOUT, MemberHolds, check_in_use},
         jobs,
         sessions::LockSessions,
         table::LockTable,
@@ -16,11 +18,15 @@ use crate::{
     },
     status::{StatusSource, examine::Examiner},
 };
-use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use futures_util::{
+    StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use roundelay::{FailedLink, ForgetError, Name, Node};
 use roundelay_client::api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1};
 use roundelay_program::{Shutdown, node::refusing_link};
 use std::{sync::Arc, time::Duration};
+use tokio::{sync::oneshot, time::timeout};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// The parts of the agent that calls use.
@@ -29,6 +35,7 @@ pub(crate) struct Calls {
     pub(crate) sessions: LockSessions,
     pub(crate) grants: Arc<Grants>,
     pub(crate) drain: Arc<Drain>,
+    pub(crate) holds: Arc<MemberHolds>,
     pub(crate) table: Arc<LockTable>,
     pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
@@ -37,8 +44,6 @@ pub(crate) struct Calls {
     pub(crate) examiner: Examiner,
     /// The member that an observer passes calls on to.
     pub(crate) upstream: Option<Arc<Upstream>>,
-    /// Requests that the agent leaves its group.
-    pub(crate) shutdown: Shutdown,
     /// Signals that the agent has left its group.
     pub(crate) left: Shutdown,
 }
@@ -48,6 +53,18 @@ pub(crate) struct Calls {
 pub(crate) struct Service {
     pub(crate) calls: Arc<Calls>,
     pub(crate) closed_by_agent: ClosedByAgent,
+}
+
+impl Service {
+    /// The holds of this agent, if it is a member of the group that its operator wants.
+    async fn member(&self) -> Result<&MemberHolds, Status> {
+        if self.calls.upstream.is_some() {
+            return Err(unavailable("this agent is an observer"));
+        }
+
+        self.calls.messages.stray().pass().await?;
+        Ok(&self.calls.holds)
+    }
 }
 
 /// A response stream.
@@ -77,6 +94,107 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(v1::UnlockResponse {}))
     }
 
+    async fn detach(&self, request: Request<v1::LockRequest>) -> Reply<v1::Hold> {
+        let request = v1::LockRequest { hold: true, ..request.into_inner() };
+        if request.ttl_ms == 0
+            || request.job.is_some()
+            || request.relayed
+            || !request.resume.is_empty()
+        {
+            return Err(invalid(
+                "a detached hold needs a time to live, and can be neither a job nor resumed",
+            ));
+        }
+
+        // The session outlives a cancelled call, to release what it has acquired.
+        let Self { calls, closed_by_agent } = self.clone();
+        let (call, _events) = LockCall::new(request, &calls.node, closed_by_agent)?;
+        let (answer, answered) = oneshot::channel();
+        tokio::spawn(async move {
+            if let Err(Ok(Some(hold))) = answer.send(calls.sessions.detach(&call).await) {
+                calls.sessions.abandon(&hold).await;
+            }
+        });
+
+        let hold = answered.await.map_err(|_| unknown("the agent has stopped"))??;
+        hold.map(Response::new).ok_or_else(|| unavailable("the call has ended"))
+    }
+
+    async fn renew(&self, request: Request<v1::HoldRequest>) -> Reply<v1::Hold> {
+        if self.calls.upstream.is_none() {
+            return self.member().await?.renew(request.into_inner()).await.map(Response::new);
+        }
+
+        check_in_use(&self.calls.sessions.acquirer.holds_status().await)?;
+        let renewed =
+            timeout(GROUP_TIMEOUT, self.calls.sessions.renewer.members.renew(request.get_ref()))
+                .await;
+        let renewed =
+            renewed.map_err(|_| unavailable("no member of the group has answered in time"))?;
+        Ok(Response::new(renewed?.into_hold()))
+    }
+
+    async fn release(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
+        if let Some(upstream) = &self.calls.upstream {
+            return upstream
+                .relay_for_holds(|mut calls| async move { calls.release(request).await })
+                .await;
+        }
+
+        self.member().await?.release(request.into_inner(), false).await?;
+        Ok(Response::new(v1::ReleaseResponse {}))
+    }
+
+    async fn r#break(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
+        let request = breaking::complete(request.into_inner(), &self.calls.node)?;
+        if let Some(upstream) = &self.calls.upstream {
+            return upstream
+                .relay_for_holds(|mut calls| async move { calls.r#break(request).await })
+                .await;
+        }
+
+        breaking::break_lock(request, &self.calls.table, self.member().await?)
+            .await
+            .map(Response::new)
+    }
+
+    async fn switch_holds(
+        &self,
+        request: Request<v1::SwitchHoldsRequest>,
+    ) -> Reply<v1::SwitchHoldsResponse> {
+        if let Some(upstream) = &self.calls.upstream {
+            return upstream
+                .relay_for_holds(|mut calls| async move { calls.switch_holds(request).await })
+                .await;
+        }
+
+        self.member().await?.switch(request.get_ref().on).await.map(Response::new)
+    }
+
+    async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {
+        self.member().await?.take_for_observer(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn renew_holds(
+        &self,
+        request: Request<v1::RenewHoldsRequest>,
+    ) -> Reply<v1::RenewHoldsResponse> {
+        self.member().await?.renew_all(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn end_hold(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
+        self.member().await?.release(request.into_inner(), true).await?;
+        Ok(Response::new(v1::ReleaseResponse {}))
+    }
+
+    async fn finish_job(
+        &self,
+        request: Request<v1::FinishJobRequest>,
+    ) -> Reply<v1::FinishJobResponse> {
+        self.member().await?.finish_job(request.into_inner()).await?;
+        Ok(Response::new(v1::FinishJobResponse {}))
+    }
+
     async fn locks(&self, request: Request<v1::LocksRequest>) -> Reply<v1::LocksResponse> {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.locks(request)).await;
@@ -102,7 +220,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.jobs(request)).await;
         }
-        Ok(Response::new(jobs::list(&self.calls.node).await))
+        Ok(Response::new(jobs::list(&self.calls.table).await))
     }
 
     async fn forget_job(
@@ -120,8 +238,19 @@ impl v1::agent_server::Agent for Service {
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
         let Calls { drain, left, .. } = &*self.calls;
-        drain.start(Duration::from_millis(request.get_ref().limit_ms));
-        Ok(Response::new(left.end_stream(Arc::clone(drain).changes()).map(Ok).boxed()))
+        drain.start(Purpose::Leave, Duration::from_millis(request.get_ref().limit_ms));
+
+        let cancelled = stream::iter([Err(refused(Code::Aborted, "the drain was cancelled"))]);
+        let changes = Arc::clone(drain).changes().map(Ok).chain(cancelled);
+        Ok(Response::new(left.end_stream(changes).boxed()))
+    }
+
+    async fn cancel_drain(
+        &self,
+        _: Request<v1::CancelDrainRequest>,
+    ) -> Reply<v1::CancelDrainResponse> {
+        self.calls.drain.cancel().map_err(|reason| refused(Code::FailedPrecondition, reason))?;
+        Ok(Response::new(v1::CancelDrainResponse {}))
     }
 
     async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
@@ -248,7 +377,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {
-        self.calls.shutdown.request();
+        self.calls.drain.leave();
         self.calls.left.requested().await;
         Ok(Response::new(v1::LeaveResponse {}))
     }

@@ -73,7 +73,7 @@ impl Waiting {
         ControlFlow::Break(match method.unwrap_or_default() {
             "Publish" | "PublishStream" | "Send" | "SendStream" | "Listen" | "Subscribe"
             | "Deliveries" => return ControlFlow::Continue(request),
-            "Lock" => match self.hold_lock(request, started).await {
+            "Lock" | "Detach" => match self.hold_lock(request, started).await {
                 Ok(request) => return ControlFlow::Continue(request),
                 Err(error) => error.into_http(),
             },
@@ -120,6 +120,7 @@ impl Waiting {
             listen: self.listen.to_string(),
             version: env!("CARGO_PKG_VERSION").into(),
             clock_ns: boot::nanos(boot::now()),
+            holds: Some(v1::HoldsStatus::default()),
             ..<_>::default()
         }
     }

@@ -103,7 +103,7 @@ impl Monitor {
             }
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
             Event::Quorum { regained } => {
-                let change = node.status().await.change.unwrap_or_default();
+                let change = node.brief_status().await.change.unwrap_or_default();
                 self.on_quorum(regained, &change).await;
             }
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
@@ -167,7 +167,8 @@ impl Monitor {
     /// Shows people what to do if no majority is reachable.
     pub(super) async fn advise(&self) {
         if self.output.is_human()
-            && let Some(change) = self.node.status().await.change.filter(|change| !change.quorum)
+            && let Some(change) =
+                self.node.brief_status().await.change.filter(|change| !change.quorum)
         {
             self.show_quorum(false, &change.unheard).await;
         }

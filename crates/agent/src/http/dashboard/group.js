@@ -83,12 +83,12 @@ export class Group {
     for (const name of state.members) this.#member(name);
     for (const [name] of state.peers) this.#member(name);
     const held = (state, lock) => state?.locks.find((one) => one.lock === lock)?.fence ?? null;
-    for (const { lock, fence } of before?.locks ?? []) {
-      if (fence !== null && held(state, lock) !== fence) this.#release(member, lock, fence, now);
+    for (const { lock, fence, machine } of before?.locks ?? []) {
+      if (fence !== null && held(state, lock) !== fence) this.#release(machine ?? member.name, lock, fence, now);
     }
-    for (const { lock, fence, together } of state.locks) {
+    for (const { lock, fence, together, machine } of state.locks) {
       if (fence === null || held(before, lock) === fence) continue;
-      this.#granted({ lock, fence, together, node: member.name, since: now, until: null });
+      this.#granted({ lock, fence, together, node: machine ?? member.name, since: now, until: null });
     }
   }
 
@@ -107,16 +107,16 @@ export class Group {
     if (this.grants.length > GRANTS_MAX) this.grants.shift();
   }
 
-  #release(member, lock, fence, now) {
-    const same = (grant) => grant.node === member.name && grant.lock === lock && grant.fence === fence;
+  #release(node, lock, fence, now) {
+    const same = (grant) => grant.node === node && grant.lock === lock && grant.fence === fence;
     const grant = this.grants.findLast(same);
     if (grant) grant.until ??= now;
   }
 
   /** A member has gone silent, so its grants end here as far as this page knows. */
   #endGrants(member, now) {
-    for (const { lock, fence } of member.state?.locks ?? []) {
-      if (fence !== null) this.#release(member, lock, fence, now);
+    for (const { lock, fence, machine } of member.state?.locks ?? []) {
+      if (fence !== null) this.#release(machine ?? member.name, lock, fence, now);
     }
   }
 
@@ -225,7 +225,7 @@ export class Group {
           lock.order = seen.fence === null && seen.waiting > 0 ? [name, ...seen.wanted_by] : seen.wanted_by;
           [lock.at, lock.leaseUntil] = [name, seen.lease_until ?? null];
         }
-        if (seen.fence !== null && (counts || lock.holder === null)) [lock.holder, lock.fence] = [name, seen.fence];
+        if (seen.fence !== null && (counts || lock.holder === null)) [lock.holder, lock.fence] = [seen.machine ?? name, seen.fence];
         if (seen.waiting > 0) lock.waiting.set(name, seen.waiting);
       }
     }

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use roundelay::{
     NodeId, View,
     core::{multicast, node::Status, tokenring},
+    holds::Hold,
 };
 use roundelay_program::output::PeerState;
 use serde::{Deserialize, Serialize};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The limit of shown locks and waiting messages. Locks in use come first.
-const LOCKS_MAX: usize = 100;
+pub(crate) const LOCKS_MAX: usize = 100;
 const QUEUE_MAX: usize = 50;
 /// Longer texts are truncated.
 const TEXT_BYTES_MAX: usize = 2000;
@@ -65,12 +66,15 @@ pub struct Story {
     pub next: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 struct LockState {
     lock: String,
     /// Whether this member has the token.
     token: bool,
     fence: Option<String>,
+    /// The machine of the holder, if the lock is a hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    machine: Option<String>,
     /// Whether others can hold the lock at the same time.
     together: bool,
     waiting: usize,
@@ -187,6 +191,27 @@ impl State {
         }
     }
 
+    /// Shows a lock as held. Its token may be anywhere, so one member has to report the holder.
+    pub(crate) fn note_hold(&mut self, hold: &Hold, reports_holder: bool) {
+        let name = hold.lock.as_str();
+        let index = match self.locks.binary_search_by(|lock| lock.lock.as_str().cmp(name)) {
+            Ok(index) => index,
+            Err(index) if reports_holder => {
+                self.locks.insert(index, LockState { lock: name.into(), ..LockState::default() });
+                index
+            }
+            Err(_) => return,
+        };
+
+        let lock = &mut self.locks[index];
+        lock.is_leased = false;
+        if reports_holder {
+            lock.fence = Some(hold.fence.to_string());
+            lock.machine = Some(hold.terms.machine.to_string());
+            lock.together = hold.access != tokenring::Access::Exclusive;
+        }
+    }
+
     /// Records when the leases of lost members end.
     pub(crate) fn note_leases(&mut self, until: SystemTime) {
         let until = until.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
@@ -224,6 +249,7 @@ fn locks(status: tokenring::Status, name: impl Fn(&NodeId) -> String) -> Vec<Loc
         lock: lock.lock.to_string(),
         token: lock.token,
         fence: lock.fence.map(|fence| fence.to_string()),
+        machine: None,
         together: lock.access != tokenring::Access::Exclusive,
         waiting: lock.waiters,
         wanted_by: lock.wanted_by.iter().map(&name).collect(),

@@ -1,0 +1,188 @@
+//! Reaches the group for the holder of a hold. Any member will do, so the holder depends on none.
+
+use super::holds::{GROUP_TIMEOUT, MemberHolds};
+use crate::group::observer::Upstream;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use roundelay::{MemberState, Node};
+use roundelay_client::{
+    api::{OUTCOME, v1},
+    boot,
+    connection::{Agent, Client, MemberTarget},
+};
+use std::{pin::pin, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+/// How long a call waits for one member before it asks another one, too.
+pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+/// The pause after a failed attempt grows by this much each time.
+const RETRY_STEP: Duration = Duration::from_millis(50);
+
+pub(crate) struct AnyMember {
+    pub(crate) node: Node,
+    pub(crate) own: Arc<MemberHolds>,
+    pub(crate) upstream: Option<Arc<Upstream>>,
+}
+
+/// The member of one attempt.
+enum Member {
+    Own(Arc<MemberHolds>),
+    Other(Client),
+}
+
+/// An answer, and the time on the boot clock at which its request was sent. A deadline counts from then (L4).
+pub(crate) struct Timed<T> {
+    pub(crate) asked: Duration,
+    pub(crate) answer: T,
+}
+
+impl Timed<v1::Hold> {
+    /// Returns the hold, with the time for which it is still valid now.
+    pub(crate) fn into_hold(self) -> v1::Hold {
+        let Self { asked, answer: hold } = self;
+        let left = (asked + Duration::from_millis(hold.ttl_ms)).saturating_sub(boot::now());
+        v1::Hold { valid_ms: left.as_millis() as u64, ..hold }
+    }
+}
+
+// These calls wait until a member answers, so the caller needs a time limit.
+impl AnyMember {
+    pub(crate) async fn renew(&self, request: &v1::HoldRequest) -> Result<Timed<v1::Hold>, Status> {
+        let renew = |member| async move {
+            match member {
+                Member::Own(holds) => holds.renew(request.clone()).await,
+                Member::Other(mut calls) => Ok(calls.renew(request.clone()).await?.into_inner()),
+            }
+        };
+        self.ask(PATIENCE, renew).await
+    }
+
+    /// Renews the holds that `list` returns for each attempt. The answer includes that list.
+    pub(super) async fn renew_all(
+        &self,
+        patience: Duration,
+        list: impl Fn() -> Vec<u64>,
+    ) -> Result<Timed<(Vec<u64>, v1::RenewHoldsResponse)>, Status> {
+        let renew = |member| {
+            let ids = list();
+            let request = v1::RenewHoldsRequest { holds: ids.clone() };
+            async move {
+                let answer = match member {
+                    Member::Own(holds) => holds.renew_all(request).await?,
+                    Member::Other(mut calls) => calls.renew_holds(request).await?.into_inner(),
+                };
+                Ok((ids, answer))
+            }
+        };
+        self.ask(patience, renew).await
+    }
+
+    /// Releases a hold whose holder has stopped. An error means that it has ended already.
+    pub(super) async fn end(&self, request: &v1::HoldRequest) -> Result<(), Status> {
+        let end = |member| async move {
+            match member {
+                Member::Own(holds) => holds.release(request.clone(), true).await,
+                Member::Other(mut calls) => calls.end_hold(request.clone()).await.map(drop),
+            }
+        };
+        self.ask(PATIENCE, end).await.map(drop)
+    }
+
+    pub(super) async fn finish_job(&self, request: &v1::FinishJobRequest) -> Result<(), Status> {
+        let finish = |member| async move {
+            match member {
+                Member::Own(holds) => holds.finish_job(request.clone()).await,
+                Member::Other(mut calls) => calls.finish_job(request.clone()).await.map(drop),
+            }
+        };
+        self.ask(PATIENCE, finish).await.map(drop)
+    }
+
+    /// Asks one member after the other, and returns the first definite answer. Earlier attempts stay open, because
+    /// all members wait while one of them is silent.
+    async fn ask<T, F>(
+        &self,
+        patience: Duration,
+        call: impl Fn(Member) -> F,
+    ) -> Result<Timed<T>, Status>
+    where
+        F: Future<Output = Result<T, Status>>,
+    {
+        let call = &call;
+        let attempt = |turn| async move {
+            let member = self.member(turn).await.ok_or_else(|| Status::unavailable("no member"))?;
+            let asked = boot::now();
+            Ok::<_, Status>(Timed { asked, answer: call(member).await? })
+        };
+
+        let mut attempts = FuturesUnordered::new();
+        let mut turn: u32 = 0;
+        loop {
+            attempts.push(timeout(GROUP_TIMEOUT, attempt(turn)));
+            turn = turn.saturating_add(1);
+
+            let mut next = pin!(sleep(patience));
+            loop {
+                let answer = tokio::select! {
+                    () = &mut next => break,
+                    Some(answer) = attempts.next() => answer,
+                };
+                match answer {
+                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Err(error)) if is_definite(&error) => return Err(error),
+                    _ => {
+                        let retry = next.deadline().min(Instant::now() + RETRY_STEP * turn);
+                        next.as_mut().reset(retry);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the member for an attempt: first the usual one, then the others in turn.
+    async fn member(&self, turn: u32) -> Option<Member> {
+        if turn == 0 {
+            return self.usual_member();
+        }
+
+        let mut others = self.other_addresses().await;
+        let Some(place) = (turn as usize % (others.len() + 1)).checked_sub(1) else {
+            return self.usual_member();
+        };
+
+        // Agents begin at different members.
+        let start = self.node.name().id().raw() as usize % others.len();
+        let address = others.swap_remove((start + place) % others.len());
+        let agent = Agent::reach_member(&MemberTarget::new(&self.node, address)).await.ok()?;
+        Some(Member::Other(agent.calls))
+    }
+
+    fn usual_member(&self) -> Option<Member> {
+        match &self.upstream {
+            Some(upstream) => upstream.member().ok().map(Member::Other),
+            None => self.own.is_ready().then(|| Member::Own(self.own.clone())),
+        }
+    }
+
+    async fn other_addresses(&self) -> Vec<String> {
+        let usual = self.upstream.as_ref().and_then(|upstream| upstream.current());
+        let usual = usual.map(|member| member.target.address);
+
+        let known =
+            self.node.brief_status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+        let alive = known.filter(|member| {
+            member.state == MemberState::Alive && member.name != *self.node.name()
+        });
+        alive
+            .map(|member| member.address)
+            .filter(|address| Some(address) != usual.as_ref())
+            .collect()
+    }
+}
+
+/// Returns whether every other member would give the same error.
+fn is_definite(error: &Status) -> bool {
+    let is_about_hold =
+        matches!(error.code(), Code::NotFound | Code::Aborted | Code::InvalidArgument);
+    is_about_hold && error.metadata().contains_key(OUTCOME)
+}

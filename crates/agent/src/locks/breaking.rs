@@ -1,0 +1,138 @@
+//! Breaks a lock: tells all of its holders to stop, wherever they run.
+//!
+//! A break never frees the lock. Each holder releases it when it has stopped, or its deadline passes (L7).
+
+use super::{
+    holds::{MemberHolds, check_in_use, holder},
+    table::LockTable,
+};
+use futures_util::future::join_all;
+use roundelay::{
+    Holder, LockName, Name, Node,
+    holds::{Hold, Note},
+};
+use roundelay_client::api::{invalid, lock_name, unavailable, v1};
+use std::collections::{BTreeMap, BTreeSet};
+use tonic::Status;
+
+/// The longest name of a person who breaks a lock, in bytes. With the name of the machine, it fits into a note.
+const BY_BYTES_MAX: usize = 100;
+
+/// Adds the machine to the name of the person who breaks a lock, unless another agent has.
+pub(crate) fn complete(request: v1::BreakRequest, node: &Node) -> Result<v1::BreakRequest, Status> {
+    if request.relayed {
+        return Ok(request);
+    }
+    if request.by.len() > BY_BYTES_MAX {
+        return Err(invalid(format!(
+            "the name of who breaks a lock has at most {BY_BYTES_MAX} bytes"
+        )));
+    }
+
+    let machine = node.name();
+    let by = if request.by.is_empty() {
+        machine.to_string()
+    } else {
+        format!("{} on {machine}", request.by)
+    };
+    Ok(v1::BreakRequest { by, relayed: true, ..request })
+}
+
+/// Answers a complete request at a member.
+pub(crate) async fn break_lock(
+    request: v1::BreakRequest,
+    table: &LockTable,
+    holds: &MemberHolds,
+) -> Result<v1::BreakResponse, Status> {
+    let lock = lock_name(&request.lock).map_err(invalid)?;
+    let by: Note = request.by.parse().map_err(invalid)?;
+    if !request.fences.is_empty() {
+        let broken = table.grants.break_clients(&lock, &request.fences, by.as_str());
+        return Ok(v1::BreakResponse { broken, unreachable: Vec::new() });
+    }
+    check_in_use(&holds.status().await)?;
+
+    // Without any holder, the exchange proves that this member is up to date.
+    let before = current_holders(&table.node, &lock).await?;
+    let (held, ordinary): (Vec<_>, Vec<_>) =
+        before.into_iter().partition(|holder| holder.hold.is_some());
+    let mut broken = Vec::new();
+    if !held.is_empty() || ordinary.is_empty() {
+        broken = break_holds(&lock, &by, &held, table, holds).await?;
+    }
+    if ordinary.is_empty() {
+        return Ok(v1::BreakResponse { broken, unreachable: Vec::new() });
+    }
+
+    let (told, untold) = break_ordinary(&request, &lock, &ordinary, table).await;
+    broken.extend(told);
+
+    // An ordinary lock may have become a hold meanwhile.
+    let fences: BTreeSet<u64> = ordinary.iter().map(|holder| holder.fence).collect();
+    let mut left = current_holders(&table.node, &lock).await?;
+    left.retain(|holder| fences.contains(&holder.fence));
+    if left.iter().any(|holder| holder.hold.is_some()) {
+        broken.extend(break_holds(&lock, &by, &left, table, holds).await?);
+    }
+
+    broken.sort_by_key(|holder| holder.fence);
+    broken.dedup_by_key(|holder| holder.fence);
+    left.retain(|holder| holder.hold.is_none() && untold.contains(&holder.member));
+    Ok(v1::BreakResponse { broken, unreachable: table.describe(&lock, left).await })
+}
+
+async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, Status> {
+    Ok(node.holders(lock.clone()).await.map_err(unavailable)?.holders)
+}
+
+/// Breaks the holds of a lock, and describes them. `known` has the holders from a moment before.
+async fn break_holds(
+    lock: &LockName,
+    by: &Note,
+    known: &[Holder],
+    table: &LockTable,
+    holds: &MemberHolds,
+) -> Result<Vec<v1::LockHolder>, Status> {
+    let broken = holds.break_holds(lock.clone(), by.clone()).await?;
+
+    // The clients of this agent need not wait for their next renewal.
+    let fences: Vec<u64> = broken.iter().map(|hold| hold.fence).collect();
+    table.grants.break_clients(lock, &fences, by.as_str());
+
+    let listed = known.iter().filter_map(|holder| holder.hold.as_ref());
+    let expiries: BTreeMap<_, _> =
+        listed.map(|listed| (listed.hold.id, listed.expires_in)).collect();
+    let describe =
+        |hold: &Hold| holder(hold, expiries.get(&hold.id).copied().unwrap_or(hold.terms.ttl));
+    Ok(broken.iter().map(describe).collect())
+}
+
+/// Asks the members that have granted these ordinary locks to stop their clients. Returns the clients that were told,
+/// and the members that have not told all of theirs.
+async fn break_ordinary(
+    request: &v1::BreakRequest,
+    lock: &LockName,
+    holders: &[Holder],
+    table: &LockTable,
+) -> (Vec<v1::LockHolder>, BTreeSet<Name>) {
+    let mut by_member: BTreeMap<&Name, Vec<u64>> = BTreeMap::new();
+    for holder in holders {
+        by_member.entry(&holder.member).or_default().push(holder.fence);
+    }
+
+    let ask = async |(member, fences): (&Name, Vec<u64>)| {
+        let wanted = fences.len();
+        let told = if member == table.node.name() {
+            table.grants.break_clients(lock, &fences, &request.by)
+        } else {
+            let request = v1::BreakRequest { fences, ..request.clone() };
+            let answer = table.ask(member, |mut calls| async move { calls.r#break(request).await });
+            answer.await.map(|answer| answer.broken).unwrap_or_default()
+        };
+        ((told.len() < wanted).then(|| member.clone()), told)
+    };
+
+    let (untold, told): (Vec<_>, Vec<_>) =
+        join_all(by_member.into_iter().map(ask)).await.into_iter().unzip();
+    (told.concat(), untold.into_iter().flatten().collect())
+}

@@ -1,0 +1,277 @@
+//! Answers the calls about holds at a member, for its own clients and for other agents.
+
+use super::grants::{Grants, slot};
+use crate::group::GroupState;
+use roundelay::{
+    Guard, LockName, Name, Node,
+    holds::{Hold, HoldError, HoldId, Note, Renewal, State, default_ttl},
+    jobs::Outcome,
+};
+use roundelay_client::api::{invalid, lock_name, refused, unavailable, unknown, v1};
+use std::{
+    collections::BTreeSet,
+    ops::Bound,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Status};
+
+/// How long a call may wait for the group. That is enough to remove a silent member, or to begin a new group.
+pub(crate) const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The most locks that the answer to `SwitchHolds` names.
+const NAMES_MAX: usize = 10;
+
+pub(crate) struct MemberHolds {
+    pub(crate) node: Node,
+    pub(crate) group: Arc<GroupState>,
+    pub(crate) grants: Arc<Grants>,
+}
+
+/// The client for which a hold is taken.
+#[derive(Clone)]
+pub(crate) struct Owner {
+    pub(crate) machine: Name,
+    pub(crate) note: Option<Note>,
+}
+
+impl MemberHolds {
+    pub(crate) async fn status(&self) -> v1::HoldsStatus {
+        let status = self.node.holds_status().await;
+        let old_member = match &status.obstacle {
+            Some(HoldError::OldMember(name)) => name.to_string(),
+            _ => String::new(),
+        };
+
+        let off = status.obstacle == Some(HoldError::Off);
+        v1::HoldsStatus { count: status.count as u64, off, old_member }
+    }
+
+    /// Stores a lock as a hold for the client of an observer.
+    pub(crate) async fn take_for_observer(
+        &self,
+        request: v1::TakeHoldRequest,
+    ) -> Result<v1::Hold, Status> {
+        let lost = || unavailable(HoldError::Lost);
+        let (guard, owner) = self.grants.guard(request.ticket).ok_or_else(lost)?;
+        let hold = take(&self.node, &guard, owner, request).await?;
+
+        // The observer no longer listens to this grant once it has the hold, so it would miss a break.
+        if self.grants.guard(request.ticket).is_none() {
+            let _ = self.release(name_of(&hold), true).await;
+            return Err(lost());
+        }
+        Ok(hold)
+    }
+
+    pub(crate) async fn renew(&self, request: v1::HoldRequest) -> Result<v1::Hold, Status> {
+        let asked = Instant::now();
+        let (lock, id) = parse(&request)?;
+
+        check_in_use(&self.status().await)?;
+        let hold = self.in_group(self.node.renew_hold(lock, id)).await?;
+        Ok(to_api(&hold, asked))
+    }
+
+    pub(crate) async fn renew_all(
+        &self,
+        request: v1::RenewHoldsRequest,
+    ) -> Result<v1::RenewHoldsResponse, Status> {
+        let ids = request.holds.iter().copied().map(HoldId).collect();
+        let results = self.in_group(self.node.renew_holds(ids)).await?;
+
+        let obstacle = self.node.holds_status().await.obstacle;
+        let must_return = matches!(obstacle, Some(HoldError::Off | HoldError::OldMember(_)));
+        let mut answer = v1::RenewHoldsResponse { must_return, ..Default::default() };
+        for (id, result) in request.holds.into_iter().zip(results) {
+            match result {
+                Renewal::Extended(_) => {}
+                Renewal::Ended => answer.ended.push(id),
+                Renewal::Broken(by) => _ = answer.broken.insert(id, by.to_string()),
+                _ => answer.undecided.push(id),
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Releases a hold. Only the agent of its holder (`is_holder`) may release that of a running client.
+    pub(crate) async fn release(
+        &self,
+        request: v1::HoldRequest,
+        is_holder: bool,
+    ) -> Result<(), Status> {
+        let (lock, id) = parse(&request)?;
+
+        if is_holder {
+            self.in_group(self.node.end_hold(lock, id)).await
+        } else {
+            check_in_use(&self.status().await)?;
+            self.in_group(self.node.unlock(lock, id)).await
+        }
+    }
+
+    pub(crate) async fn finish_job(&self, request: v1::FinishJobRequest) -> Result<(), Status> {
+        let v1::FinishJobRequest { lock, fence, exit_code, duration_ms } = request;
+        let lock = lock_name(&lock).map_err(invalid)?;
+        let outcome = Outcome { duration_ms, exit_code };
+
+        // A newcomer may not have the record yet, so another member is worth a try.
+        let finish = async { Ok(self.node.finish_job_of(lock, fence, outcome).await) };
+        self.in_group(finish).await?.map_err(unknown)
+    }
+
+    pub(crate) async fn break_holds(&self, lock: LockName, by: Note) -> Result<Vec<Hold>, Status> {
+        self.in_group(self.node.break_lock(lock, by)).await
+    }
+
+    pub(crate) async fn switch(&self, is_on: bool) -> Result<v1::SwitchHoldsResponse, Status> {
+        let remaining = self.in_group(self.node.switch_holds(is_on)).await?;
+
+        let known = self.node.known_holds(Bound::Unbounded, NAMES_MAX).await;
+        let locks: BTreeSet<String> =
+            known.iter().map(|listed| listed.hold.lock.to_string()).collect();
+        Ok(v1::SwitchHoldsResponse { remaining, locks: locks.into_iter().collect() })
+    }
+
+    /// Returns whether this member can answer at once.
+    pub(crate) fn is_ready(&self) -> bool {
+        !self.group.is_cut_off() && !self.group.is_embargoed()
+    }
+
+    /// Waits for the answer of the group. During the embargo, this agent may be in another group than the hold, and
+    /// would report it as ended.
+    async fn in_group<T>(
+        &self,
+        request: impl Future<Output = Result<T, HoldError>>,
+    ) -> Result<T, Status> {
+        let ready = async {
+            self.group.joined().await;
+            self.group.embargo_ended().await;
+        };
+        if timeout(GROUP_TIMEOUT, ready).await.is_err() {
+            return Err(unavailable("the agent is not in its group yet"));
+        }
+        if self.group.is_cut_off() {
+            return Err(unavailable("the agent cannot reach a majority of the group"));
+        }
+
+        match timeout(GROUP_TIMEOUT, request).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(error @ (HoldError::Outside | HoldError::Stopped))) => Err(unknown(error)),
+            Ok(Err(error)) => Err(explain(&error)),
+            Err(_) => {
+                Err(unknown("not all members have answered in time; `roundelay status` names them"))
+            }
+        }
+    }
+}
+
+/// Stores the lock of a guard as a hold.
+pub(crate) async fn take(
+    node: &Node,
+    guard: &Guard,
+    owner: Owner,
+    request: v1::TakeHoldRequest,
+) -> Result<v1::Hold, Status> {
+    let asked = Instant::now();
+    let lease = node.view().ok_or_else(|| explain(&HoldError::Outside))?.lease;
+    let ttl = match request.ttl_ms {
+        0 => default_ttl(lease),
+        ttl_ms => Duration::from_millis(ttl_ms),
+    };
+
+    let mut terms = node.hold_terms(ttl);
+    terms.machine = owner.machine;
+    terms.note = owner.note;
+    terms.is_detached = request.detached;
+    terms.since_ms = terms.since_ms.saturating_sub(request.held_ms);
+
+    let hold = guard.hold(terms).await.map_err(|error| explain(&error))?;
+    Ok(to_api(&hold, asked))
+}
+
+/// Refuses a request that needs holds, if the group cannot store any.
+pub(crate) fn check_available(status: &v1::HoldsStatus) -> Result<(), Status> {
+    check_versions(status)?;
+    if status.off { Err(explain(&HoldError::Off)) } else { Ok(()) }
+}
+
+/// Refuses a request about existing holds, if the group has none because of a member of an earlier version.
+pub(crate) fn check_in_use(status: &v1::HoldsStatus) -> Result<(), Status> {
+    if status.count == 0 { check_versions(status) } else { Ok(()) }
+}
+
+/// Refuses a request that a member of an earlier version would not understand.
+pub(crate) fn check_versions(status: &v1::HoldsStatus) -> Result<(), Status> {
+    match Name::new(&status.old_member) {
+        Ok(name) => Err(explain(&HoldError::OldMember(name))),
+        Err(_) => Ok(()),
+    }
+}
+
+/// The error for a request that has changed nothing.
+pub(crate) fn explain(error: &HoldError) -> Status {
+    let (code, advice) = match error {
+        HoldError::Unknown | HoldError::OtherLock(_) => (Code::NotFound, ""),
+        HoldError::Broken(_) => (Code::Aborted, ""),
+        HoldError::BadTtl | HoldError::BadName(_) => (Code::InvalidArgument, ""),
+        HoldError::TooMany => (Code::ResourceExhausted, ""),
+        HoldError::Off => (Code::FailedPrecondition, " (`roundelay holds on`)"),
+        HoldError::NoDisk(_) => (Code::FailedPrecondition, " (--data-dir)"),
+        HoldError::Running(_) => (Code::FailedPrecondition, " (`roundelay unlock --break`)"),
+        HoldError::OldMember(_) | HoldError::Detached(_) => (Code::FailedPrecondition, ""),
+        _ => (Code::Unavailable, ""),
+    };
+    refused(code, format!("{error}{advice}"))
+}
+
+/// Returns the request that names a hold.
+pub(crate) fn name_of(hold: &v1::Hold) -> v1::HoldRequest {
+    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone() }
+}
+
+/// Describes the holder of a hold.
+pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
+    let terms = &hold.terms;
+    v1::LockHolder {
+        member: terms.machine.to_string(),
+        fence: hold.fence,
+        slot: slot(hold.access, hold.slot),
+        held_ms: Some(held_ms(hold)),
+        note: note_text(terms.note.as_ref()),
+        expires_ms: Some(expires_in.as_millis() as u64),
+        detached: if terms.is_detached { hold.id.to_string() } else { String::new() },
+        broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },
+    }
+}
+
+pub(crate) fn note_text(note: Option<&Note>) -> String {
+    note.map(ToString::to_string).unwrap_or_default()
+}
+
+fn parse(request: &v1::HoldRequest) -> Result<(LockName, HoldId), Status> {
+    Ok((lock_name(&request.lock).map_err(invalid)?, request.hold.parse().map_err(invalid)?))
+}
+
+/// Converts a hold whose take or renewal began at `asked`.
+fn to_api(hold: &Hold, asked: Instant) -> v1::Hold {
+    let terms = &hold.terms;
+    v1::Hold {
+        id: hold.id.to_string(),
+        lock: hold.lock.to_string(),
+        fence: hold.fence,
+        slot: slot(hold.access, hold.slot),
+        machine: terms.machine.to_string(),
+        note: note_text(terms.note.as_ref()),
+        ttl_ms: terms.ttl.as_millis() as u64,
+        held_ms: held_ms(hold),
+        detached: terms.is_detached,
+        valid_ms: terms.ttl.saturating_sub(asked.elapsed()).as_millis() as u64,
+    }
+}
+
+/// The time since the grant. It compares the wall clocks of two machines.
+fn held_ms(hold: &Hold) -> u64 {
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    now_ms.saturating_sub(hold.terms.since_ms)
+}

@@ -1,0 +1,258 @@
+//! The time for which one client has its lock.
+//!
+//! The lock begins as an ordinary one, so a short command waits for no disk. A moment later it becomes a hold. If
+//! the group turns holds off, it becomes an ordinary lock again. The old form of the lock is released only when
+//! the new one lasts until the deadline that the client already has.
+
+use super::{
+    acquire::Grant,
+    client::{Client, End, Work, deadline_of},
+    holds::{GROUP_TIMEOUT, name_of},
+    renewer::Kept,
+    sessions::{LEAVING, LockSessions},
+};
+use roundelay_client::{
+    api::{unknown, v1},
+    boot,
+};
+use std::{ops::ControlFlow, pin::pin, time::Duration};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep, timeout},
+};
+use tonic::Status;
+
+/// How long a lock stays an ordinary one after its grant.
+const HOLD_DELAY: Duration = Duration::from_millis(100);
+/// The pause after an attempt to change the form of a lock has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long an agent that exits waits for locks to become holds.
+pub(super) const HAND_OVER_TIME: Duration = Duration::from_secs(1);
+/// The time limit for recording a job. `roundelay lock` waits a little longer.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// The form in which the agent has the lock of a client.
+pub(super) enum Form {
+    Ordinary(Grant),
+    Held(Kept),
+    /// The ordinary lock replaces the hold, whose last deadline still counts.
+    Returning(Grant, Kept),
+}
+
+/// The end of a tenure, and what is left to release.
+pub(super) struct Ended {
+    pub(super) work: Work,
+    grant: Option<Grant>,
+    kept: Option<Kept>,
+}
+
+type Step = ControlFlow<Ended, Form>;
+
+pub(super) struct Tenure<'a> {
+    pub(super) sessions: &'a LockSessions,
+    pub(super) client: Client<'a>,
+    pub(super) ticket: u64,
+    /// The fencing token that the client knows.
+    pub(super) fence: u64,
+    pub(super) since: Instant,
+    /// The release of an ordinary lock that has become a hold.
+    pub(super) releasing: Option<JoinHandle<()>>,
+}
+
+impl Tenure<'_> {
+    /// Keeps the lock for the client, until its work has stopped or can go on without this agent.
+    pub(super) async fn run(&mut self, mut form: Form) -> Ended {
+        loop {
+            self.sessions.grants.set_form(self.ticket, &form);
+            let step = match form {
+                Form::Ordinary(grant) => self.keep_ordinary(grant).await,
+                Form::Held(kept) => self.keep_hold(kept).await,
+                Form::Returning(grant, kept) => self.end_return(grant, kept).await,
+            };
+
+            match step {
+                ControlFlow::Continue(next) => form = next,
+                ControlFlow::Break(ended) => return ended,
+            }
+        }
+    }
+
+    /// Releases the lock of a client that has stopped. Fails if the result of its job may not be recorded.
+    pub(super) async fn release(
+        &mut self,
+        Ended { grant, kept, .. }: Ended,
+        exit_code: Option<u32>,
+    ) -> Result<(), Status> {
+        // The grant that has begun a job is gone once the lock has been a hold.
+        let has_first_grant = grant.as_ref().is_some_and(|grant| grant.due().is_some());
+        let mut recorded = match exit_code {
+            Some(exit_code) if self.client.call.request.job.is_some() && !has_first_grant => {
+                self.finish_job(exit_code).await
+            }
+            _ => Ok(()),
+        };
+
+        if let Some(grant) = grant {
+            recorded = recorded.and(grant.release(exit_code.filter(|_| has_first_grant)).await);
+        }
+        if let Some(kept) = kept {
+            self.end_hold(kept).await;
+        }
+        if let Some(releasing) = self.releasing.take() {
+            // An error means that the agent exits.
+            let _ = releasing.await;
+        }
+        recorded
+    }
+
+    /// Keeps an ordinary lock, and turns it into a hold as soon as the group can store one.
+    async fn keep_ordinary(&mut self, grant: Grant) -> Step {
+        match self.until_held(&grant).await {
+            Ok(kept) => {
+                self.client.announce_hold(&kept.hold.id);
+                self.releasing = Some(release_when_covered(grant, &kept, self.client.deadline));
+                ControlFlow::Continue(Form::Held(kept))
+            }
+            Err(ended) => ControlFlow::Break(Ended { grant: Some(grant), ..ended }),
+        }
+    }
+
+    /// Follows an ordinary lock until the group has stored it as a hold, or until the client has stopped.
+    async fn until_held(&mut self, grant: &Grant) -> Result<Kept, Ended> {
+        let Self { sessions, since, .. } = *self;
+        let call = self.client.call;
+        let mut pause = HOLD_DELAY;
+
+        loop {
+            // An agent that exits makes a last attempt.
+            let is_last = tokio::select! {
+                end = self.follow_grant(grant) => return Err(self.end(end, None).await),
+                () = sleep(pause), if call.wants_hold() => false,
+                () = sessions.sparing(), if call.wants_hold() => true,
+            };
+            pause = RETRY_DELAY;
+
+            // A take is never abandoned, because its hold would block the lock until it expires.
+            let mut take = pin!(sessions.take_hold(call, grant, since));
+            let end = tokio::select! {
+                biased;
+                taken = &mut take => match taken {
+                    Ok(kept) => return Ok(kept),
+                    Err(_) if is_last => return Err(self.end(End::Lost(LEAVING.into()), None).await),
+                    Err(_) => continue,
+                },
+                end = self.follow_grant(grant) => end,
+            };
+
+            let (ended, taken) = tokio::join!(self.end(end, None), take);
+            return Err(Ended { kept: taken.ok(), ..ended });
+        }
+    }
+
+    /// Keeps a hold, until the group wants an ordinary lock in its place and has granted that.
+    async fn keep_hold(&mut self, kept: Kept) -> Step {
+        let Self { sessions, fence, .. } = *self;
+        let call = self.client.call;
+
+        let replaced = async {
+            let mut validity = kept.validity.clone();
+            loop {
+                drop(validity.wait_for(|validity| validity.must_return).await);
+                match Box::pin(sessions.acquirer.replace(call, &kept.hold.id, fence)).await {
+                    Some(grant) => return grant,
+                    None => sleep(RETRY_DELAY).await,
+                }
+            }
+        };
+        let step = tokio::select! {
+            grant = replaced => Ok(grant),
+            end = self.client.follow_hold(&kept) => Err(end),
+            () = sessions.leaving.requested() => {
+                Err(if sessions.is_sparing() { End::Spared } else { End::Lost(LEAVING.into()) })
+            }
+        };
+
+        match step {
+            Ok(grant) => ControlFlow::Continue(Form::Returning(grant, kept)),
+            Err(end) => ControlFlow::Break(self.end(end, Some(kept)).await),
+        }
+    }
+
+    /// Releases a hold once the ordinary lock lasts as long as the client may rely on the hold.
+    async fn end_return(&mut self, grant: Grant, kept: Kept) -> Step {
+        kept.stop_renewing();
+        let promised = self.client.deadline;
+        let lease = self.sessions.acquirer.lease_of(self.client.call, &grant);
+
+        let covered = async {
+            while deadline_of(&grant, lease) < promised {
+                sleep(boot::POLL).await;
+            }
+        };
+        let end = tokio::select! {
+            () = covered => None,
+            end = self.follow_grant(&grant) => Some(end),
+        };
+        if let Some(end) = end {
+            let ended = self.end(end, None).await;
+            return ControlFlow::Break(Ended { grant: Some(grant), kept: Some(kept), ..ended });
+        }
+
+        self.client.announce_hold("");
+        tokio::spawn(self.end_hold(kept));
+        ControlFlow::Continue(Form::Ordinary(grant))
+    }
+
+    /// Follows an ordinary lock, which cannot outlast this agent.
+    async fn follow_grant(&mut self, grant: &Grant) -> End {
+        let sessions = self.sessions;
+        let call = self.client.call;
+
+        tokio::select! {
+            end = self.client.follow_grant(grant, sessions.acquirer.lease_of(call, grant)) => end,
+            () = sessions.stops(call) => End::Lost(LEAVING.into()),
+        }
+    }
+
+    async fn end(&mut self, end: End, kept: Option<Kept>) -> Ended {
+        let work = self.client.wind_down(end, kept.is_some()).await;
+        Ended { work, grant: None, kept }
+    }
+
+    async fn finish_job(&self, exit_code: u32) -> Result<(), Status> {
+        let request = v1::FinishJobRequest {
+            lock: self.client.call.lock.to_string(),
+            fence: self.fence,
+            exit_code,
+            duration_ms: self.since.elapsed().as_millis() as u64,
+        };
+
+        let finished =
+            timeout(RECORD_TIMEOUT, self.sessions.renewer.members.finish_job(&request)).await;
+        finished.unwrap_or_else(|_| Err(unknown("the group has not recorded the result in time")))
+    }
+
+    /// Releases a hold. If no member answers, the hold expires by itself.
+    fn end_hold(&self, kept: Kept) -> impl Future<Output = ()> + use<> {
+        let renewer = self.sessions.renewer.clone();
+        async move {
+            kept.stop_renewing();
+            drop(timeout(GROUP_TIMEOUT, renewer.members.end(&name_of(&kept.hold))).await);
+        }
+    }
+}
+
+/// Releases an ordinary lock in the background, once its hold lasts until the deadline of the client.
+fn release_when_covered(grant: Grant, kept: &Kept, promised: Duration) -> JoinHandle<()> {
+    let mut validity = kept.validity.clone();
+
+    tokio::spawn(async move {
+        let is_covered = validity.wait_for(|validity| validity.deadline >= promised).await.is_ok();
+        if !is_covered {
+            boot::sleep_until(promised).await;
+        }
+
+        // Only the result of a job can fail to be recorded.
+        let _ = grant.release(None).await;
+    })
+}
