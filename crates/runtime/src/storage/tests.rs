@@ -1,6 +1,7 @@
 //! The data directory after crashes, disk errors and damage.
 
 pub(crate) mod disk;
+mod holds;
 
 use super::{
     backend::{explain, settings},

@@ -3,6 +3,7 @@
 mod arbitrary;
 mod change;
 mod fuzz;
+mod holds;
 mod lists;
 pub(crate) mod random;
 
@@ -169,6 +170,7 @@ fn unknown_messages_are_skipped() {
         v1::message::Kind::Founding(v1::Founding { body: None }),
         v1::message::Kind::Change(v1::Change { cluster: 1, view: 1, body: None }),
         v1::message::Kind::Lock(v1::Lock { view: 1, body: None }),
+        v1::message::Kind::Holds(v1::Holds { view: 1, body: None }),
         v1::message::Kind::Order(v1::Order { view: 1, body: None }),
         v1::message::Kind::Gossip(v1::Gossip { body: None }),
     ] {

@@ -7,6 +7,7 @@ mod data_dir;
 mod examples;
 mod generated;
 mod gossip;
+mod holds;
 mod joining;
 mod lifecycle;
 mod links;

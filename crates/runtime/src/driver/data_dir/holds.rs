@@ -107,3 +107,78 @@ fn write((storage, saves): (Arc<Storage>, Saves)) -> Durable {
     storage.save_holds(&saves)?;
     Ok(saves.number)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Group, Node,
+        driver::start::{Task, prepare},
+        holds::HoldError,
+        storage::tests::{disk::Power, stored_until},
+        testing::{local, name, soon},
+    };
+    use futures_util::FutureExt as _;
+    use std::{path::Path, time::Duration};
+    use tempfile::tempdir;
+
+    const TTL: Duration = Duration::from_hours(1);
+
+    async fn prepared(dir: &Path) -> (Node, Task) {
+        let plan = local("p1").group(Group::of(["p1"])).data_dir(dir).check().unwrap();
+        prepare(plan).await.unwrap()
+    }
+
+    /// Takes a hold on a node whose saver is defective, and returns the failure of the node.
+    async fn failure_with(defect: impl FnOnce(&mut HoldSaver)) -> String {
+        let dir = tempdir().unwrap();
+        let (node, mut task) = prepared(dir.path()).await;
+        defect(task.driver.executor.data_dir().holds.as_mut().unwrap());
+        let running = tokio::spawn(task.run());
+
+        let guard = soon("the lock", node.lock("lock")).await.unwrap();
+        let taken = soon("the answer", guard.detach(node.hold_terms(TTL))).await;
+        assert!(matches!(taken, Err(HoldError::Lost | HoldError::Stopped)), "{taken:?}");
+
+        soon("the node stops", running).await.unwrap();
+        node.failure().unwrap().to_string()
+    }
+
+    #[tokio::test]
+    async fn node_stops_when_a_save_fails() {
+        let failure = failure_with(|saver| saver.storage = stored_until(Power::Until(0)).into());
+        let failure = failure.await;
+        assert!(failure.contains("cannot write view.redb: "), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn node_stops_when_a_save_hangs() {
+        let hang = |saver: &mut HoldSaver| {
+            saver.writer = Writer::hanging();
+            saver.timeout_seconds = 2;
+        };
+
+        let failure = failure_with(hang).await;
+        assert!(failure.contains("view.redb: the disk did not respond for 2 s"), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn stop_completes_the_saves() {
+        let dir = tempdir().unwrap();
+        let (node, task) = prepared(dir.path()).await;
+        let running = tokio::spawn(task.run());
+
+        // The driver shares this thread, so it gets the break and the stop together.
+        let guard = soon("the lock", node.lock("lock")).await.unwrap();
+        let hold = soon("the hold", guard.detach(node.hold_terms(TTL))).await.unwrap();
+        assert!(node.break_lock("lock", "root".parse().unwrap()).now_or_never().is_none());
+        drop(node);
+        soon("the node stops", running).await.unwrap();
+
+        let saved = Storage::open(dir.path(), &name("p1")).unwrap().load_holds().unwrap();
+        assert_eq!(
+            saved.holds[&hold.id].state,
+            crate::holds::State::Broken("root".parse().unwrap())
+        );
+    }
+}

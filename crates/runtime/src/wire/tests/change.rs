@@ -70,7 +70,7 @@ impl Random {
         Ballot { round: self.number() as u32, by: self.position() }
     }
 
-    fn value(&mut self) -> Value {
+    pub(super) fn value(&mut self) -> Value {
         let view = self.view();
         let [group, former, after] = self.numbers();
         let order = self.cut(view.len());

@@ -24,9 +24,9 @@ fn too_many_elements_are_refused() {
     // Messages that arrive in parts may be larger than `decode` allows.
     let whole = |path: &[u32], count| parse(empties(path, count)).map(|_| None);
 
-    // Rumors and their topics, digests, ranges, members, catch-up chunks and paths.
-    let paths = [[5, 18, 4], [5, 18, 5], [5, 7, 1], [5, 8, 1], [5, 11, 2], [4, 10, 1], [2, 1, 4]];
-    for path in paths {
+    // Rumors and their topics, digests, ranges, members, catch-up chunks, paths, and changes of holds.
+    let of_gossip = [[5, 18, 4], [5, 18, 5], [5, 7, 1], [5, 8, 1], [5, 11, 2]];
+    for path in of_gossip.into_iter().chain([[4, 10, 1], [2, 1, 4], [15, 2, 2]]) {
         assert_eq!(whole(&path, ELEMENTS_MAX + 1), refused, "{path:?}");
         assert_eq!(decode(empties(&path, ELEMENTS_MAX + 1)), refused, "{path:?}");
         assert_ne!(decode(empties(&path, 300)), refused, "{path:?}");
