@@ -9,7 +9,7 @@ mod human;
 mod report;
 
 pub use crate::text::{escape, grouped, join_with_and, lasting, to_json};
-pub use agent::{DrainLine, OtherGroup, describe_holders};
+pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders};
 pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};

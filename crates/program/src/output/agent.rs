@@ -80,6 +80,73 @@ impl From<v1::Draining> for DrainLine {
     }
 }
 
+/// A holder of a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct HolderLine {
+    /// The machine of the holder: a member or an observer.
+    pub member: String,
+    pub fence: u64,
+    /// The number of the permit, if the lock is a semaphore.
+    pub slot: Option<u32>,
+    /// How long the lock has been held, if that is known.
+    pub held_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// The time until a hold has expired, unless it is renewed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_ms: Option<u64>,
+    /// The id of a detached hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detached: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub broken_by: Option<String>,
+}
+
+impl HolderLine {
+    /// The note and the state of the holder, as parts of a sentence.
+    pub fn remarks(&self) -> Vec<String> {
+        // The agent of a running command renews its hold, so that time would mislead.
+        let is_expiring = self.detached.is_some() || self.broken_by.is_some();
+        let remarks = [
+            self.note.as_ref().map(|note| format!("\"{note}\"")),
+            self.broken_by.as_ref().map(|name| format!("broken by {name}")),
+            self.detached.as_ref().map(|_| "detached".into()),
+            self.expires_ms.filter(|_| is_expiring).map(|ms| format!("expires in {}", lasting(ms))),
+            self.detached.as_ref().map(|id| format!("id {id}")),
+        ];
+        remarks.iter().flatten().map(|remark| escape(remark)).collect()
+    }
+}
+
+/// Continues the word "held": "by web2 for 3 min".
+impl fmt::Display for HolderLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "by {}", escape(&self.member))?;
+        if let Some(ms) = self.held_ms {
+            write!(f, " for {}", lasting(ms))?;
+        }
+
+        let remarks = self.remarks();
+        if remarks.is_empty() { Ok(()) } else { write!(f, " ({})", remarks.join(", ")) }
+    }
+}
+
+impl From<v1::LockHolder> for HolderLine {
+    fn from(holder: v1::LockHolder) -> Self {
+        let unless_empty = |text: String| Some(text).filter(|text| !text.is_empty());
+        Self {
+            member: holder.member,
+            fence: holder.fence,
+            slot: holder.slot,
+            held_ms: holder.held_ms,
+            note: unless_empty(holder.note),
+            expires_ms: holder.expires_ms,
+            detached: unless_empty(holder.detached),
+            broken_by: unless_empty(holder.broken_by),
+        }
+    }
+}
+
 /// Describes the holders, if there are any: "held by web2 for 3 min; 1 other client waits".
 pub fn describe_holders(answer: &v1::HoldersResponse) -> Option<String> {
     let v1::HoldersResponse { holders, waiting, .. } = answer;
@@ -87,8 +154,7 @@ pub fn describe_holders(answer: &v1::HoldersResponse) -> Option<String> {
         return None;
     }
 
-    let describe =
-        |holder: &v1::LockHolder| format!("by {} for {}", holder.member, lasting(holder.held_ms()));
+    let describe = |holder: &v1::LockHolder| HolderLine::from(holder.clone()).to_string();
     let mut parts: Vec<String> = holders.iter().take(HOLDERS_MAX).map(describe).collect();
     if holders.len() > HOLDERS_MAX {
         parts.push(format!("and by {} more", holders.len() - HOLDERS_MAX));
@@ -100,4 +166,30 @@ pub fn describe_holders(answer: &v1::HoldersResponse) -> Option<String> {
         many => format!("; {many} other clients wait"),
     };
     Some(format!("held {}{waiting}", parts.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holders_are_described_with_their_state() {
+        let describe = |holder| {
+            describe_holders(&v1::HoldersResponse { holders: vec![holder], ..<_>::default() })
+                .unwrap()
+        };
+        let running = v1::LockHolder {
+            member: "web2".into(),
+            held_ms: Some(180_000),
+            expires_ms: Some(9000),
+            ..<_>::default()
+        };
+        assert_eq!(describe(running.clone()), "held by web2 for 3 min");
+
+        let note = "v2\u{202e}".into();
+        let broken =
+            v1::LockHolder { note, detached: "0f".into(), broken_by: "ann".into(), ..running };
+        let text = r#"held by web2 for 3 min ("v2\u{202e}", broken by ann, detached, expires in 9 s, id 0f)"#;
+        assert_eq!(describe(broken), text);
+    }
 }
