@@ -6,12 +6,14 @@ mod deadline;
 mod doctor;
 mod front;
 mod guarded;
+mod holds;
 mod incoming;
 mod lock;
 mod lock_request;
 mod outgoing;
 mod reporter;
 mod texts;
+mod unlock;
 
 pub(crate) use front::is_keeper;
 pub(crate) use lock::run_keeper;
@@ -22,7 +24,10 @@ use std::process::ExitCode;
 /// Runs a command.
 pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
     match command {
+        Client::Lock(args) if args.command.is_empty() => holds::without_command(args).await,
         Client::Lock(args) => front::run(args).await,
+        Client::Unlock(args) => unlock::run(args).await,
+        Client::Holds(args) => holds::switch(args).await,
         Client::Publish(args) => outgoing::publish(args).await,
         Client::Send(args) => outgoing::send(args).await,
         Client::Subscribe(args) => incoming::subscribe(args).await,

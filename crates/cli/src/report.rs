@@ -2,6 +2,7 @@
 
 mod classic;
 mod group;
+mod holds;
 mod jobs;
 mod locks;
 
@@ -9,6 +10,7 @@ pub(crate) use classic::{
     ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued, RingStatus, RumorStatus, circle,
 };
 pub(crate) use group::{AgentStatus, MemberLine, Role};
+pub(crate) use holds::{HoldLine, HoldsLine, UnlockReport, unlock_command};
 pub(crate) use jobs::JobLine;
 pub(crate) use locks::{LockLine, LockReport};
 
@@ -38,13 +40,17 @@ pub(crate) enum Answer {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         draining: Vec<String>,
     },
+    /// Answers `holds`.
+    Holds(HoldsLine),
+    /// `holds off` waits for this many holds, among them those of these locks.
+    HoldsRemain { count: u64, locks: Vec<String> },
     /// Answers `jobs`.
     Jobs { jobs: Vec<JobLine> },
     /// Answers `members`.
     Members { view: u64, members: Vec<MemberLine> },
     /// Answers `status` of an agent.
     #[serde(rename = "status")]
-    AgentStatus(AgentStatus),
+    AgentStatus(Box<AgentStatus>),
     /// The result of one check of `doctor`.
     Checked(Finding),
     /// Answers `config show`.
@@ -93,6 +99,8 @@ pub(crate) enum Check {
     Clocks,
     Certificate,
     Disk,
+    /// Reported only if commands get no holds.
+    Holds,
 }
 
 /// How many nodes have received a rumor.
@@ -129,6 +137,8 @@ impl Printable for Answer {
             Self::Locks { locks, silent, draining } => {
                 locks::describe_locks(locks, silent, draining)
             }
+            Self::Holds(holds) => holds.describe(),
+            Self::HoldsRemain { count, locks } => holds::describe_remaining(*count, locks),
             Self::Jobs { jobs } => jobs::table(jobs),
             Self::Members { view, members } => group::describe_members(*view, members),
             Self::AgentStatus(status) => group::agent_status(status),
@@ -151,6 +161,14 @@ impl From<v1::Reach> for Reach {
     }
 }
 
+/// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
+pub(crate) fn shell_word(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 fn describe_finding(finding: &Finding) -> String {
     let Finding { check, of, ok, text } = finding;
     let subject = match check {
@@ -159,6 +177,7 @@ fn describe_finding(finding: &Finding) -> String {
         Check::Clocks => "clocks".into(),
         Check::Certificate => "certificate".into(),
         Check::Disk => "disk".into(),
+        Check::Holds => "holds".into(),
     };
     format!("{}  {subject}: {}", if *ok { "ok   " } else { "WRONG" }, escape(text))
 }

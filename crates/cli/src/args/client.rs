@@ -1,16 +1,18 @@
 //! The commands that talk to an agent.
 
+mod locks;
+
+pub(crate) use locks::{Holds, Lock, Switch, Unlock};
+
 use super::receive::{Handle, Receive};
-use clap::{Args, Command, FromArgMatches as _, Subcommand};
-use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
+use clap::{Args, Subcommand};
+use roundelay::{LockName, Topic};
 use roundelay_client::{
     api::{lock_name, topic},
     connection::Agent,
 };
-use roundelay_program::args::{Format, Keys, OutputArgs, duration, period, time};
-use std::{ffi::OsString, path::PathBuf, time::Duration};
-
-const PERMITS: i64 = PERMITS_MAX as i64;
+use roundelay_program::args::{Keys, OutputArgs, duration, time};
+use std::{path::PathBuf, time::Duration};
 
 const DOCTOR: &str = "\
 It checks that the local agent is in its group, that it and every other member can reach each other, \
@@ -63,6 +65,8 @@ deliveries` prints the messages.";
 pub(crate) enum Client {
     /// Run a command while holding a lock that is exclusive across the group
     Lock(Lock),
+    /// Release a lock of `lock --detach`, or stop the holder of any lock
+    Unlock(Unlock),
     /// List locks with their holders and waiters
     Locks(Locks),
     /// List the jobs of `lock --every` with their last runs
@@ -90,105 +94,12 @@ pub(crate) enum Client {
     /// Make a stray agent give up its own group and join the one at its --join
     #[command(after_help = JOIN)]
     Join(Call),
+    /// Show whether locks outlive their agents, or turn that off before a downgrade
+    Holds(Holds),
     /// Remove a dead member from the member list
     Forget(Forget),
     /// Make the local agent leave its group and exit
     Leave(Leave),
-}
-
-#[derive(Args)]
-#[command(after_help = "\
-Examples:
-  roundelay lock nightly -- ./backup.sh            wait for the lock, then run
-  roundelay lock nightly --try -- ./backup.sh      run only if nobody holds it
-  roundelay lock db --every 24h -- ./backup.sh     run once a day in the group
-  roundelay lock catalog --shared -- ./search.sh   run along with other readers
-  roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
-
-With --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
-searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it.
-
-COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
-token grows with every grant, so storage can reject writes from a previous holder.
-
-The lock is released when COMMAND and all processes that it started have exited. If the lock is lost \
-before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock.
-
-Exit codes: that of COMMAND; 75 lock not available; 76 lock lost; 2 invalid usage; 3 no agent, or the \
-agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
-#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
-pub(crate) struct Lock {
-    /// Name of the lock
-    #[arg(value_name = "NAME", value_parser = lock_name)]
-    pub(crate) name: LockName,
-
-    /// Fail immediately if the lock is taken
-    #[arg(long = "try", conflicts_with = "timeout")]
-    pub(crate) try_only: bool,
-
-    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 is the same as --try
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub(crate) timeout: Option<Duration>,
-
-    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
-    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["shared", "permits"])]
-    pub(crate) every: Option<Duration>,
-
-    /// Share the lock with other --shared holders, such as readers
-    #[arg(long, conflicts_with = "permits")]
-    pub(crate) shared: bool,
-
-    /// Allow up to N holders; every caller must pass the same N
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=PERMITS))]
-    pub(crate) permits: Option<u16>,
-
-    /// Release the lock when COMMAND exits, even if processes that it started still run
-    #[arg(long)]
-    pub(crate) close: bool,
-
-    /// Time between SIGTERM and SIGKILL if the lock is lost; at most half of the lease minus 1s
-    #[arg(long, value_name = "TIME", value_parser = duration)]
-    pub(crate) grace: Option<Duration>,
-
-    /// Exit code if the lock is not available
-    #[arg(long, value_name = "CODE", default_value_t = 75)]
-    pub(crate) conflict_exit_code: u8,
-
-    /// Exit code if the lock is lost while COMMAND runs
-    #[arg(long, value_name = "CODE", default_value_t = 76)]
-    pub(crate) lost_exit_code: u8,
-
-    /// Exit code if --every skips COMMAND
-    #[arg(long, value_name = "CODE", default_value_t = 0, requires = "every")]
-    pub(crate) skipped_exit_code: u8,
-
-    /// Print nothing if --every skips COMMAND, so that cron sends no mail
-    #[arg(long, requires = "every")]
-    pub(crate) quiet: bool,
-
-    /// Print events on stderr as text for people, or as one JSON object per line
-    #[arg(long = "output", value_enum, default_value_t = Format::Human)]
-    pub(crate) format: Format,
-
-    #[command(flatten)]
-    pub(crate) target: AgentTarget,
-
-    /// Command to run, with its arguments
-    #[arg(value_name = "COMMAND", last = true, required = true)]
-    pub(crate) command: Vec<OsString>,
-}
-
-impl Lock {
-    /// A parser for this command alone: building all commands takes longer than acquiring a lock.
-    pub(crate) fn program() -> Command {
-        Command::new("roundelay").subcommand(Self::augment_args(Command::new("lock")))
-    }
-
-    /// Parses a command line. Returns `None` for an error, for `--help`, or for another command.
-    pub(crate) fn parse(line: &[OsString]) -> Option<Self> {
-        let matches = Self::program().try_get_matches_from(line).ok()?;
-        Self::from_arg_matches(matches.subcommand_matches("lock")?).ok()
-    }
 }
 
 #[derive(Args)]
@@ -215,8 +126,10 @@ pub(crate) struct Jobs {
 Examples:
   roundelay leave               stop the commands that hold locks here
   roundelay leave --drain 6h    wait for them instead
+  roundelay leave --cancel      end the drain, and stay
 
-The group continues without the agent. To rejoin, start the agent again.
+The group continues without the agent. To rejoin, start the agent again. For a restart or an upgrade, send the agent \
+SIGTERM instead: that spares the commands, which go on if the agent is back within a few seconds.
 
 An agent that drains grants no new locks, and leaves when its last command has ended. It goes on \
 draining if you interrupt this command. Call it again to change the time limit.")]
@@ -224,6 +137,10 @@ pub(crate) struct Leave {
     /// Wait up to this time for the commands that hold locks through the agent, then stop them
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) drain: Option<Duration>,
+
+    /// End a drain, so that the agent stays and grants locks again
+    #[arg(long, conflicts_with = "drain")]
+    pub(crate) cancel: bool,
 
     #[command(flatten)]
     pub(crate) call: Call,

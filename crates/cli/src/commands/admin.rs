@@ -1,20 +1,35 @@
 //! The commands that show or change the state of the group.
 
-use super::calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent};
+use super::{
+    calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent},
+    front::catch,
+    holds::status_with_holds,
+};
 use crate::{
     args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
+    exit,
     failure::TimedOut,
     report::{AgentStatus, Answer, JobLine, LockLine, MemberLine, RECOVERED},
 };
 use anyhow::Context as _;
+use futures_util::StreamExt as _;
 use roundelay::LockName;
-use roundelay_client::{api::v1, connection::Agent};
-use roundelay_program::output::Report;
-use std::{collections::BTreeSet, process::ExitCode};
+use roundelay_client::{
+    api::{OUTCOME, v1},
+    connection::Agent,
+};
+use roundelay_program::output::{Output, Report};
+use rustix::process::Signal;
+use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
 
 pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
-    show(&display, async |agent| Ok(Answer::AgentStatus(calls::status(agent).await?.into()))).await
+    show(&display, async |agent| {
+        let status = calls::status(agent).await?;
+        Ok(Answer::AgentStatus(Box::new(status.into())))
+    })
+    .await
 }
 
 pub(super) async fn members(display: WatchArgs) -> anyhow::Result<ExitCode> {
@@ -78,15 +93,19 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
     .await
 }
 
-pub(super) async fn leave(Leave { drain, call }: Leave) -> anyhow::Result<ExitCode> {
+pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
         let mut calls = agent.calls.clone();
+        if cancel {
+            status_with_holds(agent, "--cancel").await?;
+            let reply = calls.cancel_drain(v1::CancelDrainRequest {}).await;
+            response(agent, reply).context("cannot cancel the drain")?;
+            output.note("the drain is cancelled; the agent stays and grants locks again").await;
+            return Ok(());
+        }
+
         if let Some(limit) = drain {
-            let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64 };
-            let mut changes = response(agent, calls.drain(request).await)?;
-            while let Some(status) = changes.message().await.map_err(|it| agent.explain(&it))? {
-                output.report(Report::Draining(status.into())).await;
-            }
+            follow_drain(agent, limit, output).await?;
         } else {
             response(agent, calls.leave(v1::LeaveRequest {}).await)?;
         }
@@ -147,6 +166,35 @@ pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<Ex
     .await
 }
 
+/// Makes the agent drain, and prints its progress until it has left.
+async fn follow_drain(agent: &Agent, limit: Duration, output: &Output) -> anyhow::Result<()> {
+    let explain = |status: Status| {
+        if status.code() == Code::Aborted && status.metadata().contains_key(OUTCOME) {
+            return anyhow::anyhow!("the drain was cancelled, so the agent stays in its group");
+        }
+        agent.explain(&status)
+    };
+    let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64 };
+    let mut changes = agent.calls.clone().drain(request).await.map_err(explain)?.into_inner();
+
+    let mut interrupts = catch(&[Signal::INT])?;
+    let follow = async {
+        while let Some(status) = changes.message().await.map_err(explain)? {
+            output.report(Report::Draining(status.into())).await;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        ended = follow => ended,
+        Some(signal) = interrupts.next() => {
+            output.hurry();
+            output.stderr_line("the agent goes on draining; `roundelay leave --cancel` makes it stay").await;
+            output.flush().await;
+            exit::by_signal(signal)
+        }
+    }
+}
+
 /// Prints a report. With `--watch`, prints it again after each change.
 async fn show(
     WatchArgs { watch, call }: &WatchArgs,
@@ -183,7 +231,10 @@ fn without_times(mut report: Answer) -> Answer {
         Answer::Locks { locks, .. } => {
             locks.iter_mut().filter_map(|lock| lock.lease_ms.as_mut()).for_each(|ms| *ms = 0);
             let holders = locks.iter_mut().flat_map(|lock| &mut lock.holders);
-            holders.for_each(|holder| holder.held_ms = None);
+            for holder in holders {
+                holder.held_ms = None;
+                holder.expires_ms = None;
+            }
         }
         Answer::AgentStatus(status) => {
             status.draining.iter_mut().for_each(|drain| drain.left_ms = None);

@@ -17,6 +17,7 @@ pub(super) struct Deadline {
     wanted: Duration,
     /// The start of the grace period.
     stopping_since: Option<Duration>,
+    lease: Duration,
     margin: Duration,
     /// SIGTERM is due this long before the lock expires.
     notice: Duration,
@@ -28,11 +29,20 @@ impl Deadline {
         let margin = lease / MARGIN_DIVISOR;
         // A quarter of the margin more, so that a late timer does not shorten the grace period.
         let notice = grace.map_or(lease / NOTICE_DIVISOR, |grace| grace + margin + margin / 4);
-        Self { expires, wanted: Duration::MAX, stopping_since: None, margin, notice, grace }
+        Self { expires, wanted: Duration::MAX, stopping_since: None, lease, margin, notice, grace }
     }
 
     pub(super) fn renew(&mut self, expires: Duration) {
         self.expires = self.expires.max(expires);
+    }
+
+    pub(super) fn expires(&self) -> Duration {
+        self.expires
+    }
+
+    /// Gives up the time that a hold has beyond a lease, so that a lost one ends like any other lock.
+    pub(super) fn end_within_lease(&mut self, now: Duration) {
+        self.expires = self.expires.min(now + self.lease);
     }
 
     /// Asks for the command to be gone by this time, although the lock may last longer.
@@ -107,6 +117,13 @@ mod tests {
             assert_eq!(new().kill_at(term), term + grace, "{lease:?}");
             assert!(term + grace + margin <= NOW + lease, "{lease:?}");
         }
+    }
+
+    #[test]
+    fn lost_hold_keeps_only_a_lease() {
+        let mut deadline = Deadline::new(NOW + ms(600_000), ms(5000), None);
+        deadline.end_within_lease(NOW);
+        assert_eq!(deadline.kill_at(NOW), NOW + ms(4800));
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod certificate;
 use super::calls::{self, response};
 use crate::{
     failure::without_codes,
-    report::{AgentStatus, Answer, Check, Finding},
+    report::{AgentStatus, Answer, Check, Finding, HoldsLine, shell_word},
 };
 use certificate::certificate;
 use futures_util::future::join_all;
@@ -71,6 +71,9 @@ pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<
         finding(Check::Certificate, "", certificate),
         finding(Check::Disk, "", disk(examined.disk.as_ref())),
     ]);
+    let holds = shown.holds.as_ref().and_then(HoldsLine::problem);
+    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
+
     let is_healthy = findings.iter().all(|finding| finding.ok);
     for finding in findings {
         output.report(Answer::Checked(finding)).await;
@@ -251,14 +254,6 @@ fn forget_command(name: &str) -> String {
 fn dead_flag(names: &str) -> String {
     let separator = if names.starts_with('-') { '=' } else { ' ' };
     format!("--dead{separator}{}", shell_word(names))
-}
-
-/// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
-fn shell_word(word: &str) -> String {
-    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {

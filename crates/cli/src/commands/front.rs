@@ -150,12 +150,12 @@ fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
 
 /// Prints the messages of the keeper, and forwards signals while the keeper holds the lock. Before
 /// that, signals act on this process as on any other program. If the keeper exits without releasing
-/// the lock, returns the connection to the agent that holds the lock.
+/// the lock, returns the descriptors that keep its connection to the agent open.
 async fn serve_keeper(
     link: &UnixStream,
     mut signals: BoxStream<'static, Signal>,
     output: &Output,
-) -> anyhow::Result<Option<OwnedFd>> {
+) -> anyhow::Result<Option<Vec<OwnedFd>>> {
     let mut connection = None;
     let mut messages = output.log_writers()();
     let mut bytes = [0; 4096];
@@ -174,15 +174,15 @@ async fn serve_keeper(
             received = link.async_io(Interest::READABLE, || receive(link, &mut bytes)) => received,
         };
         // The read fails if the keeper has exited without reading the last signals.
-        let (length, mut files) = received.unwrap_or_default();
+        let (length, files) = received.unwrap_or_default();
         if length == 0 {
             return Ok(connection);
         }
         let mut text = bytes[..length].to_vec();
         text.retain(|byte| *byte != READY);
         messages.write_all(&text)?;
-        if let Some(file) = files.pop() {
-            connection = Some(file);
+        if !files.is_empty() {
+            connection = Some(files);
             // Everything printed so far should appear before the output of the command.
             let _ = timeout(REPLY_TIMEOUT / 2, output.flush()).await;
             let _ = link.try_write(&[READY]);
@@ -215,7 +215,7 @@ async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<Wait
 
 /// Receives these signals. From now on, they have no other effect on this process, even if the
 /// stream is dropped. Ignored signals stay ignored.
-fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
+pub(super) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
     let mut all = SelectAll::new();
     for one in wanted.iter().copied().filter(|one| !guarded::is_ignored(*one)) {
         let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;
@@ -270,25 +270,32 @@ impl Front {
         Ok((Self { link, is_gone: false, stop: None }, args, streams))
     }
 
-    /// Tells the front that this connection holds the lock, and waits until the front forwards
+    /// Tells the front that these descriptors hold the lock, and waits until the front forwards
     /// signals. Returns the answer, or `None` if the front is stopped.
-    pub(super) async fn prepare(&mut self, connection: impl AsFd) -> Option<FrontEvent> {
+    pub(super) async fn prepare(&mut self, connection: &[BorrowedFd<'_>]) -> Option<FrontEvent> {
         // An error means that the front has exited.
-        let _ = send(&self.link, &[READY], &[connection.as_fd()]);
+        let _ = send(&self.link, &[READY], connection);
         timeout(REPLY_TIMEOUT, self.next()).await.ok()
     }
 
     /// Returns the signal that asked the command to exit, if any. A service manager signals all
     /// processes at once, so the command may exit first. The front replies after it has reported
     /// its signals.
-    pub(super) async fn stop_signal(&mut self, connection: impl AsFd) -> Option<Signal> {
+    pub(super) async fn stop_signal(&mut self, connection: &[BorrowedFd<'_>]) -> Option<Signal> {
         if self.stop.is_none() {
             self.prepare(connection).await;
         }
         self.stop
     }
 
-    /// Tells the front that the lock was released and that no process remains.
+    /// Waits until a signal has asked the command to exit, or the front has exited.
+    pub(super) async fn stopped(&mut self) {
+        while self.stop.is_none() && !self.is_gone {
+            self.next().await;
+        }
+    }
+
+    /// Tells the front that no process remains. From now on, signals act on the front itself.
     pub(super) fn confirm_release(&self) {
         // An error means that the front has exited.
         let _ = self.link.try_write(&[READY]);
@@ -319,7 +326,7 @@ impl Front {
 }
 
 /// Sends bytes together with file descriptors.
-fn send(link: impl AsFd, bytes: &[u8], files: &[BorrowedFd<'_>]) -> io::Result<()> {
+pub(super) fn send(link: impl AsFd, bytes: &[u8], files: &[BorrowedFd<'_>]) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let mut ancillary = SendAncillaryBuffer::new(&mut space);
     ancillary.push(SendAncillaryMessage::ScmRights(files));
@@ -328,7 +335,7 @@ fn send(link: impl AsFd, bytes: &[u8], files: &[BorrowedFd<'_>]) -> io::Result<(
 }
 
 /// Receives bytes together with file descriptors. Returns the number of bytes.
-fn receive(link: impl AsFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
+pub(super) fn receive(link: impl AsFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let message = recvmsg(link, &mut [IoSliceMut::new(bytes)], &mut ancillary, RecvFlags::empty())?;

@@ -3,9 +3,14 @@
 use super::{
     calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, ask, long_call, status},
     deadline::Deadline,
+    holds::lacks_holds,
     reporter::Reporter,
 };
-use crate::args::client::Lock;
+use crate::{
+    args::client::{AgentTarget, Lock},
+    failure::{error_text, exit_code},
+    report::LockReport,
+};
 use roundelay::jobs::{JobError, longest_wait};
 use roundelay_client::{
     api::{
@@ -22,6 +27,7 @@ use roundelay_program::{
 };
 use std::{
     env,
+    process::ExitCode,
     time::{Duration, Instant, UNIX_EPOCH},
 };
 use tokio::time::sleep;
@@ -41,12 +47,12 @@ const SELF_DEADLOCK: &str = "the command that started this one holds the same lo
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct Refused(String);
+struct Refused(String);
 
 /// The job is not due, because this earlier run has succeeded.
 #[derive(Debug, thiserror::Error)]
 #[error("the job is not due")]
-pub(super) struct Skipped(pub(super) v1::Run);
+struct Skipped(v1::Run);
 
 /// A temporary failure: the agent does not know who holds the lock, or has exited.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +65,8 @@ pub(super) struct Grant {
     pub(super) deadline: Deadline,
     pub(super) due: Option<v1::Due>,
     pub(super) events: Streaming<v1::LockEvent>,
+    /// The request that resumes the lock, with the id of its hold if it has one yet.
+    pub(super) resume: v1::LockRequest,
 }
 
 /// The request of one `roundelay lock`. Retries keep its start time.
@@ -92,20 +100,33 @@ impl<'a> Request<'a> {
 
     /// Requests the lock until the agent grants it, also across a restart of the agent.
     pub(super) async fn until_granted(&self) -> anyhow::Result<(Agent, Grant)> {
+        self.repeat(async |agent| self.attempt(agent).await).await
+    }
+
+    /// Requests a detached hold until the agent grants it, also across a restart of the agent.
+    pub(super) async fn until_detached(&self) -> anyhow::Result<(Agent, v1::Hold)> {
+        self.repeat(async |agent| {
+            let reply = agent.calls.clone().detach(self.message()).await;
+            Ok(reply.map_err(|status| self.explain(agent, &status))?.into_inner())
+        })
+        .await
+    }
+
+    /// Repeats an attempt while the agent is away or unavailable.
+    async fn repeat<T>(
+        &self,
+        attempt: impl AsyncFn(&Agent) -> anyhow::Result<T>,
+    ) -> anyhow::Result<(Agent, T)> {
         let mut absent_since: Option<Instant> = None;
         loop {
             let asked = Instant::now();
             let requested = async {
-                let (agent, status) = local_agent(self.args).await?;
-                // After a grant, the refusal would leave a job with a run that never happened.
-                if self.args.grace.is_some() && WITHOUT_GRACE.contains(&status.version.as_str()) {
-                    return Err(self.too_old(&agent, "does not know --grace").await);
-                }
+                let (agent, status) = self.connect().await?;
                 if absent_since.is_none() {
                     self.warn_of_strays(status);
                 }
                 let on_delay = async |reason| self.explain_wait(&agent, reason).await;
-                let grant = long_call(&agent, self.attempt(&agent), on_delay).await??;
+                let grant = long_call(&agent, attempt(&agent), on_delay).await??;
                 anyhow::Ok((agent, grant))
             };
             let error = match requested.await {
@@ -123,7 +144,8 @@ impl<'a> Request<'a> {
             if self.wait_ms() == Some(0)
                 || absent_since.is_some_and(|since| since.elapsed() >= AGENT_RESTART_MAX)
             {
-                let reason = format!("{error}; the command was not run");
+                let outcome = if self.args.detach { "" } else { "; the command was not run" };
+                let reason = format!("{error}{outcome}");
                 return Err(NoAgent(self.failure(&reason)).into());
             }
             if absent_since.is_none() {
@@ -134,6 +156,30 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Connects to the agent, and checks that it knows all flags. After a grant, a refusal would
+    /// leave a job with a run that never happened.
+    async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
+        let Lock { target, detach, ttl, note, grace, .. } = self.args;
+        let (agent, status) = if *detach {
+            let agent = target.reach().await?;
+            let status = status(&agent).await?;
+            (agent, status)
+        } else {
+            local_agent(target).await?
+        };
+
+        if grace.is_some() && WITHOUT_GRACE.contains(&status.version.as_str()) {
+            return Err(self.too_old(&agent, "does not know --grace").await);
+        }
+
+        let flags = [("--detach", *detach), ("--ttl", ttl.is_some()), ("--note", note.is_some())];
+        let used = flags.into_iter().find(|(_, is_used)| *is_used);
+        match used.and_then(|(flag, _)| lacks_holds(&status, flag)) {
+            Some(reason) => Err(Usage(self.failure(&reason)).into()),
+            None => Ok((agent, status)),
+        }
+    }
+
     /// Makes one `Lock` call, and waits for the grant.
     async fn attempt(&self, agent: &Agent) -> anyhow::Result<Grant> {
         let failed = |status| self.explain(agent, &status);
@@ -141,6 +187,7 @@ impl<'a> Request<'a> {
         let mut events = calls.lock(self.message()).await.map_err(failed)?.into_inner();
         let mut granted = None::<v1::Granted>;
         let mut due = None;
+        let mut resume = v1::LockRequest { wait_ms: None, ..self.message() };
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
                 Some(Kind::Granted(now)) if now.grace_ms < self.grace_ms() => {
@@ -152,6 +199,7 @@ impl<'a> Request<'a> {
                         granted.deadline_ns = renewed.deadline_ns.max(granted.deadline_ns);
                     }
                 }
+                Some(Kind::Held(held)) => resume.resume = held.hold,
                 Some(Kind::Due(job)) => due = Some(job),
                 Some(Kind::Skipped(success)) => return Err(Skipped(success).into()),
                 // The command has not started, so the request can be repeated.
@@ -167,7 +215,7 @@ impl<'a> Request<'a> {
                 Some(period) if self.waited() > longest_wait(period) => {
                     Err(Refused(JobError::TooLate.to_string()).into())
                 }
-                _ => Ok(Grant { deadline: self.deadline(&granted), granted, due, events }),
+                _ => Ok(Grant { deadline: self.deadline(&granted), granted, due, events, resume }),
             };
         }
         Err(stopped(agent))
@@ -186,10 +234,13 @@ impl<'a> Request<'a> {
             wait_ms: self.wait_ms().map(|wait| wait.max(job.is_some().into())),
             shared: args.shared,
             permits: args.permits.unwrap_or(0).into(),
-            relayed: false,
             nested: env::var_os(LOCK).is_some(),
             job,
             grace_ms: self.grace_ms(),
+            hold: true,
+            ttl_ms: args.ttl.map_or(0, |ttl| ttl.as_millis() as u64),
+            note: args.note.as_ref().map(ToString::to_string).unwrap_or_default(),
+            ..<_>::default()
         }
     }
 
@@ -282,14 +333,39 @@ impl<'a> Request<'a> {
     }
 }
 
-fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(calls::stopped(agent).0).into()
+/// Reports how `roundelay lock` has ended, and returns its exit code.
+pub(super) fn conclude(
+    ended: anyhow::Result<ExitCode>,
+    args: &Lock,
+    reporter: Reporter,
+) -> anyhow::Result<ExitCode> {
+    match ended {
+        Err(error) if error.is::<Refused>() => {
+            reporter.error(&format!("cannot acquire the lock {}: {error}", args.name));
+            Ok(ExitCode::from(args.conflict_exit_code))
+        }
+        Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
+            if !args.quiet {
+                let lock = args.name.to_string();
+                let success = success.clone().into();
+                reporter.announce(&LockReport::Skipped { lock, success });
+            }
+            Ok(ExitCode::from(args.skipped_exit_code))
+        }
+        Err(error) if reporter.format == Format::Json => {
+            reporter.error(&error_text(&error));
+            Ok(exit_code(&error))
+        }
+        ended => ended,
+    }
 }
 
 /// Connects to the agent, and reads its status. It has to be on this machine, because deadlines
 /// refer to its clock.
-async fn local_agent(args: &Lock) -> anyhow::Result<(Agent, v1::StatusResponse)> {
-    let agent = args.target.reach().await?;
+pub(super) async fn local_agent(
+    target: &AgentTarget,
+) -> anyhow::Result<(Agent, v1::StatusResponse)> {
+    let agent = target.reach().await?;
     if !agent.is_here {
         let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
                     --agent";
@@ -304,6 +380,10 @@ async fn local_agent(args: &Lock) -> anyhow::Result<(Agent, v1::StatusResponse)>
         return Err(Usage(text.into()).into());
     }
     Ok((agent, status))
+}
+
+fn stopped(agent: &Agent) -> anyhow::Error {
+    Unavailable(calls::stopped(agent).0).into()
 }
 
 /// Whether the deadlines of an agent refer to the boot clock of this machine.

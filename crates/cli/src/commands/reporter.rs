@@ -32,6 +32,13 @@ impl Reporter {
         }
     }
 
+    /// Prints an event only for a person at a terminal.
+    pub(super) fn tell(self, report: &LockReport) {
+        if self.format == Format::Human && self.is_terminal {
+            self.announce(report);
+        }
+    }
+
     /// Explains a wait. In JSON, released versions print this as an error event.
     pub(super) fn waiting(self, text: &str) {
         match self.format {

@@ -27,11 +27,20 @@ slot.
 Jobs: with --every, COMMAND is due nine tenths of the period after the last call that succeeded. A call waits for at most \
 three quarters of the period. Exit code 0 means that all members have recorded the success, or that COMMAND was not due.
 
+Holds: a moment after the grant, all members store the lock. COMMAND then survives a restart of its agent, and the \
+failure of any other machine. It is stopped if nobody has renewed the lock for almost --ttl. A --ttl above twice the lease, \
+and --detach, need a --data-dir on every member. --grace stays limited by the lease, and by a shorter --ttl.
+
+Detached holds: --detach prints only the id on stdout. With --output json, it and --renew print an object there instead:
+  {\"event\":\"detached\",\"lock\":\"deploy\",\"hold\":\"…\",\"fence\":4,\"slot\":null,…}
+Nothing stops your work when such a hold expires, so renew it in time, and stop if --renew exits with 76.
+
 Restarts: a waiting command survives a restart of its agent of up to 30 seconds. When the members of the group have just \
 changed, --try can take a few seconds to answer.
 
 Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr also has these events, one per line:
   {\"event\":\"acquired\",\"lock\":\"nightly\",\"fence\":4,\"waited_ms\":12.3}
+  {\"event\":\"resumed\",\"lock\":\"nightly\",\"fence\":4}
   {\"event\":\"released\",\"lock\":\"nightly\",\"fence\":4}
   {\"event\":\"lost\",\"lock\":\"nightly\",\"fence\":4,\"reason\":\"…\"}
   {\"event\":\"skipped\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
@@ -45,8 +54,9 @@ SIGINT as well.";
 pub(super) const AGENT: &str = "\
 Restarts: an agent with --data-dir returns to its group by itself, with or without --join. One without it should always \
 have --join with the addresses of other members. If an agent dies, the group removes it and continues. It joins again when \
-it restarts under the same name. An agent that leaves first stops the commands that hold locks through it, unless it drains: \
-see --drain and `roundelay leave --drain`.
+it restarts under the same name. SIGTERM spares the commands that hold locks through the agent: they go on if it is back \
+within a few seconds. It stops only those whose locks are not holds, unless --drain lets it wait for them. `roundelay leave` \
+stops all of them, unless it has --drain.
 
 Settings: an agent without a terminal reads its settings again on SIGHUP. It applies a new log level immediately and lists \
 the settings that need a restart. Keys and certificates are read again every ten seconds.

@@ -1,6 +1,6 @@
 //! The reports about an agent and its group.
 
-use super::names;
+use super::{HoldsLine, names};
 use roundelay_client::api::v1;
 use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, PeerState, escape, lasting};
 use serde::Serialize;
@@ -59,6 +59,9 @@ pub(crate) struct AgentStatus {
     /// Nodes of other groups that try to join through the agent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) strays: Vec<OtherGroup>,
+    /// None if the version of the agent has no holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) holds: Option<HoldsLine>,
 }
 
 /// A member that delays ordered messages.
@@ -129,6 +132,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             draining: status.draining.map(DrainLine::from),
             joins_other: status.joins_other.map(OtherGroup::from),
             strays: status.strays.into_iter().map(OtherGroup::from).collect(),
+            holds: status.holds.map(HoldsLine::from),
         }
     }
 }
@@ -166,6 +170,10 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(OtherGroup::calls));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
+    if let Some(holds) = &status.holds {
+        lines.extend(holds.problem());
+        lines.extend((holds.count > 0).then(|| holds.stored()));
+    }
 
     let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|node| node.member);
     if !unheard.is_empty() {

@@ -1,8 +1,8 @@
 //! The reports about locks: the events of a holder, and the list of all locks.
 
-use super::{LIST_MAX, jobs::RunLine, names, tenths, waited};
+use super::{HoldLine, LIST_MAX, jobs::RunLine, names, tenths, waited};
 use roundelay_client::api::v1;
-use roundelay_program::output::{Printable, escape, lasting};
+use roundelay_program::output::{HolderLine, Printable, escape, lasting};
 use serde::Serialize;
 
 /// An event of a program that holds a lock or runs a job.
@@ -16,6 +16,12 @@ pub(crate) enum LockReport {
         #[serde(serialize_with = "tenths")]
         waited_ms: f64,
     },
+    /// The agent is back, and renews the hold again.
+    Resumed { lock: String, fence: u64 },
+    /// The caller has a detached hold.
+    Detached(HoldLine),
+    /// A detached hold lasts for its time to live again.
+    Renewed(HoldLine),
     /// This node released the lock.
     Released { lock: String, fence: u64 },
     /// This node lost the lock, which no longer protects anything.
@@ -38,7 +44,7 @@ pub(crate) enum LockReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LockLine {
     pub(crate) lock: String,
-    /// The member that has the token, or had it last.
+    /// The machine that holds the lock, or the member that had it last.
     pub(crate) at: Option<String>,
     /// The fencing token, if the lock is held.
     pub(crate) fence: Option<u64>,
@@ -56,23 +62,15 @@ pub(crate) struct LockLine {
     pub(crate) lease_ms: Option<u64>,
 }
 
-/// A holder of a lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct HolderLine {
-    pub(crate) member: String,
-    pub(crate) fence: u64,
-    /// The number of the permit, if the lock is a semaphore.
-    pub(crate) slot: Option<u32>,
-    /// How long the lock has been held, if that is known.
-    pub(crate) held_ms: Option<u64>,
-}
-
 impl Printable for LockReport {
     fn describe(&self) -> String {
         match self {
             Self::Acquired { fence, waited_ms, .. } => {
                 format!("you have the lock (fence {fence}, waited {})", waited(*waited_ms))
             }
+            Self::Resumed { fence, .. } => format!("you still have the lock (fence {fence})"),
+            Self::Detached(hold) => hold.describe("acquired"),
+            Self::Renewed(hold) => hold.describe("renewed"),
             Self::Released { fence, .. } => format!("you released the lock (fence {fence})"),
             Self::Lost { fence, reason, .. } => {
                 format!("you have lost the lock (fence {fence}): {}", escape(reason))
@@ -96,12 +94,6 @@ impl From<v1::LockInfo> for LockLine {
             holders: lock.holders.into_iter().map(HolderLine::from).collect(),
             lease_ms: lock.lease_ms,
         }
-    }
-}
-
-impl From<v1::LockHolder> for HolderLine {
-    fn from(v1::LockHolder { member, fence, slot, held_ms }: v1::LockHolder) -> Self {
-        Self { member, fence, slot, held_ms }
     }
 }
 
@@ -137,10 +129,10 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
     let LockLine { lock, at, fence, waiting, wanted_by, shared, permits, holders, lease_ms } = lock;
     let holder = |holder: &HolderLine| {
         let slot = holder.slot.map_or_else(String::new, |slot| format!("permit {slot}, "));
-        format!("{} ({slot}fence {}{})", escape(&holder.member), holder.fence, held_for(holder))
+        format!("{} ({slot}fence {}{})", escape(&holder.member), holder.fence, details(holder))
     };
     let alone = holders.iter().find(|holder| Some(holder.fence) == *fence);
-    let since = alone.map(held_for).unwrap_or_default();
+    let since = alone.map(details).unwrap_or_default();
     let holders = holders.iter().map(holder).collect::<Vec<_>>().join(", ");
 
     let place = match (permits, at, fence) {
@@ -168,8 +160,9 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
     parts.join("; ")
 }
 
-fn held_for(holder: &HolderLine) -> String {
-    holder.held_ms.map(|ms| format!(", for {}", lasting(ms))).unwrap_or_default()
+fn details(holder: &HolderLine) -> String {
+    let held = holder.held_ms.map(|ms| format!("for {}", lasting(ms)));
+    held.into_iter().chain(holder.remarks()).flat_map(|detail| [", ".into(), detail]).collect()
 }
 
 #[cfg(test)]

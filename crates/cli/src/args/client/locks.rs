@@ -1,0 +1,254 @@
+//! The commands that acquire and release locks.
+
+use super::{AgentTarget, Call};
+use clap::{Args, Command, FromArgMatches as _, ValueEnum};
+use roundelay::{
+    LockName,
+    core::tokenring::PERMITS_MAX,
+    holds::{HoldId, Note, TTLS},
+};
+use roundelay_client::api::lock_name;
+use roundelay_program::args::{Format, duration, period, time};
+use std::{ffi::OsString, time::Duration};
+
+const PERMITS: i64 = PERMITS_MAX as i64;
+
+/// The flags of `lock` that make sense only with a command.
+const FOR_COMMANDS: [&str; 6] =
+    ["command", "every", "quiet", "skipped_exit_code", "grace", "close"];
+/// The other flags of `lock` that make sense only when it acquires the lock.
+const FOR_ACQUIRING: [&str; 7] =
+    ["detach", "ttl", "note", "try_only", "timeout", "shared", "permits"];
+
+#[derive(Args)]
+#[command(override_usage = "\
+roundelay lock [OPTIONS] <NAME> -- <COMMAND>...
+       roundelay lock [OPTIONS] <NAME> --ttl <TIME> --detach
+       roundelay lock [OPTIONS] <NAME> --renew <ID>")]
+#[command(after_help = "\
+Examples:
+  roundelay lock nightly -- ./backup.sh            wait for the lock, then run
+  roundelay lock nightly --try -- ./backup.sh      run only if nobody holds it
+  roundelay lock db --every 24h -- ./backup.sh     run once a day in the group
+  roundelay lock catalog --shared -- ./search.sh   run along with other readers
+  roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
+  id=$(roundelay lock deploy --ttl 30m --detach)   hold it without a command
+  roundelay lock deploy --renew \"$id\"              for another 30 minutes
+  roundelay unlock deploy \"$id\"                    release it, on any machine
+
+With --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
+searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it.
+
+COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
+token grows with every grant, so storage can reject writes from a previous holder.
+
+The lock is released when COMMAND and all processes that it started have exited. If the lock is lost \
+before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock. COMMAND keeps the lock \
+while other machines fail, and while its own agent restarts within a few seconds.
+
+Exit codes: that of COMMAND; 75 lock not available; 76 lock lost; 2 invalid usage; 3 no agent, or the \
+agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
+pub(crate) struct Lock {
+    /// Name of the lock
+    #[arg(value_name = "NAME", value_parser = lock_name)]
+    pub(crate) name: LockName,
+
+    /// Fail immediately if the lock is taken
+    #[arg(long = "try", conflicts_with = "timeout")]
+    pub(crate) try_only: bool,
+
+    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 is the same as --try
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) timeout: Option<Duration>,
+
+    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
+    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["shared", "permits"])]
+    pub(crate) every: Option<Duration>,
+
+    /// Share the lock with other --shared holders, such as readers
+    #[arg(long, conflicts_with = "permits")]
+    pub(crate) shared: bool,
+
+    /// Allow up to N holders; every caller must pass the same N
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=PERMITS))]
+    pub(crate) permits: Option<u16>,
+
+    /// Release the lock when COMMAND exits, even if processes that it started still run
+    #[arg(long)]
+    pub(crate) close: bool,
+
+    /// Time between SIGTERM and SIGKILL if the lock is lost; at most half of the lease minus 1s
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) grace: Option<Duration>,
+
+    /// How long the lock outlasts its last renewal, from 2s to 366d [default: twice the lease]
+    #[arg(long, value_name = "TIME", value_parser = ttl)]
+    pub(crate) ttl: Option<Duration>,
+
+    /// Text for others who want the lock, such as the reason; one line of up to 200 bytes
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) note: Option<Note>,
+
+    /// Run no command: print an id, and keep the lock until `roundelay unlock` or for --ttl
+    #[arg(long, requires = "ttl", conflicts_with_all = FOR_COMMANDS)]
+    pub(crate) detach: bool,
+
+    /// Keep the lock that --detach has acquired for another --ttl from now
+    #[arg(long, value_name = "ID", value_parser = hold_id)]
+    #[arg(conflicts_with_all = FOR_COMMANDS, conflicts_with_all = FOR_ACQUIRING)]
+    pub(crate) renew: Option<HoldId>,
+
+    /// Exit code if the lock is not available
+    #[arg(long, value_name = "CODE", default_value_t = 75)]
+    pub(crate) conflict_exit_code: u8,
+
+    /// Exit code if the lock is lost while COMMAND runs, or before --renew
+    #[arg(long, value_name = "CODE", default_value_t = 76)]
+    pub(crate) lost_exit_code: u8,
+
+    /// Exit code if --every skips COMMAND
+    #[arg(long, value_name = "CODE", default_value_t = 0, requires = "every")]
+    pub(crate) skipped_exit_code: u8,
+
+    /// Print nothing if --every skips COMMAND, so that cron sends no mail
+    #[arg(long, requires = "every")]
+    pub(crate) quiet: bool,
+
+    /// Print events on stderr as text for people, or as one JSON object per line; the result of --detach
+    /// and --renew goes to stdout
+    #[arg(long = "output", value_enum, default_value_t = Format::Human)]
+    pub(crate) format: Format,
+
+    #[command(flatten)]
+    pub(crate) target: AgentTarget,
+
+    /// Command to run, with its arguments
+    #[arg(value_name = "COMMAND", last = true, required_unless_present_any = ["detach", "renew"])]
+    pub(crate) command: Vec<OsString>,
+}
+
+impl Lock {
+    /// A parser for this command alone: building all commands takes longer than acquiring a lock.
+    pub(crate) fn program() -> Command {
+        Command::new("roundelay").subcommand(Self::augment_args(Command::new("lock")))
+    }
+
+    /// Parses a command line. Returns `None` for an error, for `--help`, or for another command.
+    pub(crate) fn parse(line: &[OsString]) -> Option<Self> {
+        let matches = Self::program().try_get_matches_from(line).ok()?;
+        Self::from_arg_matches(matches.subcommand_matches("lock")?).ok()
+    }
+}
+
+#[derive(Args)]
+#[command(override_usage = "\
+roundelay unlock [OPTIONS] <NAME> <ID>
+       roundelay unlock [OPTIONS] <NAME> --break")]
+#[command(after_help = "\
+Examples:
+  roundelay unlock deploy \"$id\"      release the lock of `lock --detach`
+  roundelay unlock deploy --break    stop its holder, wherever it runs
+
+Both work on any machine. `roundelay locks` shows the id of a detached hold.
+
+With --break, the command of the holder is stopped, and learns who broke its lock. The next holder starts only when \
+that command has ended, or its deadline has passed. A detached hold has no command to stop: it can no longer be \
+renewed, and blocks the lock until it expires or is released with its id.
+
+Exit codes: 0 released or broken, or --break found the lock free; 1 the lock has no hold with this id, or a holder \
+cannot be told to stop; 2 invalid usage; 3 no agent, or the agent cannot reach a majority.")]
+pub(crate) struct Unlock {
+    /// Name of the lock
+    #[arg(value_name = "NAME", value_parser = lock_name)]
+    pub(crate) name: LockName,
+
+    /// Id that `roundelay lock --detach` has printed
+    #[arg(value_name = "ID", value_parser = hold_id, required_unless_present = "breaks")]
+    pub(crate) id: Option<HoldId>,
+
+    /// Stop all holders of the lock, and wait up to 15 seconds for their commands to end
+    #[arg(long = "break", conflicts_with = "id")]
+    pub(crate) breaks: bool,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
+}
+
+#[derive(Args)]
+#[command(after_help = "\
+Examples:
+  roundelay holds        show the state and the number of holds
+  roundelay holds off    before a downgrade to a version without holds
+  roundelay holds on
+
+A hold is a lock that all members store, so it outlives the agent that granted it. `off` applies to the whole group, \
+and waits until the running commands have returned to ordinary locks. Detached holds must end first.")]
+pub(crate) struct Holds {
+    /// Turn holds on or off for the whole group [default: show the state]
+    #[arg(value_name = "STATE", value_enum)]
+    pub(crate) switch: Option<Switch>,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Switch {
+    On,
+    Off,
+}
+
+/// Parses a time to live, which can be as long as a period.
+fn ttl(text: &str) -> Result<Duration, String> {
+    let ttl = time(text).or_else(|_| period(text)).ok().filter(|ttl| TTLS.contains(ttl));
+    ttl.ok_or_else(|| "use a time from 2s to 366d, such as 45s, 30m or 1h30m".into())
+}
+
+fn hold_id(text: &str) -> Result<HoldId, String> {
+    text.parse().map_err(|error| {
+        format!("{error}; use the one that `roundelay lock --detach` has printed, or see `roundelay locks`")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(flags: &str) -> Option<Lock> {
+        let words = ["roundelay", "lock", "a"].into_iter().chain(flags.split_whitespace());
+        Lock::parse(&words.map(OsString::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn only_detach_and_renew_need_no_command() {
+        for flags in [
+            "--ttl 2s -- true",
+            "--ttl 366d --detach --try --shared --note x",
+            "--renew 000000000000beef",
+        ] {
+            assert!(parse(flags).is_some(), "{flags}");
+        }
+        for flags in [
+            "",
+            "--",
+            "--ttl 1m",
+            "--detach",
+            "--ttl 1.9s --detach",
+            "--ttl 367d --detach",
+            "--renew=",
+        ] {
+            assert!(parse(flags).is_none(), "{flags}");
+        }
+    }
+
+    #[test]
+    fn flags_without_effect_are_refused() {
+        for flags in ["-- true", "--every 1h", "--grace 1s", "--close", "--quiet"] {
+            assert!(parse(&format!("--ttl 1m --detach {flags}")).is_none(), "{flags}");
+        }
+        for flags in ["-- true", "--close", "--ttl 1m", "--detach", "--note x", "--shared"] {
+            assert!(parse(&format!("--renew 000000000000beef {flags}")).is_none(), "{flags}");
+        }
+    }
+}

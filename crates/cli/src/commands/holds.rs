@@ -1,0 +1,174 @@
+//! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
+
+use super::{
+    calls::{self, AGENT_RESTART_MAX, POLL, delay_reason, with_agent},
+    lock_request::{self, Request},
+    reporter::Reporter,
+};
+use crate::{
+    args::client::{Holds, Lock, Switch},
+    failure::error_text,
+    report::{Answer, HoldLine, HoldsLine, LockReport, unlock_command},
+};
+use anyhow::{Context as _, anyhow};
+use roundelay::holds::HoldId;
+use roundelay_client::{
+    api::{OUTCOME, v1},
+    connection::{Agent, NoAgent},
+};
+use roundelay_program::{
+    Usage,
+    args::Format,
+    output::{Output, print_line, to_json},
+};
+use std::{
+    io::{self, IsTerminal as _},
+    process::ExitCode,
+};
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
+
+/// Runs `lock --renew` if there is an id, and `lock --detach` otherwise.
+pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
+    let reporter = Reporter { format: args.format, is_terminal: io::stderr().is_terminal() };
+    let ended = match args.renew {
+        Some(id) => renew(&args, id, reporter).await,
+        None => detach(&args, reporter).await,
+    };
+    lock_request::conclude(ended, &args, reporter)
+}
+
+/// Shows whether holds are on, or switches them.
+pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output| {
+        let mut status = status_with_holds(agent, "`roundelay holds`").await?;
+        if switch == Some(Switch::Off) {
+            return turn_off(agent, output).await;
+        }
+
+        if switch == Some(Switch::On) {
+            let reply = agent.calls.clone().switch_holds(v1::SwitchHoldsRequest { on: true }).await;
+            let answer = reply.map_err(|it| explain(agent, &it)).context("cannot turn holds on")?;
+            // The status of an observer may be older than this answer.
+            let holds = status.holds.get_or_insert_default();
+            holds.off = false;
+            holds.count = answer.get_ref().remaining;
+        } else if let Some(reason) = delay_reason(&status) {
+            return Err(NoAgent(format!("the state of holds is unknown: {reason}")).into());
+        }
+        output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;
+        Ok(())
+    })
+    .await
+}
+
+/// Reads the status of an agent, and fails if its version lacks holds, and so `feature`.
+pub(super) async fn status_with_holds(
+    agent: &Agent,
+    feature: &str,
+) -> anyhow::Result<v1::StatusResponse> {
+    let status = calls::status(agent).await?;
+    match lacks_holds(&status, feature) {
+        Some(reason) => Err(Usage(reason).into()),
+        None => Ok(status),
+    }
+}
+
+/// Names the agent to upgrade if its version lacks holds, and so `feature`.
+pub(super) fn lacks_holds(status: &v1::StatusResponse, feature: &str) -> Option<String> {
+    let node = &status.node;
+    let reason = || format!("{node} runs a version that does not know {feature}; upgrade it first");
+    status.holds.is_none().then(reason)
+}
+
+/// Converts the error of a call about holds, with the exit codes of `roundelay lock`.
+pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
+    let reason = status.message().to_owned();
+    match (status.metadata().get(OUTCOME), status.code()) {
+        (Some(_), Code::Unavailable) => NoAgent(reason).into(),
+        (Some(_), Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
+        (_, Code::Unimplemented) => Usage(format!(
+            "the agent at {}, or the member that it uses, runs a version without holds; upgrade it first",
+            agent.address
+        ))
+        .into(),
+        _ => agent.explain(status),
+    }
+}
+
+/// Acquires a detached hold, and prints its id.
+async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
+    let (agent, hold) = Request::new(args, reporter)?.until_detached().await?;
+    let request = v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone() };
+    let report = LockReport::Detached(hold.into());
+
+    let line = if args.format == Format::Json { to_json(&report) } else { request.hold.clone() };
+    let Err(error) = print_line(&line) else {
+        reporter.tell(&report);
+        return Ok(ExitCode::SUCCESS);
+    };
+
+    // Without its id, the hold would block the lock until it expires.
+    let mut calls = agent.calls.clone();
+    let outcome = match timeout(AGENT_RESTART_MAX, calls.release(request.clone())).await {
+        Ok(Ok(_)) => "the lock is released again".into(),
+        _ => format!("release the lock with `{}`", unlock_command(&request.lock, &request.hold)),
+    };
+    Err(anyhow!("cannot print the id of the hold: {}; {outcome}", error_text(&error.into())))
+}
+
+/// Lets a hold last for its time to live again.
+async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
+    let failure = || format!("cannot renew the lock {}", args.name);
+    let agent = args.target.reach().await.with_context(failure)?;
+    status_with_holds(&agent, "--renew").await.with_context(failure)?;
+
+    let mut calls = agent.calls.clone();
+    let request = v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string() };
+    let reply = timeout(AGENT_RESTART_MAX, calls.renew(request)).await;
+    let hold = match reply.map_err(|_| agent.silent()).with_context(failure)? {
+        Ok(hold) => HoldLine::from(hold.into_inner()),
+        Err(status) if is_lost(&status) => {
+            reporter.error(&format!("{}: {}", failure(), status.message()));
+            return Ok(ExitCode::from(args.lost_exit_code));
+        }
+        Err(status) => return Err(explain(&agent, &status).context(failure())),
+    };
+
+    let report = LockReport::Renewed(hold);
+    if args.format == Format::Json {
+        print_line(&to_json(&report)).context("the lock is renewed, but the output has failed")?;
+    }
+    reporter.tell(&report);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Whether the agent has answered that a hold has ended or was broken.
+fn is_lost(status: &Status) -> bool {
+    status.metadata().contains_key(OUTCOME)
+        && matches!(status.code(), Code::NotFound | Code::Aborted)
+}
+
+/// Turns holds off, and waits until none remains.
+async fn turn_off(agent: &Agent, output: &Output) -> anyhow::Result<()> {
+    let mut calls = agent.calls.clone();
+    let mut shown = None;
+    loop {
+        let reply = calls.switch_holds(v1::SwitchHoldsRequest { on: false }).await;
+        let answer = reply.map_err(|it| explain(agent, &it)).context("cannot turn holds off")?;
+        let v1::SwitchHoldsResponse { remaining, locks } = answer.into_inner();
+        if remaining == 0 {
+            break;
+        }
+
+        let report = Answer::HoldsRemain { count: remaining, locks };
+        if shown.as_ref() != Some(&report) {
+            output.report(shown.insert(report).clone()).await;
+        }
+        sleep(POLL).await;
+    }
+
+    output.report(Answer::Holds(HoldsLine { on: false, count: 0, old_member: None })).await;
+    output.note("the agents can now be downgraded").await;
+    Ok(())
+}

@@ -1,0 +1,315 @@
+//! The `Lock` call of a running command, which continues across restarts of the agent.
+//!
+//! The agent releases a lock as soon as it sees its call or its connection end. So this module ends
+//! neither while the command may run: a call has no time limit, even after the lock is lost.
+
+use crate::{
+    args::client::AgentTarget,
+    commands::{
+        front::{receive, send},
+        lock_request::local_agent,
+    },
+    failure::error_text,
+};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use roundelay_client::{
+    api::{
+        OUTCOME, Reply,
+        v1::{self, lock_event::Kind},
+    },
+    connection::{Agent, NoAgent},
+};
+use std::{
+    future::pending,
+    io,
+    net::Shutdown,
+    os::{
+        fd::{AsFd as _, BorrowedFd},
+        unix::net::UnixStream,
+    },
+    time::Duration,
+};
+use tokio::time::sleep;
+use tonic::{Code, Status, Streaming};
+
+/// The pause before each attempt to resume a hold.
+const RESUME_DELAY: Duration = Duration::from_millis(100);
+const STOPPED: &str = "the agent has stopped";
+
+/// The call through which the keeper holds its lock.
+pub(super) struct LockCall {
+    pub(super) agent: Agent,
+    target: AgentTarget,
+    /// The request that resumes the lock. Its `resume` is empty unless the lock is a hold.
+    request: v1::LockRequest,
+    state: State,
+    /// The ticket of the grant, unless the agent is away.
+    ticket: Option<u64>,
+    /// False once the lock is known to be lost.
+    may_resume: bool,
+    /// Why the hold is not resumed yet.
+    obstacle: Option<String>,
+    shared: SharedConnection,
+}
+
+/// A change of the lock. Times are on the boot clock.
+pub(super) enum CallEvent {
+    /// The lock is valid until this time.
+    Renewed(Duration),
+    /// The agent is away, but the hold is valid until its deadline.
+    Interrupted,
+    /// The agent is back, and the hold is valid until this time.
+    Resumed(Duration),
+    /// The command has to stop, by this time if the agent names one.
+    Lost { reason: String, deadline: Option<Duration> },
+}
+
+/// The futures live here, so that a `select!` around [`LockCall::next`] cancels none of them.
+enum State {
+    Open(Box<Streaming<v1::LockEvent>>),
+    Connecting(BoxFuture<'static, anyhow::Result<Agent>>),
+    Calling(BoxFuture<'static, Reply<Streaming<v1::LockEvent>>>),
+    Closed,
+}
+
+/// Shares a connection with processes that have started before it was opened. A descriptor that
+/// waits in a socket stays open as long as any process has the receiving end.
+struct SharedConnection {
+    sender: UnixStream,
+    receiver: UnixStream,
+}
+
+impl LockCall {
+    /// Takes over a call that has just been granted.
+    pub(super) fn new(
+        agent: Agent,
+        target: AgentTarget,
+        request: v1::LockRequest,
+        ticket: u64,
+        events: Streaming<v1::LockEvent>,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            agent,
+            target,
+            request,
+            state: State::Open(Box::new(events)),
+            ticket: Some(ticket),
+            may_resume: true,
+            obstacle: None,
+            shared: SharedConnection::new()?,
+        })
+    }
+
+    /// The descriptors that keep this connection and all later ones open.
+    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 2] {
+        [self.agent.socket.as_fd(), self.shared.receiver.as_fd()]
+    }
+
+    /// Waits until the agent is there. Returns the ticket that releases the lock, or the reason why
+    /// the lock is lost.
+    pub(super) async fn resumed(&mut self) -> Result<u64, String> {
+        loop {
+            if let Some(ticket) = self.ticket {
+                return Ok(ticket);
+            }
+            if !self.is_resumable() {
+                return Err(STOPPED.into());
+            }
+            if let CallEvent::Lost { reason, .. } = self.next().await {
+                return Err(reason);
+            }
+        }
+    }
+
+    /// Waits for the end of the call if the lock outlives it, and returns whether it does.
+    pub(super) async fn is_interrupted(&mut self) -> bool {
+        while self.is_resumable() && self.ticket.is_some() {
+            self.next().await;
+        }
+        self.is_resumable()
+    }
+
+    /// Explains why the lock was not renewed in time.
+    pub(super) fn delay_reason(&self) -> String {
+        match (self.ticket, &self.obstacle) {
+            (Some(_), _) => "the agent did not renew it in time".into(),
+            (None, None) => format!("{STOPPED}, and did not return in time"),
+            (None, Some(obstacle)) => {
+                format!("{STOPPED}, and did not resume it in time: {obstacle}")
+            }
+        }
+    }
+
+    /// Makes no further calls. A call that is under way stays open.
+    pub(super) fn stop_resuming(&mut self) {
+        self.may_resume = false;
+        if matches!(self.state, State::Connecting(_)) {
+            self.state = State::Closed;
+        }
+    }
+
+    /// Closes the connection, which releases the lock. The command must have ended.
+    pub(super) fn close(&self) {
+        // The front and the command's descendants share the socket, so dropping it would not close
+        // the connection.
+        let _ = self.agent.socket.shutdown(Shutdown::Both);
+    }
+
+    /// Waits for the next event. This is cancel safe, and never completes after the last call.
+    pub(super) async fn next(&mut self) -> CallEvent {
+        loop {
+            let event = match &mut self.state {
+                State::Open(events) => match events.message().await {
+                    Ok(Some(event)) => event.kind.and_then(|kind| self.on_event(kind)),
+                    ended => self.on_end(ended.err().as_ref()),
+                },
+                State::Connecting(connecting) => {
+                    let connected = connecting.await;
+                    self.on_connected(connected);
+                    None
+                }
+                State::Calling(calling) => match calling.await {
+                    Ok(events) => {
+                        self.state = State::Open(Box::new(events.into_inner()));
+                        None
+                    }
+                    Err(status) => self.on_end(Some(&status)),
+                },
+                State::Closed => pending().await,
+            };
+            if let Some(event) = event {
+                return event;
+            }
+        }
+    }
+
+    /// Whether the lock outlives this call.
+    fn is_resumable(&self) -> bool {
+        self.may_resume && !self.request.resume.is_empty()
+    }
+
+    fn on_event(&mut self, event: Kind) -> Option<CallEvent> {
+        match event {
+            Kind::Held(v1::Held { hold }) => {
+                self.request.resume = hold;
+                None
+            }
+            Kind::Granted(granted) => {
+                let deadline = Duration::from_nanos(granted.deadline_ns);
+                self.obstacle = None;
+                Some(match self.ticket.replace(granted.ticket) {
+                    None => CallEvent::Resumed(deadline),
+                    Some(_) => CallEvent::Renewed(deadline),
+                })
+            }
+            Kind::Renewed(renewed) => {
+                Some(CallEvent::Renewed(Duration::from_nanos(renewed.deadline_ns)))
+            }
+            Kind::Lost(v1::Lost { reason, deadline_ns }) => {
+                self.stop_resuming();
+                Some(CallEvent::Lost { reason, deadline: Some(Duration::from_nanos(deadline_ns)) })
+            }
+            Kind::Waiting(_) | Kind::Due(_) | Kind::Skipped(_) => None,
+        }
+    }
+
+    /// The agent has ended the call, or the connection has failed.
+    fn on_end(&mut self, error: Option<&Status>) -> Option<CallEvent> {
+        let was_granted = self.ticket.take().is_some();
+        let refusal = error.filter(|status| !was_granted && !is_temporary(status));
+        if refusal.is_some() || !self.is_resumable() {
+            self.may_resume = false;
+            self.state = State::Closed;
+            let reason = refusal.map_or(STOPPED, Status::message).to_owned();
+            return Some(CallEvent::Lost { reason, deadline: None });
+        }
+
+        let answer = error.filter(|status| status.metadata().contains_key(OUTCOME));
+        self.obstacle = answer.filter(|_| !was_granted).map(|status| status.message().into());
+        self.connect();
+        was_granted.then_some(CallEvent::Interrupted)
+    }
+
+    fn connect(&mut self) {
+        let target = self.target.clone();
+        let connecting = async move {
+            sleep(RESUME_DELAY).await;
+            let (agent, status) = local_agent(&target).await?;
+            // An earlier version would take the request for a new one.
+            anyhow::ensure!(status.holds.is_some(), "{} runs a version without holds", status.node);
+            Ok(agent)
+        };
+        self.state = State::Connecting(connecting.boxed());
+    }
+
+    fn on_connected(&mut self, connected: anyhow::Result<Agent>) {
+        // Sharing comes first: if this process were killed after the call, the connection would
+        // close under a running command.
+        let shared = connected.and_then(|agent| {
+            self.shared.replace(agent.socket.as_fd())?;
+            Ok(agent)
+        });
+
+        match shared {
+            Ok(agent) => {
+                let mut calls = agent.calls.clone();
+                let request = self.request.clone();
+                self.agent = agent;
+                self.state = State::Calling(async move { calls.lock(request).await }.boxed());
+            }
+            Err(error) => {
+                self.obstacle = (!error.is::<NoAgent>()).then(|| error_text(&error));
+                self.connect();
+            }
+        }
+    }
+}
+
+impl SharedConnection {
+    fn new() -> io::Result<Self> {
+        let (sender, receiver) = UnixStream::pair()?;
+        receiver.set_nonblocking(true)?;
+        Ok(Self { sender, receiver })
+    }
+
+    /// Shares a connection instead of the previous one, whose call must have ended.
+    fn replace(&self, connection: BorrowedFd<'_>) -> io::Result<()> {
+        // An error means that there is no previous one.
+        drop(receive(&self.receiver, &mut [0]));
+        send(&self.sender, &[0], &[connection])
+    }
+}
+
+/// Whether a call has failed only because the agent is away or not ready.
+pub(super) fn is_temporary(status: &Status) -> bool {
+    status.code() == Code::Unavailable || !status.metadata().contains_key(OUTCOME)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read as _;
+
+    #[test]
+    fn shared_connection_lives_as_long_as_the_receiver() {
+        let shared = SharedConnection::new().unwrap();
+        let share = || {
+            let (own, agent) = UnixStream::pair().unwrap();
+            shared.replace(own.as_fd()).unwrap();
+            agent.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+            agent
+        };
+        let mut first = share();
+        let mut second = share();
+        assert_eq!(first.read(&mut [0]).unwrap(), 0, "the previous connection is closed");
+
+        let SharedConnection { sender, receiver } = shared;
+        drop(sender);
+        second.set_nonblocking(true).unwrap();
+        assert_eq!(second.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+
+        drop(receiver);
+        second.set_nonblocking(false).unwrap();
+        assert_eq!(second.read(&mut [0]).unwrap(), 0);
+    }
+}

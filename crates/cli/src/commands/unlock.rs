@@ -1,0 +1,117 @@
+//! `roundelay unlock`: releases a detached hold, or breaks a lock.
+
+use super::{
+    calls::{ask, with_agent},
+    holds::{explain, status_with_holds},
+};
+use crate::{args::client::Unlock, report::UnlockReport};
+use anyhow::Context as _;
+use roundelay_client::{api::v1, connection::Agent};
+use roundelay_program::output::{HolderLine, Output, join_with_and};
+use rustix::process::getuid;
+use std::{
+    env,
+    process::ExitCode,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// The longest wait for the commands of a broken lock. The default hold of a dead machine expires
+/// within this time.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The interval between checks whether they have ended.
+const STOP_POLL: Duration = Duration::from_millis(100);
+/// The longest name that the agent accepts for the user who breaks a lock.
+const USER_BYTES_MAX: usize = 100;
+
+pub(super) async fn run(Unlock { name, id, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output| {
+        status_with_holds(agent, "`roundelay unlock`").await?;
+        let lock = name.to_string();
+        let Some(id) = id else { return break_lock(agent, lock, output).await };
+
+        let hold = id.to_string();
+        let request = v1::HoldRequest { lock: lock.clone(), hold: hold.clone() };
+        let reply = agent.calls.clone().release(request).await;
+        reply
+            .map_err(|status| explain(agent, &status))
+            .with_context(|| format!("cannot release the lock {lock}"))?;
+
+        output.report(UnlockReport::Unlocked { lock, hold }).await;
+        Ok(())
+    })
+    .await
+}
+
+/// Tells the holders to stop, waits for their commands, and reports the state of the lock.
+async fn break_lock(agent: &Agent, lock: String, output: &Output) -> anyhow::Result<()> {
+    let request = v1::BreakRequest { lock: lock.clone(), by: user_name(), ..<_>::default() };
+    let reply = agent.calls.clone().r#break(request).await;
+    let v1::BreakResponse { broken, unreachable } = reply
+        .map_err(|status| explain(agent, &status))
+        .with_context(|| format!("cannot break the lock {lock}"))?
+        .into_inner();
+
+    let holders = lines(broken);
+    let unreachable = lines(unreachable);
+    let machines = join_with_and(unreachable.iter().map(|holder| &holder.member));
+    let is_complete = unreachable.is_empty();
+    let report = UnlockReport::Broken { lock: lock.clone(), holders: holders.clone(), unreachable };
+    output.report(report).await;
+
+    anyhow::ensure!(
+        is_complete,
+        "cannot stop the holder of {lock} on {machines}: it uses the library instead of an agent, or its member \
+         does not answer; stop that program, or try again"
+    );
+    if !holders.is_empty() {
+        let outcome = wait_for_commands(agent, lock, &holders).await;
+        output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
+    }
+    Ok(())
+}
+
+/// Waits until the commands among the `broken` holders have released the lock, or the time is over.
+async fn wait_for_commands(
+    agent: &Agent,
+    lock: String,
+    broken: &[HolderLine],
+) -> anyhow::Result<UnlockReport> {
+    let is_broken = |holder: &HolderLine| {
+        let is_same = |it: &HolderLine| it.fence == holder.fence && it.member == holder.member;
+        holder.broken_by.is_some() || broken.iter().any(is_same)
+    };
+    let mut calls = agent.calls.clone();
+    let started = Instant::now();
+
+    loop {
+        let answer = ask(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
+        let silent = answer.silent;
+        let (remaining, next): (Vec<_>, Vec<_>) =
+            lines(answer.holders).into_iter().partition(is_broken);
+
+        // The holder on a silent member is missing from the answer.
+        let is_running = remaining.iter().any(|holder| holder.detached.is_none())
+            || broken
+                .iter()
+                .any(|holder| holder.detached.is_none() && silent.contains(&holder.member));
+        if !is_running || started.elapsed() >= STOP_TIMEOUT {
+            let free = remaining.is_empty() && next.is_empty() && silent.is_empty();
+            return Ok(UnlockReport::AfterBreak { lock, free, remaining, next, silent });
+        }
+        sleep(STOP_POLL).await;
+    }
+}
+
+fn lines(holders: Vec<v1::LockHolder>) -> Vec<HolderLine> {
+    holders.into_iter().map(HolderLine::from).collect()
+}
+
+/// The name under which the holders learn who has broken their lock.
+fn user_name() -> String {
+    let is_valid = |name: &String| {
+        (1..=USER_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
+    };
+    let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|variable| env::var(variable).ok());
+    names.find(is_valid).unwrap_or_else(|| format!("user {}", getuid().as_raw()))
+}

@@ -1,0 +1,194 @@
+//! The reports about holds: detached ones, their end, and whether the group stores any.
+
+use super::{names, shell_word};
+use roundelay_client::api::v1;
+use roundelay_program::output::{HolderLine, Printable, escape, lasting};
+use serde::Serialize;
+
+/// A hold that the caller has acquired or renewed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct HoldLine {
+    pub(crate) lock: String,
+    /// The id, which renews and releases the hold.
+    pub(crate) hold: String,
+    pub(crate) fence: u64,
+    /// The number of the permit, if the lock is a semaphore.
+    pub(crate) slot: Option<u32>,
+    pub(crate) ttl_ms: u64,
+    /// How long the hold was still valid when the agent answered.
+    pub(crate) valid_ms: u64,
+}
+
+/// Whether the group stores locks as holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct HoldsLine {
+    /// False after `roundelay holds off`.
+    pub(crate) on: bool,
+    pub(crate) count: u64,
+    /// A member whose version prevents holds.
+    pub(crate) old_member: Option<String>,
+}
+
+/// A result of `roundelay unlock`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum UnlockReport {
+    /// A detached hold has ended.
+    Unlocked { lock: String, hold: String },
+    /// The `holders` were asked to stop. The request has not reached the `unreachable` ones.
+    Broken { lock: String, holders: Vec<HolderLine>, unreachable: Vec<HolderLine> },
+    /// The state of a broken lock after the wait for its commands.
+    AfterBreak {
+        lock: String,
+        free: bool,
+        /// The broken holders that still block the lock.
+        remaining: Vec<HolderLine>,
+        /// The holders that have got the lock since.
+        next: Vec<HolderLine>,
+        /// The members that did not answer.
+        silent: Vec<String>,
+    },
+}
+
+impl HoldLine {
+    pub(super) fn describe(&self, verb: &str) -> String {
+        let lock = escape(&self.lock);
+        let slot = self.slot.map(|slot| format!("permit {slot}, ")).unwrap_or_default();
+        let ttl = lasting(self.ttl_ms);
+        format!("{verb} the lock {lock} for {ttl} ({slot}fence {})", self.fence)
+    }
+}
+
+impl HoldsLine {
+    /// Explains why commands get no holds, with the remedy.
+    pub(crate) fn problem(&self) -> Option<String> {
+        const EFFECT: &str = "so commands under a lock end when their agent stops";
+        match &self.old_member {
+            _ if !self.on => Some(format!(
+                "holds are off, {EFFECT}; unless a downgrade is under way, run `roundelay holds on`"
+            )),
+            Some(member) => Some(format!(
+                "{} runs a version without holds, {EFFECT}; upgrade it",
+                escape(member)
+            )),
+            None => None,
+        }
+    }
+
+    pub(super) fn stored(&self) -> String {
+        format!("the group stores {}", counted(self.count))
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let state = self.problem().unwrap_or_else(|| "holds are on".into());
+        format!("{state}\n{}", self.stored())
+    }
+}
+
+impl Printable for UnlockReport {
+    fn describe(&self) -> String {
+        match self {
+            Self::Unlocked { lock, .. } => format!("released the lock {}", escape(lock)),
+            Self::Broken { lock, holders, unreachable } => {
+                describe_broken(&escape(lock), holders, unreachable)
+            }
+            Self::AfterBreak { lock, free: true, .. } => format!("{} is free", escape(lock)),
+            Self::AfterBreak { lock, remaining, next, silent, .. } => {
+                let mut lines: Vec<_> =
+                    remaining.iter().map(|it| describe_wait(lock, it)).collect();
+                let lock = escape(lock);
+                lines.extend(next.iter().map(|holder| format!("{lock} is now held {holder}")));
+                if !silent.is_empty() {
+                    lines.push(format!(
+                        "no answer from {}; {lock} may be held there",
+                        names(silent)
+                    ));
+                }
+                lines.join("\n")
+            }
+        }
+    }
+}
+
+impl From<v1::Hold> for HoldLine {
+    fn from(v1::Hold { id, lock, fence, slot, ttl_ms, valid_ms, .. }: v1::Hold) -> Self {
+        Self { lock, hold: id, fence, slot, ttl_ms, valid_ms }
+    }
+}
+
+impl From<v1::HoldsStatus> for HoldsLine {
+    fn from(v1::HoldsStatus { count, off, old_member }: v1::HoldsStatus) -> Self {
+        Self { on: !off, count, old_member: Some(old_member).filter(|name| !name.is_empty()) }
+    }
+}
+
+/// The command that releases a detached hold, ready to be pasted into a shell.
+pub(crate) fn unlock_command(lock: &str, id: &str) -> String {
+    let separator = if lock.starts_with('-') { "-- " } else { "" };
+    escape(&format!("roundelay unlock {separator}{} {id}", shell_word(lock)))
+}
+
+pub(super) fn describe_remaining(count: u64, locks: &[String]) -> String {
+    let locks = if locks.is_empty() { String::new() } else { format!(": {}", names(locks)) };
+    let ordinary = if count == 1 { "an ordinary lock" } else { "ordinary locks" };
+    format!("waiting for {} to end or to become {ordinary}{locks}", counted(count))
+}
+
+fn describe_broken(lock: &str, holders: &[HolderLine], unreachable: &[HolderLine]) -> String {
+    if holders.is_empty() && unreachable.is_empty() {
+        return format!("nobody holds the lock {lock}, so there is nothing to break");
+    }
+
+    let broken = holders.iter().map(|holder| format!("broke the lock {lock}, held {holder}"));
+    let others = unreachable.iter().map(|holder| format!("{lock} is still held {holder}"));
+    broken.chain(others).collect::<Vec<_>>().join("\n")
+}
+
+/// Says how long a broken holder still blocks its lock.
+fn describe_wait(lock: &str, holder: &HolderLine) -> String {
+    let name = escape(lock);
+    let machine = escape(&holder.member);
+    let when = holder.expires_ms.map(|ms| format!(" in {}", lasting(ms))).unwrap_or_default();
+
+    match &holder.detached {
+        Some(id) => format!(
+            "{name} is not free yet: the detached hold of {machine} cannot be renewed, and expires{when}. Only if its \
+             work has ended, free the lock earlier with: {}",
+            unlock_command(lock, id)
+        ),
+        None => format!(
+            "{name} is not free yet: the command on {machine} has not reported its end. The lock is free when it \
+             does, or when it expires{when}"
+        ),
+    }
+}
+
+fn counted(count: u64) -> String {
+    match count {
+        0 => "no holds".into(),
+        1 => "1 hold".into(),
+        many => format!("{many} holds"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suggested_command_is_quoted() {
+        assert_eq!(unlock_command("deploy", "0f"), "roundelay unlock deploy 0f");
+        assert_eq!(unlock_command("-a $b", "0f"), "roundelay unlock -- '-a $b' 0f");
+    }
+
+    #[test]
+    fn old_member_is_named_unless_holds_are_off() {
+        let problem = |off, old_member: &str| {
+            HoldsLine::from(v1::HoldsStatus { count: 0, off, old_member: old_member.into() })
+                .problem()
+        };
+        assert_eq!(problem(false, ""), None);
+        assert!(problem(false, "web3").unwrap().starts_with("web3 runs a version without holds"));
+        assert!(problem(true, "web3").unwrap().starts_with("holds are off"));
+    }
+}
