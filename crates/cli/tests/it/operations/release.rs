@@ -197,6 +197,7 @@ fn upgrade_and_downgrade(released: String) {
     assert_eq!([1, 2].map(|agent| job(agent).ok()), [if has_jobs { "" } else { "done\n" }, ""]);
 
     // Back to the release, with data written by this version.
+    clients.run(PROGRAM, 0, "holds off").ok();
     for agent in [2, 0, 1] {
         restart(&mut group, agent, &clients.released, "TERM");
     }
