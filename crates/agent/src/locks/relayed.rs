@@ -99,7 +99,9 @@ impl RelayedLock {
             job: None,
             ..relayed_request(call)
         };
-        Self::attempt(upstream.member_for_locks(fence as usize).await, request).await
+        // A repeated attempt asks another member, if the usual one drains.
+        let turn = boot::now().as_secs() as usize;
+        Self::attempt(upstream.member_for_locks(turn).await, request).await
     }
 
     /// Asks the member to store the lock as a hold.

@@ -93,9 +93,12 @@ impl Renewer {
             last = Instant::now();
             let Some(pause) = self.update_pause() else { continue };
             let patience = PATIENCE.min(2 * pause);
-            tokio::select! {
-                Ok(renewed) = self.members.renew_all(patience, || self.renewed_ids()) => self.on_renewed(renewed),
-                () = self.all_ended() => {}
+            let renewed = tokio::select! {
+                renewed = self.members.renew_all(patience, || self.renewed_ids()) => renewed.ok(),
+                () = self.all_ended() => None,
+            };
+            if let Some(renewed) = renewed {
+                self.on_renewed(renewed);
             }
         }
     }

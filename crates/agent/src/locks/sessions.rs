@@ -29,7 +29,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tonic::{Code, Status};
 
 /// How long a client has to confirm that it has stopped its command.
@@ -143,8 +143,14 @@ impl LockSessions {
         self.leaving.requested().await;
 
         let could_go_on = call.request.hold && (call.request.relayed || self.is_sparing());
-        if could_go_on && check_available(&self.acquirer.holds_status().await).is_ok() {
-            tokio::time::sleep_until(self.grants.await_hold() + HAND_OVER_TIME).await;
+        if !could_go_on {
+            return;
+        }
+
+        let end = self.grants.await_hold() + HAND_OVER_TIME;
+        let status = timeout_at(end, self.acquirer.holds_status()).await;
+        if status.is_ok_and(|status| check_available(&status).is_ok()) {
+            sleep_until(end).await;
         }
     }
 
