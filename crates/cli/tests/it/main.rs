@@ -19,6 +19,7 @@ mod durable;
 mod force;
 mod gossip;
 mod harness;
+mod holds;
 mod input;
 mod joining;
 mod links;

@@ -1,0 +1,66 @@
+//! One command acquires a lock, and others renew and release it.
+
+use super::holders;
+use crate::harness::{Group, PROGRAM, assert_contains, fence};
+
+const UNKNOWN: &str = "0123456789abcdef";
+
+#[test]
+fn any_machine_renews_and_releases() {
+    let mut group = Group::joined(2, "");
+    group.observe(2);
+    let printed = group.ok(2, "lock deploy --ttl 30m --detach --note 'release 2.1'");
+    let id = printed.strip_suffix('\n').unwrap();
+    group.kill(&[2]);
+
+    let refusal = group.wait_report(0, "lock deploy --ttl 1m --detach --try", 75, "held by web3");
+    for text in [refusal, group.ok(1, "locks")] {
+        for part in ["held by web3", "\"release 2.1\"", "detached, expires in ", id] {
+            assert_contains(&text, part);
+        }
+    }
+
+    // A wrong id, and the id of another lock, change nothing.
+    for (lock, id) in [("deploy", UNKNOWN), ("other", id)] {
+        group.run(0, &format!("lock {lock} --renew {id}")).reports(76, "cannot renew");
+        group.run(1, &format!("unlock {lock} {id}")).reports(1, "cannot release");
+    }
+    group.run(0, "lock deploy --renew ''").is_refused("16 hexadecimal digits");
+    group.run(0, "unlock deploy ''").is_refused("16 hexadecimal digits");
+
+    assert_eq!(group.ok(0, &format!("lock deploy --renew {id}")), "");
+    let renewed = group.json(1, &format!("lock deploy --renew {id}"));
+    assert_eq!(fence(&renewed), fence(&holders(&group, 0, "deploy")[0]));
+
+    group.ok(1, &format!("unlock deploy {id}"));
+    assert!(group.fence(0, "deploy --try") > fence(&renewed));
+    group.run(0, &format!("lock deploy --renew {id}")).reports(76, "cannot renew");
+    group.run(0, &format!("unlock deploy {id}")).reports(1, "cannot release");
+}
+
+#[test]
+fn permits_expire_and_unprinted_id_is_released() {
+    let group = Group::joined(1, "");
+    let long = group.json(0, "lock gpu --permits 2 --ttl 1h --detach");
+    let short = group.json(0, "lock gpu --permits 2 --ttl 2s --detach");
+    assert_ne!(long["slot"], short["slot"]);
+
+    let next = group.json(0, "lock gpu --permits 2 --ttl 1h --detach");
+    assert_eq!(next["slot"], short["slot"]);
+    let expired = short["hold"].as_str().unwrap();
+    group.run(0, &format!("lock gpu --renew {expired}")).reports(76, "cannot renew");
+
+    let line = format!("'{PROGRAM}' lock deploy --ttl 1h --detach --agent {}", group.address(0));
+    let unprinted = group.dir.start_other("sh", &format!(" -c {line} > /dev/full")).pipe("");
+    unprinted.reports(1, "the lock is released again");
+    group.ok(0, "lock deploy --try -- true");
+}
+
+#[test]
+fn long_holds_need_data_directories() {
+    let mut group = Group::joined(1, "");
+    group.join(1, "");
+    group.run(0, "lock deploy --ttl 5s --detach").is_refused("web2");
+    group.run(0, "lock deploy --ttl 1h -- echo ran").is_refused("web2");
+    group.ok(0, "lock deploy --ttl 10s -- true");
+}

@@ -1,0 +1,30 @@
+//! `roundelay holds off` prepares a downgrade.
+
+use super::start_held;
+use crate::harness::{Group, is_alive};
+
+#[test]
+fn running_command_returns_to_an_ordinary_lock() {
+    let group = Group::joined(2, "");
+    let (mut holder, command) = start_held(&group, 1, "backup", "");
+    let mut waiter = group.enqueue(0, 1, "backup -- touch next");
+    group.run(0, "holds").prints(0, "holds are on\nthe group stores 1 hold\n");
+
+    let id = group.ok(0, "lock deploy --ttl 1h --detach");
+    group.run(0, "holds off").reports(2, "deploy");
+    group.ok(0, &format!("unlock deploy {id}"));
+
+    group.run(0, "holds off").prints(0, "can now be downgraded");
+    let state = group.json(1, "holds");
+    assert!(state["on"] == false && state["count"] == 0, "{state}");
+    group.run(1, "status").prints(0, "holds are off");
+    group.run(1, "doctor").prints(1, "roundelay holds on");
+    group.run(0, "lock deploy --ttl 1h --detach").is_refused("off");
+    assert!(is_alive(&command) && !group.dir.join("next").exists());
+
+    holder.release();
+    waiter.expect_exit(0);
+
+    group.wait_ok(0, "holds on");
+    group.wait_ok(0, "lock deploy --ttl 1h --detach");
+}
