@@ -37,6 +37,9 @@ OPTIONS = [
     # A new channel connects immediately, even if another one has just failed to.
     ("grpc.use_local_subchannel_pool", 1),
 ]
+#: A lock has only seconds to find its restarted agent. gRPC's minimum backoff stays, because it is also the
+#: timeout of each attempt.
+QUICK_RECONNECT = [("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 150)]
 
 _pool = DescriptorPool()
 for _file in FileDescriptorSet.FromString(files("roundelay").joinpath("client.binpb").read_bytes()).file:
@@ -65,8 +68,8 @@ def target_of(address: str) -> str:
     return f"unix:{quote(address)}" if address.startswith("/") else address
 
 
-def connect(address: str) -> grpc.Channel:
-    return grpc.insecure_channel(target_of(address), OPTIONS)
+def connect(address: str, *options: tuple[str, int]) -> grpc.Channel:
+    return grpc.insecure_channel(target_of(address), [*OPTIONS, *options])
 
 
 #: Short calls share one connection. Each lock and each stream has its own.
@@ -79,13 +82,16 @@ def start(
     name: str,
     fields: dict[str, object],
     timeout: float | None = None,
+    *,
+    wait_for_agent: bool = False,
 ) -> Call:
     """Starts a call. Returns the stream of its answers, or the future of its only answer."""
     method = _service.methods_by_name[name]
     request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
     kind: Callable[..., Any] = channel.unary_stream if method.server_streaming else channel.unary_unary
     stub = kind(f"/{_service.full_name}/{name}", request.SerializeToString, response.FromString)
-    return (stub if method.server_streaming else stub.future)(request(**fields), timeout=timeout)
+    begin = stub if method.server_streaming else stub.future
+    return begin(request(**fields), timeout=timeout, wait_for_ready=wait_for_agent)
 
 
 @contextmanager
@@ -105,8 +111,17 @@ def stopped(address: str) -> NoAgent:
     return NoAgent(f"the agent at {address} has stopped")
 
 
+def is_transient(failed: Call) -> bool:
+    """Whether a call has failed only because its agent is stopping, away or starting."""
+    return _outcome(failed) is None or failed.code() == grpc.StatusCode.UNAVAILABLE
+
+
+def _outcome(failed: Call) -> object:
+    return dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")
+
+
 def _explain(failed: Call, address: str) -> Error:
-    outcome = dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")
+    outcome = _outcome(failed)
     is_late = failed.code() == grpc.StatusCode.DEADLINE_EXCEEDED
     if outcome == "refused":
         return (LockBusy if is_late else Refused)(failed.details())

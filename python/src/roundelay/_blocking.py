@@ -9,7 +9,7 @@ from typing import TypeVar
 from . import _api
 from ._errors import Error, LockLost
 from ._interrupt import Interrupter, protected
-from ._lock import Lock, Session, log_loss
+from ._lock import Lock, Session, lock_request, log_loss
 from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
 T = TypeVar("T")
@@ -21,6 +21,8 @@ def lock(
     timeout: float | None = None,
     shared: bool = False,
     permits: int | None = None,
+    ttl: float | None = None,
+    note: str | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractContextManager[Lock]:
@@ -33,9 +35,13 @@ def lock(
         timeout: Seconds after which `LockBusy` is raised. With 0, the call does not wait for another holder.
         shared: Shares the lock with other clients that set this.
         permits: Lets this many clients hold the lock. All of them have to give the same number.
+        ttl: Seconds for which the lock outlasts its last renewal, as while the agent restarts. The default is
+            twice the lease.
+        note: One line for others who want the lock.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
-    return _LockContextManager(Session(name, timeout, shared, permits, agent), on_lost)
+    request = lock_request(name, timeout, shared, permits, ttl, note)
+    return _LockContextManager(Session(request, timeout, agent), on_lost)
 
 
 def publish(

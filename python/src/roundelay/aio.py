@@ -13,7 +13,7 @@ import grpc
 from . import _api
 from ._errors import LockLost
 from ._interrupt import REPEAT
-from ._lock import Lock, Session
+from ._lock import Lock, Session, lock_request
 from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
 __all__ = ["Stream", "deliveries", "lock", "publish", "send", "subscribe"]
@@ -27,6 +27,8 @@ def lock(
     timeout: float | None = None,
     shared: bool = False,
     permits: int | None = None,
+    ttl: float | None = None,
+    note: str | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
@@ -39,7 +41,8 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
-    return _LockContextManager(Session(name, timeout, shared, permits, agent), on_lost)
+    request = lock_request(name, timeout, shared, permits, ttl, note)
+    return _LockContextManager(Session(request, timeout, agent), on_lost)
 
 
 async def publish(
