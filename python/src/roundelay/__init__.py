@@ -8,27 +8,46 @@ Every function takes the address of the agent as `agent`. The default is $ROUNDE
 """
 
 from . import aio
-from ._blocking import Stream, deliveries, lock, publish, send, subscribe
-from ._errors import Error, LockBusy, LockLost, MessagesMissed, NoAgent, OutcomeUnknown, Refused
+from ._blocking import Stream, acquire, break_lock, deliveries, lock, publish, release, renew, send, subscribe
+from ._errors import (
+    Error,
+    LockBroken,
+    LockBusy,
+    LockLost,
+    MessagesMissed,
+    NoAgent,
+    NotHeld,
+    OutcomeUnknown,
+    Refused,
+)
+from ._holds import Hold, Holder
 from ._lock import Lock
 from ._messages import Message, Rumor
 
 __all__ = [
     "Error",
+    "Hold",
+    "Holder",
     "Lock",
+    "LockBroken",
     "LockBusy",
     "LockLost",
     "Message",
     "MessagesMissed",
     "NoAgent",
+    "NotHeld",
     "OutcomeUnknown",
     "Refused",
     "Rumor",
     "Stream",
+    "acquire",
     "aio",
+    "break_lock",
     "deliveries",
     "lock",
     "publish",
+    "release",
+    "renew",
     "send",
     "subscribe",
 ]

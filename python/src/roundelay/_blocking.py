@@ -6,10 +6,11 @@ from concurrent import futures
 from contextlib import AbstractContextManager
 from typing import TypeVar
 
-from . import _api
+from . import _api, _holds
 from ._errors import Error, LockLost
+from ._holds import Hold, Holder
 from ._interrupt import Interrupter, protected
-from ._lock import Lock, Session, lock_request, log_loss
+from ._lock import Lock, Session, lock_request, log_loss, patience
 from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
 T = TypeVar("T")
@@ -42,6 +43,47 @@ def lock(
     """
     request = lock_request(name, timeout, shared, permits, ttl, note)
     return _LockContextManager(Session(request, timeout, agent), on_lost)
+
+
+def acquire(
+    name: str,
+    *,
+    ttl: float,
+    timeout: float | None = None,
+    shared: bool = False,
+    permits: int | None = None,
+    note: str | None = None,
+    agent: _api.Address | None = None,
+) -> Hold:
+    """Acquires a lock as a detached hold, which outlives this process and expires after `ttl` seconds.
+
+    Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
+    those of `lock`.
+    """
+    request = _holds.detach_request(lock_request(name, timeout, shared, permits, ttl, note), agent)
+    return _holds.to_hold(_ask("Detach", request, patience(timeout), agent, _holds.explained))
+
+
+def renew(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Hold:
+    """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
+    request = _holds.hold_request(name, hold)
+    return _holds.to_hold(_ask("Renew", request, timeout, agent, _holds.explained))
+
+
+def release(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
+    _ask("Release", _holds.hold_request(name, hold), timeout, agent, _holds.explained)
+
+
+def break_lock(
+    name: str, *, by: str | None = None, timeout: float | None = None, agent: _api.Address | None = None
+) -> list[Holder]:
+    """Tells all holders of a lock to stop, and returns them. They learn `by`, by default the user's name.
+
+    The lock is free once they have released it, or once their deadlines have passed.
+    """
+    request = _holds.break_request(name, by)
+    return _holds.to_holders(name, _ask("Break", request, timeout, agent, _holds.explained))
 
 
 def publish(
@@ -160,12 +202,16 @@ class _LockContextManager:
 
 
 def _ask(
-    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
+    method: str,
+    fields: dict[str, object],
+    timeout: float | None,
+    agent: _api.Address | None,
+    explained: Callable[[str], AbstractContextManager[None]] = _api.explained,
 ) -> _api.Proto:
     address = _api.address_of(agent)
     call = _api.start(_api.shared_channel(address), method, fields, timeout)
     try:
-        with _api.explained(address):
+        with explained(address):
             return call.result()
     finally:
         call.cancel()

@@ -13,8 +13,16 @@ class LockBusy(Refused):
     """Another client held the lock until the timeout."""
 
 
+class NotHeld(Refused):
+    """The lock has no hold with this id. The hold was released, has expired, or never existed."""
+
+
+class LockBroken(NotHeld):
+    """Somebody has broken the lock. End the work, and then release the hold."""
+
+
 class OutcomeUnknown(Error):
-    """The request may have taken effect: a message may still arrive. A lock is not held."""
+    """The request may have taken effect: a message may still arrive, or a hold may exist until it expires."""
 
 
 class NoAgent(OutcomeUnknown):

@@ -5,18 +5,30 @@ import inspect
 import weakref
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
 from typing import TypeVar
 
 import grpc
 
-from . import _api
+from . import _api, _holds
 from ._errors import LockLost
+from ._holds import Hold, Holder
 from ._interrupt import REPEAT
-from ._lock import Lock, Session, lock_request
+from ._lock import Lock, Session, lock_request, patience
 from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
-__all__ = ["Stream", "deliveries", "lock", "publish", "send", "subscribe"]
+__all__ = [
+    "Stream",
+    "acquire",
+    "break_lock",
+    "deliveries",
+    "lock",
+    "publish",
+    "release",
+    "renew",
+    "send",
+    "subscribe",
+]
 
 T = TypeVar("T")
 
@@ -43,6 +55,51 @@ def lock(
         )
     request = lock_request(name, timeout, shared, permits, ttl, note)
     return _LockContextManager(Session(request, timeout, agent), on_lost)
+
+
+async def acquire(
+    name: str,
+    *,
+    ttl: float,
+    timeout: float | None = None,
+    shared: bool = False,
+    permits: int | None = None,
+    note: str | None = None,
+    agent: _api.Address | None = None,
+) -> Hold:
+    """Acquires a lock as a detached hold, which outlives this process and expires after `ttl` seconds.
+
+    Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
+    those of `lock`.
+    """
+    request = _holds.detach_request(lock_request(name, timeout, shared, permits, ttl, note), agent)
+    return _holds.to_hold(await _ask("Detach", request, patience(timeout), agent, _holds.explained))
+
+
+async def renew(
+    name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
+) -> Hold:
+    """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
+    request = _holds.hold_request(name, hold)
+    return _holds.to_hold(await _ask("Renew", request, timeout, agent, _holds.explained))
+
+
+async def release(
+    name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
+) -> None:
+    """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
+    await _ask("Release", _holds.hold_request(name, hold), timeout, agent, _holds.explained)
+
+
+async def break_lock(
+    name: str, *, by: str | None = None, timeout: float | None = None, agent: _api.Address | None = None
+) -> list[Holder]:
+    """Tells all holders of a lock to stop, and returns them. They learn `by`, by default the user's name.
+
+    The lock is free once they have released it, or once their deadlines have passed.
+    """
+    request = _holds.break_request(name, by)
+    return _holds.to_holders(name, await _ask("Break", request, timeout, agent, _holds.explained))
 
 
 async def publish(
@@ -195,13 +252,17 @@ async def _completion(future: Future[T]) -> None:
 
 
 async def _ask(
-    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
+    method: str,
+    fields: dict[str, object],
+    timeout: float | None,
+    agent: _api.Address | None,
+    explained: Callable[[str], AbstractContextManager[None]] = _api.explained,
 ) -> _api.Proto:
     address = _api.address_of(agent)
     call = _api.start(_api.shared_channel(address), method, fields, timeout)
     try:
         await _completion(call)
-        with _api.explained(address):
+        with explained(address):
             return call.result()
     finally:
         call.cancel()
