@@ -65,13 +65,20 @@ class Process(subprocess.Popen[str]):
 class Agent(Process):
     """An agent that is in its group."""
 
-    def __init__(self, name: str, address: str, *flags: str) -> None:
-        super().__init__(PROGRAM, "agent", "--name", name, "--listen", address, *flags)
+    def __init__(self, name: str, address: str, *flags: str, program: Path = PROGRAM) -> None:
+        super().__init__(program, "agent", "--name", name, "--listen", address, *flags)
+        self.name = name
+        self.flags = flags
         self.address = address
         with ExitStack() as on_failure:
             on_failure.callback(self.kill)
             self.wait_for("in the group")
             on_failure.pop_all()
+
+    def successor(self) -> "Agent":
+        """Waits until this agent has ended, and starts it again."""
+        self.wait()
+        return Agent(self.name, self.address, *self.flags)
 
 
 @contextmanager

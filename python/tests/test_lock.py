@@ -2,11 +2,12 @@
 
 import asyncio
 import queue
+import re
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import pytest
 
@@ -21,6 +22,13 @@ def agent(monkeypatch: pytest.MonkeyPatch) -> Iterator[Agent]:
     with group(2) as (_, agent):
         monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
         yield agent
+
+
+@pytest.fixture
+def leave(agent: Agent) -> Iterator[Callable[[], object]]:
+    """Tells the default agent to leave, which ends its locks. The function does not wait for that."""
+    with ExitStack() as stack:
+        yield lambda: stack.enter_context(Process(PROGRAM, "leave", ROUNDELAY_AGENT=agent.address))
 
 
 def test_lock_excludes_others_until_its_block_ends(other: str) -> None:
@@ -50,6 +58,10 @@ def test_bad_requests_are_explained() -> None:
         roundelay.lock("nightly", timeout=-1)
     with pytest.raises(ValueError, match="permits"):
         roundelay.lock("nightly", permits=0)
+    with pytest.raises(ValueError, match="ttl"):
+        roundelay.lock("nightly", ttl=0)
+    with pytest.raises(roundelay.Refused, match="note"), roundelay.lock("nightly", note="two\nlines"):
+        pass
 
 
 def test_draining_agent_grants_nested_locks(agent: Agent) -> None:
@@ -65,10 +77,10 @@ def test_draining_agent_grants_nested_locks(agent: Agent) -> None:
     assert agent.wait() == 0
 
 
-def test_loss_interrupts_a_block_that_catches_exceptions(agent: Agent) -> None:
+def test_loss_interrupts_a_block_that_catches_exceptions(leave: Callable[[], object]) -> None:
     def work() -> None:
         with suppress(BaseException):
-            agent.terminate()
+            leave()
             time.sleep(600)
         while True:
             with suppress(Exception):
@@ -78,11 +90,11 @@ def test_loss_interrupts_a_block_that_catches_exceptions(agent: Agent) -> None:
         work()
 
 
-def test_inner_block_cannot_hide_the_outer_loss(agent: Agent) -> None:
+def test_inner_block_cannot_hide_the_outer_loss(leave: Callable[[], object]) -> None:
     def work() -> None:
         with suppress(roundelay.LockLost), roundelay.lock("inner"):
             try:
-                agent.kill()
+                leave()
                 time.sleep(600)
             finally:
                 time.sleep(0.1)
@@ -92,18 +104,19 @@ def test_inner_block_cannot_hide_the_outer_loss(agent: Agent) -> None:
         work()
 
 
-def test_callback_replaces_the_interruption(agent: Agent) -> None:
+def test_callback_replaces_the_interruption(other: str) -> None:
     losses: queue.Queue[roundelay.LockLost] = queue.Queue()
     with suppress(roundelay.LockLost), roundelay.lock("nightly", on_lost=losses.put) as lock:
-        agent.kill()
-        seen = str(losses.get()), lock.held
-    assert seen == ("lost the lock nightly: the connection to the agent has ended", False)
+        roundelay.break_lock("nightly", by="alice", agent=other)
+        loss, held = losses.get(), lock.held
+    assert re.match("lost the lock nightly: .*alice", str(loss))
+    assert not held
 
 
-def test_other_threads_learn_of_the_loss(agent: Agent) -> None:
+def test_other_threads_learn_of_the_loss(other: str) -> None:
     def work() -> None:
         with roundelay.lock("nightly") as lock:
-            agent.kill()
+            roundelay.break_lock("nightly", agent=other)
             while lock.held:
                 time.sleep(0.01)
 
@@ -111,10 +124,10 @@ def test_other_threads_learn_of_the_loss(agent: Agent) -> None:
         pool.submit(work).result()
 
 
-def test_loss_cancels_an_async_block(agent: Agent) -> None:
+def test_loss_cancels_an_async_block(leave: Callable[[], object]) -> None:
     async def work() -> None:
         async with aio.lock("outer"), aio.lock("inner"):
-            agent.kill()
+            leave()
             with suppress(asyncio.CancelledError):
                 await asyncio.sleep(600)
             await asyncio.sleep(600)

@@ -65,16 +65,19 @@ def test_sample_keeps_its_lock_beyond_one_lease(sample: Command) -> None:
 
 @pytest.mark.parametrize(
     "fault",
-    ["hangs", *(pytest.param(name, marks=pytest.mark.slow) for name in ("dies", "leaves", "is cut off"))],
+    ["hangs", *(pytest.param(name, marks=pytest.mark.slow) for name in ("dies", "stops", "is cut off"))],
 )
-def test_sample_stops_within_its_lease(sample: Command, fault: str) -> None:
+def test_sample_stops_before_its_deadline(sample: Command, fault: str) -> None:
     with (
         group(2, LEASE) as (first, agent),
         Process(*sample, "1000", PYTHONPATH=SOURCE, ROUNDELAY_AGENT=agent.address) as program,
     ):
         program.wait_for("saved part")
         victim = first if fault == "is cut off" else agent
-        victim.send_signal({"dies": signal.SIGKILL, "leaves": signal.SIGTERM}.get(fault, signal.SIGSTOP))
+        victim.send_signal({"dies": signal.SIGKILL, "stops": signal.SIGTERM}.get(fault, signal.SIGSTOP))
+
+        # Only the Python client asks for a hold, which lasts for two leases.
+        limit = 2 * LEASE if sample[0] == sys.executable else LEASE
         # Parts are counted, because a busy machine may delay this test after the sample has stopped.
-        assert len(list(program.stdout)) * PART < LEASE
+        assert len(list(program.stdout)) * PART < limit
         assert program.wait() == LOST

@@ -1,0 +1,192 @@
+"""Locks that outlive their agent, and detached holds."""
+
+import asyncio
+import os
+import signal
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import grpc
+import pytest
+
+import roundelay
+from processes import PROGRAM, ROOT, Agent, group, reserved, run
+from roundelay import _api, aio
+
+#: Seconds. Even an overloaded machine restarts an agent in this time.
+LONG = 120
+SIGNALS = pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGKILL], ids=lambda stop: stop.name)
+
+
+@pytest.fixture
+def trio(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Agent]]:
+    """A group that keeps its majority without the last agent, which is the default one."""
+    with group(3, lease=5) as agents:
+        monkeypatch.setenv("ROUNDELAY_AGENT", agents[-1].address)
+        yield agents
+
+
+def is_free(name: str, agent: str, timeout: float = 0) -> bool:
+    with suppress(roundelay.LockBusy), roundelay.lock(name, timeout=timeout, agent=agent):
+        return True
+    return False
+
+
+def await_event(call: _api.Call, kind: str) -> _api.Proto:
+    return next(getattr(event, kind) for event in call if event.HasField(kind))
+
+
+@SIGNALS
+def test_lock_survives_a_restart_of_its_agent(trio: list[Agent], stop: signal.Signals) -> None:
+    other, _, agent = trio
+    with ExitStack() as stack:
+        with roundelay.lock("plain") as plain, roundelay.lock("long", ttl=LONG) as long:
+            # Without a ttl, a lock becomes a hold a moment after its grant.
+            with _api.connect(agent.address) as channel:
+                while _api.start(channel, "Status", {}).result().holds.count < 2:
+                    time.sleep(0.05)
+            time.sleep(0.2)
+            deadline = plain._deadline
+
+            agent.send_signal(stop)
+            stack.enter_context(agent.successor())
+            while plain._deadline < deadline + 2:
+                time.sleep(0.05)
+            assert plain.held
+            assert long.held
+            assert not is_free("plain", other.address)
+            assert not is_free("long", other.address)
+
+        assert is_free("plain", other.address)
+        assert is_free("long", other.address)
+
+
+def test_end_of_a_block_waits_for_the_agent(trio: list[Agent]) -> None:
+    other, _, agent = trio
+
+    async def work() -> Agent:
+        async with aio.lock("nightly", ttl=LONG):
+            agent.kill()
+            agent.wait()
+            restart = asyncio.create_task(asyncio.to_thread(agent.successor))
+        return await restart
+
+    with asyncio.run(work()):
+        assert is_free("nightly", other.address, LONG / 2)
+
+
+def test_work_stops_if_the_agent_does_not_return(trio: list[Agent]) -> None:
+    other, _, agent = trio
+
+    def work() -> None:
+        # The end of this block must not keep the outer one from ending.
+        with roundelay.lock("inner", ttl=LONG):
+            agent.kill()
+            agent.wait()
+        time.sleep(600)
+
+    def take_over() -> float:
+        with roundelay.lock("nightly", agent=other.address):
+            return time.monotonic()
+
+    with ThreadPoolExecutor() as pool:
+        with (  # noqa: PT012
+            pytest.raises(roundelay.LockLost, match="nightly: the agent did not return in time"),
+            roundelay.lock("nightly", ttl=4),
+        ):
+            taken = pool.submit(take_over)
+            work()
+        assert time.monotonic() < taken.result()
+
+
+@SIGNALS
+def test_job_of_a_grpc_client_is_recorded_after_a_restart(trio: list[Agent], stop: signal.Signals) -> None:
+    other, _, agent = trio
+    request = {"lock": "nightly", "job": {"period_ms": 3_600_000}, "hold": True, "ttl_ms": LONG * 1000}
+    with _api.connect(agent.address, *_api.QUICK_RECONNECT) as channel:
+        first = _api.start(channel, "Lock", request)
+        hold = await_event(first, "held").hold
+        fence = await_event(first, "granted").fence
+        agent.send_signal(stop)
+
+        with agent.successor():
+            while True:
+                call = _api.start(channel, "Lock", request | {"resume": hold}, wait_for_agent=True)
+                with suppress(grpc.RpcError):
+                    ticket = await_event(call, "granted").ticket
+                    break
+                assert _api.is_transient(call), call.details()
+                time.sleep(0.05)
+            _api.start(channel, "Unlock", {"ticket": ticket, "exit_code": 0}).result()
+
+    with _api.connect(other.address) as channel:
+        skipped = await_event(_api.start(channel, "Lock", request), "skipped")
+    assert (skipped.machine, skipped.fence) == ("web3", fence)
+
+
+def test_detached_hold_is_renewed_and_released_elsewhere(other: str) -> None:
+    hold = roundelay.acquire("deploy", ttl=LONG, note="release 2.1")
+    assert (hold.name, hold.slot, hold.ttl) == ("deploy", None, LONG)
+    assert 0 < hold.valid_for <= LONG
+    assert "release 2.1" in run(PROGRAM, "locks")
+    with pytest.raises(roundelay.LockBusy):
+        roundelay.acquire("deploy", ttl=LONG, timeout=0, agent=other)
+
+    for step in (roundelay.renew, roundelay.release):
+        with pytest.raises(roundelay.NotHeld):
+            step("another lock", hold.id)
+        with pytest.raises(roundelay.Refused, match="16 hexadecimal digits"):
+            step("deploy", "")
+        with pytest.raises(TypeError, match=r"Hold\.id"):
+            step("deploy", hold)
+
+    assert roundelay.renew("deploy", hold.id, agent=other).fence == hold.fence
+    roundelay.release("deploy", hold.id, agent=other)
+    assert is_free("deploy", other)
+    for step in (roundelay.renew, roundelay.release):
+        with pytest.raises(roundelay.NotHeld):
+            step("deploy", hold.id)
+
+
+def test_broken_hold_blocks_its_lock_until_it_is_released(other: str) -> None:
+    async def main() -> None:
+        assert await aio.break_lock("printer") == []
+        hold = await aio.acquire("printer", ttl=LONG, permits=1, note="posters")
+        assert hold.slot == 0
+
+        holders = await aio.break_lock("printer", by="alice", agent=other)
+        assert holders == [roundelay.Holder("web1", hold.fence, "posters")]
+        with pytest.raises(roundelay.LockBroken, match="alice"):
+            await aio.renew("printer", hold.id)
+        with pytest.raises(roundelay.LockBusy):
+            await aio.acquire("printer", ttl=LONG, permits=1, timeout=0)
+
+        await aio.release("printer", hold.id)
+        async with aio.lock("printer", permits=1, timeout=0) as lock:
+            assert lock.fence > hold.fence
+
+    asyncio.run(main())
+
+
+def test_released_agent_grants_only_ordinary_locks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    program = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "before/251e7268/roundelay")
+    if not program.exists():
+        pytest.skip("`make before` builds the released program")
+
+    with (
+        reserved(1) as (address,),
+        Agent("old1", address, f"--data-dir={tmp_path}", program=program) as agent,
+    ):
+        monkeypatch.setenv("ROUNDELAY_AGENT", address)
+        for options in ({"ttl": LONG}, {"note": "backup"}):
+            with pytest.raises(roundelay.Refused, match=r"old1 .* upgrade"), roundelay.lock("a", **options):
+                pass
+        with pytest.raises(roundelay.Refused, match="without holds"):
+            roundelay.acquire("a", ttl=LONG)
+
+        with pytest.raises(roundelay.LockLost, match="connection"), roundelay.lock("a"):  # noqa: PT012
+            agent.kill()
+            time.sleep(600)
