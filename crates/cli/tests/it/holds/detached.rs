@@ -64,3 +64,20 @@ fn long_holds_need_data_directories() {
     group.run(0, "lock deploy --ttl 1h -- echo ran").is_refused("web2");
     group.ok(0, "lock deploy --ttl 10s -- true");
 }
+
+#[test]
+fn request_waits_across_a_restart() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let mut holder = group.hold(0, "deploy");
+    let mut waiter = group.spawn(1, "lock deploy --ttl 1h --detach");
+    group.wait_output(0, "locks", "1 waiting");
+
+    group[1].stop();
+    waiter.wait_stderr("trying again when it is back");
+    group.observe(1);
+    holder.release();
+
+    let id = waiter.finish().ok();
+    assert_eq!(holders(&group, 0, "deploy")[0]["detached"], id.trim());
+}
