@@ -107,6 +107,7 @@ impl Holds {
     fn confirmation(&self, number: u64, changes: &[Change]) -> Body {
         let refused = changes.iter().filter_map(|change| match change {
             Change::Take(hold) if !self.table.contains(hold.id) => Some(hold.id),
+            Change::Break { ids, .. } => ids.iter().copied().find(|id| !self.table.contains(*id)),
             _ => None,
         });
 

@@ -66,7 +66,7 @@ pub(super) enum Request {
 pub(super) struct Batch {
     pub(super) exchange: Exchange,
     requests: BTreeMap<Ticket, Request>,
-    /// The new holds that some member has no room for.
+    /// The holds that some member lacks, although it was asked to add or to break them.
     refused: BTreeSet<HoldId>,
     without_disk: Option<Name>,
     /// The largest number of holds at a member.
@@ -243,11 +243,14 @@ impl Holds {
                 Ok(Some(Change::Close(*id)))
             }
             Request::Break { lock, by, broken } => {
-                let live = self.table.of_lock(lock).filter(|hold| hold.state != State::Closed);
-                *broken = live.cloned().collect();
+                // A repetition must neither report its own break as an earlier one, nor stop the next holder.
+                if broken.is_empty() {
+                    let live = self.table.of_lock(lock).filter(|hold| hold.state != State::Closed);
+                    broken.extend(live.cloned());
+                }
 
-                let ids = broken.iter().map(|hold| hold.id).collect();
-                Ok(Some(Change::Break { ids, by: by.clone() }))
+                let ids = broken.iter().map(|hold| hold.id).filter(|id| self.table.contains(*id));
+                Ok(Some(Change::Break { ids: ids.collect(), by: by.clone() }))
             }
             Request::Switch { is_on } => self.prepare_switch(*is_on).map(Some),
         }
@@ -280,6 +283,12 @@ impl Holds {
                 }
                 Request::Release { was_live: true, .. } => answer(ticket, Answer::Released, cx),
                 Request::Release { .. } => answer(ticket, Answer::Refused(Refusal::Unknown), cx),
+                // The break has overtaken a take on the way to some member, which could revive the hold.
+                Request::Break { ref broken, .. }
+                    if broken.iter().any(|hold| batch.refused.contains(&hold.id)) =>
+                {
+                    self.requests.waiting.insert(ticket, request);
+                }
                 Request::Break { broken, .. } => answer(ticket, Answer::Broken(broken), cx),
                 Request::Switch { .. } => {
                     answer(ticket, Answer::Switched { remaining: batch.holds }, cx);

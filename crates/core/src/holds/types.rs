@@ -38,7 +38,7 @@ pub enum Body {
     Changed {
         /// The number of the exchange.
         number: u64,
-        /// The new holds that the member has no room for.
+        /// The new holds that the member has no room for, and for each break a hold that it does not have.
         refused: Vec<HoldId>,
         /// Whether the member keeps its holds across a restart.
         has_disk: bool,
