@@ -4,6 +4,7 @@ mod branches;
 mod durable;
 mod endings;
 mod force;
+mod holds;
 mod impossible;
 mod invariants;
 mod joiners;
