@@ -51,12 +51,15 @@ const fn goal(name: &'static str, source: &'static str) -> Goal {
 pub(crate) const EMPTIED: Goal = goal("buffers_emptied", "crates/core/src/protocol.rs, 6: bounded");
 const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.md, bootstrap");
 const BOOTSTRAPPED: Goal = goal("group_founded", "docs/protocols/token-ring.md, bootstrap");
-const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
+pub(crate) const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
 const LEFT: Goal = goal("leave_done", "docs/protocols/token-ring.md, leaving");
 pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/protocols/views.md: branches");
 pub(crate) const GRANTED: Goal =
     goal("lock_granted", "docs/protocols/token-ring.md: bounded waiting");
 const RELEASED: Goal = goal("lock_released", "docs/protocols/token-ring.md: bounded waiting");
+pub(crate) const HOLD_ANSWERED: Goal = goal("hold_answered", "docs/protocols/holds.md: progress");
+pub(crate) const HOLDS_END: Goal = goal("holds_end", "docs/protocols/holds.md: progress");
+pub(crate) const HOLDS_RETURN: Goal = goal("holds_return", "docs/protocols/holds.md: L14");
 const SENT: Goal = goal("send_answered", "docs/protocols/multicast.md: validity");
 const DELIVERED: Goal = goal("all_delivered", "docs/protocols/multicast.md: uniform agreement");
 const PUBLISHED: Goal = goal("publish_answered", "docs/protocols/gossip.md: everybody");

@@ -48,6 +48,8 @@ mod view_synchrony;
 mod views;
 mod whole_snapshots;
 
+pub(crate) use exclusion::may_share;
+
 use crate::{sim::Step, system::SystemUnderTest};
 use roundelay_core::{
     gossip::Origin,

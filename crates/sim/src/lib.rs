@@ -4,7 +4,7 @@
 //!   to each message.
 //! * [`fault`] lists the kinds of faults, and counts them.
 //! * [`scenario`] draws a group, its faults and its workload from a seed. [`work`] simulates the
-//!   applications.
+//!   applications, and `clients` the machines that use holds.
 //! * [`invariant`] has the safety properties, which are checked after every step. [`goal`] has the
 //!   liveness properties, which must hold once the faults are over. `limits` has the bounds of a
 //!   node's memory.
@@ -22,6 +22,7 @@
 #![warn(missing_docs)]
 
 mod attempt;
+mod clients;
 mod cron;
 pub mod dice;
 pub mod fault;

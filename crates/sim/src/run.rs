@@ -9,6 +9,7 @@ mod operator;
 mod outcome;
 
 use crate::{
+    clients::Clients,
     dice::{Dice, ms},
     fault::Fault,
     goal::{EMPTIED, Goals, Unmet, is_background},
@@ -60,10 +61,17 @@ pub fn run<P: SystemUnderTest>(
     run.advance(run.sim.now() + QUIET)?;
     run.expect_nothing_left()?;
     run.expect_one_copy_each()?;
-    let has_operator = scenario.has_operator() && !run.stuck;
-    if has_operator && !Operator::new(scenario, &mut run.sim, run.watch).run()? {
-        run.goals.counts.stuck += 1;
+
+    if !run.stuck {
+        let operator = Operator::new(scenario, &mut run.sim, &mut run.clients, run.watch);
+        if scenario.has_operator() {
+            run.goals.counts.stuck += u64::from(!operator.run()?);
+        } else if scenario.fault_plan.drills {
+            operator.drill()?;
+        }
     }
+
+    run.goals.counts.add(run.clients.counts());
     Ok(Report {
         hash: run.sim.trace_hash(),
         steps: run.sim.steps(),
@@ -97,6 +105,7 @@ struct Run<'a, P: SystemUnderTest> {
     invariants: Invariants,
     goals: Goals,
     applications: BTreeMap<NodeId, Application>,
+    clients: Clients<'a>,
     instances: BTreeMap<NodeId, Instance>,
     /// Nodes that have restarted.
     restarted: BTreeSet<NodeId>,
@@ -166,6 +175,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             invariants: Invariants::new(scenario.ring.clone(), scenario.turn()),
             goals: Goals::default(),
             applications: scenario.nodes.iter().map(application).collect(),
+            clients: Clients::new(scenario),
             instances: scenario.nodes.iter().map(|node| (node.id(), node.who())).collect(),
             restarted: BTreeSet::new(),
             controls: Queue::new(),
@@ -244,8 +254,10 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     fn reach_goals(&mut self) -> Result<Duration, Failure> {
         loop {
             let now = self.sim.now();
+            self.planned_until = self.planned_until.max(self.clients.busy_until());
             if now >= self.planned_until {
                 let mut unmet = self.goals.unmet(self.scenario, &self.running());
+                unmet.extend(self.clients.unmet(&self.sim));
                 if unmet.is_empty() {
                     unmet = self.unmet_members();
                 }
@@ -302,7 +314,11 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     /// Processes all steps up to `limit`, and the planned events between them.
     fn advance(&mut self, limit: Time) -> Result<(), Failure> {
         loop {
-            while self.step(self.controls.next_time().map_or(limit, |next| next.min(limit)))? {}
+            let next = self.controls.next_time().map_or(limit, |next| next.min(limit));
+            if self.step(self.clients.next_time(next))? || self.clients.act(&mut self.sim)? {
+                continue;
+            }
+
             let Some((.., control)) = self.controls.pop(limit) else { return Ok(()) };
             self.apply(control);
         }
@@ -318,6 +334,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             .check(who, &step)
             .and_then(|()| self.meter.measure(self.scenario, &step))
             .map_err(|violation| Failure::Violation { violation, name: name() })?;
+        self.clients.observe(&step)?;
         self.goals.see(who, Seen::Input(&step.input));
         for seen in step.effects.iter().filter_map(Seen::of) {
             self.goals.see(who, seen);

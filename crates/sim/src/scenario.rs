@@ -5,6 +5,7 @@
 
 mod drawing;
 mod fault_plan;
+mod holds;
 mod instances;
 mod part;
 mod settings;
@@ -14,6 +15,8 @@ mod workload;
 pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
+pub use holds::HoldTask;
+pub(crate) use holds::{Habit, HoldAction, Usage};
 pub use instances::set_instance;
 pub(crate) use part::Kind;
 pub use part::{ScenarioPart, Unknown};
@@ -56,6 +59,8 @@ pub struct Scenario {
     pub joined: bool,
     /// The pairs of gossip neighbours, as indices into `nodes`. They connect all nodes.
     pub edges: Vec<(usize, usize)>,
+    /// The work of the machines that use holds.
+    pub holds: Vec<HoldTask>,
     /// The faults of the network and the machines.
     pub fault_plan: FaultPlan,
     /// The timing of the simulator.

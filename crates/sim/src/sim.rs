@@ -50,6 +50,8 @@ pub struct Settings {
     pub mutation: Option<Mutation>,
     /// The rule of holds that all nodes leave out.
     pub hold_mutation: Option<holds::Mutation>,
+    /// Whether clients leave out L4, and count the time to live of a hold from the answer.
+    pub counts_from_answer: bool,
 }
 
 impl Default for Settings {
@@ -61,6 +63,7 @@ impl Default for Settings {
             save_max: Duration::from_millis(5),
             mutation: None,
             hold_mutation: None,
+            counts_from_answer: false,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! Some properties do not depend on a single rule: `effects.rs` violates them from outside the node.
 
 mod effects;
+mod holds;
 mod table;
 
 use roundelay_core::mutation::Mutation;

@@ -45,6 +45,7 @@ fn force_and_backups_each_split_the_group() {
     for forces in [true, false] {
         let mut scenarios = (0..300).filter_map(|seed| scenario(seed, forces, !forces));
         assert!(scenarios.any(|mut scenario| {
+            scenario.holds.clear();
             scenario.settings.mutation = Some(Mutation::NobodyGivesWay);
             attempt(&scenario, &mut |_| ()).is_err_and(|it| it.property() == "branches_reunite")
         }));

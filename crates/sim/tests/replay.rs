@@ -25,6 +25,7 @@ use std::iter;
 fn record(mut scenario: Scenario, change: Change) -> Recorded {
     // A replay rightly reports the two holders of a group that an operator has split.
     (scenario.fault_plan.forces, scenario.fault_plan.restores) = (false, false);
+    scenario.fault_plan.drills = false;
     scenario.fault_plan.duplication = 0;
     // The invariants compare the guards of different nodes by the start times in the recordings.
     // These are equal here, so the clocks must start together and be exact.

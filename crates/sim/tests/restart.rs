@@ -30,7 +30,7 @@ fn crash_loop(seed: u64) -> Option<Scenario> {
         return None;
     }
     let faults = "skew,lateness,bandwidth,loss,duplication,straggling,bursts,blackout,partition,jam,\
-                  slowness,pause,outage,power,force,restore";
+                  slowness,pause,outage,power,force,restore,drill,hold";
     scenario = scenario.without(&scenario.find(faults).expect("these are all faults"));
     scenario.fault_time = FAULT_TIME;
     let restarted = scenario.nodes[2].id();
@@ -105,6 +105,7 @@ fn rolling_restart(seed: u64) -> Option<Scenario> {
         return None;
     }
     scenario = scenario.with_joined_links();
+    scenario.holds.clear();
     (scenario.fault_plan, scenario.fault_time) = (FaultPlan::default(), LEAVE * 2);
     for node in &mut scenario.nodes {
         node.plan.from_start.retain(|(_, task)| *task == Task::Start);

@@ -13,6 +13,16 @@ pub struct Counts {
     pub cancelled: u64,
     /// Hops of circulating tokens.
     pub hops: u64,
+    /// Holds that clients have taken.
+    pub holds: u64,
+    /// Renewals that have extended a hold.
+    pub renewals: u64,
+    /// Holds that were broken.
+    pub broken: u64,
+    /// Holds that have become ordinary guards again.
+    pub returned: u64,
+    /// Failures that healthy holders have outlasted.
+    pub outlasted: u64,
     /// Delivered messages, over all members.
     pub deliveries: u64,
     /// Received rumors, over all nodes.
@@ -43,6 +53,11 @@ impl Counts {
         self.busy += other.busy;
         self.cancelled += other.cancelled;
         self.hops += other.hops;
+        self.holds += other.holds;
+        self.renewals += other.renewals;
+        self.broken += other.broken;
+        self.returned += other.returned;
+        self.outlasted += other.outlasted;
         self.deliveries += other.deliveries;
         self.rumors += other.rumors;
         self.leaves += other.leaves;

@@ -1,7 +1,7 @@
 //! Answers: every request gets at most one answer, and no answer comes without a request.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
-use roundelay_core::{gossip, multicast, protocol::Input, stack, tokenring};
+use roundelay_core::{gossip, holds, multicast, protocol::Input, stack, tokenring};
 use std::collections::BTreeMap;
 
 /// Each ticket gets one answer. A lock is granted or refused; after a grant, it is released or lost
@@ -15,6 +15,7 @@ pub(super) struct Answers {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Request {
     Lock(u64),
+    Holds(u64),
     Order(u64),
     Gossip(u64),
 }
@@ -50,11 +51,18 @@ impl Invariant for Answers {
 }
 
 fn request(command: &stack::Command) -> Option<Request> {
+    use holds::Command::{Break, Release, Renew, Return, Switch, Take};
     use tokenring::Command::{Lock, Relock};
     Some(match *command {
-        stack::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. }) => {
-            Request::Lock(ticket)
-        }
+        stack::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. })
+        | stack::Command::Holds(Return { ticket, .. }) => Request::Lock(ticket),
+        stack::Command::Holds(
+            Take { ticket, .. }
+            | Renew { ticket, .. }
+            | Release { ticket, .. }
+            | Break { ticket, .. }
+            | Switch { ticket, .. },
+        ) => Request::Holds(ticket),
         stack::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),
         stack::Command::Gossip(gossip::Command::Publish { ticket, .. }) => Request::Gossip(ticket),
         _ => return None,
@@ -73,6 +81,9 @@ fn answer(event: &stack::Event) -> Option<(Request, Stage, Stage)> {
         // This answers an attempt to release a lock that is not held, not the request for it.
         stack::Event::Lock(E::Refused { reason: tokenring::Refusal::NotHeld, .. }) => return None,
         stack::Event::Lock(E::Refused { ticket, .. }) => (Request::Lock(ticket), Asked, Done),
+        stack::Event::Holds(holds::Event::Answered { ticket, .. }) => {
+            (Request::Holds(ticket), Asked, Done)
+        }
         stack::Event::Order(
             multicast::Event::Sent { ticket, .. } | multicast::Event::Refused { ticket, .. },
         ) => (Request::Order(ticket), Asked, Done),

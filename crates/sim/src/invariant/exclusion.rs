@@ -36,12 +36,16 @@ struct Guard {
 impl Guard {
     /// Whether the two guards must not be valid together.
     fn excludes(&self, other: &Self) -> bool {
-        let together = match (self.access, other.access) {
-            (Access::Shared, Access::Shared) => true,
-            (Access::Counted(a), Access::Counted(b)) => a == b && self.slot != other.slot,
-            _ => false,
-        };
-        self.lock == other.lock && !together
+        self.lock == other.lock && !may_share((self.access, self.slot), (other.access, other.slot))
+    }
+}
+
+/// Whether two clients may have one lock at the same time, each with its access and its permit.
+pub(crate) fn may_share(one: (Access, u16), other: (Access, u16)) -> bool {
+    match (one.0, other.0) {
+        (Access::Shared, Access::Shared) => true,
+        (Access::Counted(a), Access::Counted(b)) => a == b && one.1 != other.1,
+        _ => false,
     }
 }
 

@@ -147,6 +147,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let now = self.sim.now();
         self.crashing.remove(&node);
         self.end_links(node);
+        self.clients.on_end(node, now);
         self.goals.on_end(self.instances[&node]);
         for peer in self.scenario.others(node) {
             // A machine without power does not close its links, so the others notice later.

@@ -3,11 +3,15 @@
 //! The operator restarts machines, restores backups, and uses `force` wherever a node advises it,
 //! although the missing members are only cut off. That breaks the single chain of views on which
 //! the other invariants rely, so this part has checks of its own.
+//!
+//! Other runs end with a `drill`, in which the operator makes no such mistakes.
 
+mod drill;
 mod ledger;
 
 use super::Failure;
 use crate::{
+    clients::Clients,
     dice::Dice,
     fault::Fault,
     goal::{GRANTED, REUNITED},
@@ -40,9 +44,10 @@ const KEEP: Duration = Duration::from_millis(50);
 /// The name of the random stream. It is also larger than all tickets of the run so far.
 const STREAM: u64 = 0x6f70_6572_6174_6f72;
 
-pub(super) struct Operator<'a, P: SystemUnderTest> {
+pub(super) struct Operator<'a, 's, P: SystemUnderTest> {
     scenario: &'a Scenario,
     sim: &'a mut Simulator<P>,
+    clients: &'a mut Clients<'s>,
     watch: &'a mut dyn FnMut(&Step<'_, P>),
     dice: Dice,
     nodes: Vec<NodeId>,
@@ -61,16 +66,18 @@ pub(super) struct Operator<'a, P: SystemUnderTest> {
     ledger: Ledger,
 }
 
-impl<'a, P: SystemUnderTest> Operator<'a, P> {
+impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
     pub(super) fn new(
         scenario: &'a Scenario,
         sim: &'a mut Simulator<P>,
+        clients: &'a mut Clients<'s>,
         watch: &'a mut dyn FnMut(&Step<'_, P>),
     ) -> Self {
         Self {
             nodes: sim.running().map(|(node, _)| node).collect(),
             scenario,
             sim,
+            clients,
             watch,
             dice: Dice::new(scenario.seed ^ STREAM),
             island: Vec::new(),
@@ -92,11 +99,13 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         for _ in 0..self.dice.between(1, 3) {
             self.interfere()?;
         }
+        self.clients.dismiss(self.sim.now());
         self.cut_off(Vec::new());
         self.sim.heal();
         let is_whole = self.reunite()?;
         if is_whole {
             self.expect_larger_fences()?;
+            self.expect_no_holds()?;
         }
         Ok(is_whole)
     }
@@ -104,6 +113,9 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
     /// Takes backups, restarts some machines, and then acts during a partition.
     fn interfere(&mut self) -> Result<(), Failure> {
         self.backups.extend(self.nodes.iter().map(|node| (*node, self.sim.disk(*node).clone())));
+        if !self.scenario.holds.is_empty() {
+            self.add_clients(PAUSE_MAX * 3);
+        }
         let share = self.dice.pick(&[0, 300, 1000]);
         for node in self.nodes.clone() {
             if self.dice.chance(share) {
@@ -115,6 +127,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         island.truncate(1 + self.dice.index(self.nodes.len() - 1));
         self.cut_off(island.clone());
         self.work()?;
+        self.clients.expect_branches();
         if self.scenario.fault_plan.restores {
             let round = self.dice.index(self.backups.len() / self.nodes.len());
             let share = self.dice.pick(&[500, 1000]);
@@ -263,6 +276,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
 
     fn stop(&mut self, node: NodeId) {
         self.sim.stop(node);
+        self.clients.on_end(node, self.sim.now());
         for peer in self.neighbors(node) {
             self.sim.input(peer, Input::LinkDown(node));
         }
@@ -318,19 +332,29 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
 
     fn advance(&mut self, span: Duration) -> Result<(), Failure> {
         let until = self.sim.now() + span;
-        while let Some(step) = self.sim.step_until(until) {
+        loop {
+            let Some(step) = self.sim.step_until(self.clients.next_time(until)) else {
+                if self.clients.act(self.sim)? {
+                    continue;
+                }
+                return Ok(());
+            };
+
             (self.watch)(&step);
+            self.clients.observe(&step)?;
             let (node, events) = (step.node, step.events().cloned().collect::<Vec<_>>());
             for event in events {
                 self.on_event(node, event)?;
             }
         }
-        Ok(())
     }
 
     fn on_event(&mut self, node: NodeId, event: Event) -> Result<(), Failure> {
         let now = self.sim.now();
         match event {
+            Event::Lock(
+                tokenring::Event::Granted { ticket, .. } | tokenring::Event::Refused { ticket, .. },
+            ) if Clients::owns(ticket) => {}
             Event::Lock(tokenring::Event::Granted { lock, ticket, fence, .. }) => {
                 let name = self.scenario.name(node).into();
                 let checked = self.ledger.grant(node, fence, now);

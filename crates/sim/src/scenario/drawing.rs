@@ -80,13 +80,14 @@ impl Scenario {
             mode: shape.mode,
             joined: shape.joined,
             edges,
+            holds: Vec::new(),
             fault_plan,
             settings: settings::simulator(&mut dice),
             all_leave,
             fault_time,
             patience: Duration::from_mins(1),
         };
-        scenario.draw_operator().draw_joined_links()
+        scenario.draw_operator().draw_joined_links().draw_holds()
     }
 
     /// Lets gossip choose the links in some groups, as it does among agents. A run keeps its
@@ -152,7 +153,7 @@ fn draw_edges(dice: &mut Dice, size: usize) -> Vec<(usize, usize)> {
 }
 
 /// The largest allowed difference between two clocks: one is slow by 10 %, the other fast by 10 %.
-const SLOW_PPM_MAX: u64 = 181_818;
+pub(super) const SLOW_PPM_MAX: u64 = 181_818;
 
 fn draw_nodes(
     dice: &mut Dice,

@@ -35,6 +35,8 @@ pub struct FaultPlan {
     pub forces: bool,
     /// Whether an operator restores backups during partitions, at the end of the run.
     pub restores: bool,
+    /// Whether the run ends with one failure at a time, which healthy holders must outlast.
+    pub drills: bool,
 }
 
 /// An interrupted link, and the reports that its sender gets.

@@ -3,7 +3,7 @@
 //! Each fault and each task has a name, such as `loss`, `blackout:3` or `task:p2:7`. Names do not
 //! change when other parts are removed. So a command line can reproduce a reduced run.
 
-use super::Scenario;
+use super::{HoldAction, Scenario};
 use crate::work::Task;
 use core::{fmt, ops::RangeInclusive, time::Duration};
 use std::collections::BTreeSet;
@@ -39,6 +39,9 @@ pub(crate) enum Kind {
     PowerCut,
     Force,
     Restore,
+    Drill,
+    /// The tasks of the machines that use holds.
+    Hold,
     /// The tasks of the application on the node with this index.
     Task(usize),
 }
@@ -61,7 +64,7 @@ impl fmt::Display for Unknown {
 impl core::error::Error for Unknown {}
 
 impl Kind {
-    const FAULTS: [(Self, &str); 17] = [
+    const FAULTS: [(Self, &str); 19] = [
         (Self::Reordering, "reordering"),
         (Self::Skew, "skew"),
         (Self::Lateness, "lateness"),
@@ -79,6 +82,8 @@ impl Kind {
         (Self::PowerCut, "power"),
         (Self::Force, "force"),
         (Self::Restore, "restore"),
+        (Self::Drill, "drill"),
+        (Self::Hold, "hold"),
     ];
 
     /// Returns the kinds that this scenario can have.
@@ -122,6 +127,8 @@ impl Kind {
             Self::PowerCut => fault_plan.power_cuts.len(),
             Self::Force => usize::from(fault_plan.forces),
             Self::Restore => usize::from(fault_plan.restores),
+            Self::Drill => usize::from(fault_plan.drills),
+            Self::Hold => scenario.holds.len(),
             Self::Task(node) => scenario.nodes[node].plan.tasks().count(),
         }
     }
@@ -167,6 +174,7 @@ impl Scenario {
         }
         fault_plan.forces &= !gone(Kind::Force, 1);
         fault_plan.restores &= !gone(Kind::Restore, 1);
+        fault_plan.drills &= !gone(Kind::Drill, 1);
         retain(&mut fault_plan.blackouts, |number| !gone(Kind::Blackout, number));
         retain(&mut fault_plan.splits, |number| !gone(Kind::Partition, number));
         retain(&mut fault_plan.jams, |number| !gone(Kind::Jam, number));
@@ -174,6 +182,12 @@ impl Scenario {
         retain(&mut fault_plan.pauses, |number| !gone(Kind::Pause, number));
         retain(&mut fault_plan.outages, |number| !gone(Kind::Outage, number));
         retain(&mut fault_plan.power_cuts, |number| !gone(Kind::PowerCut, number));
+        retain(&mut scenario.holds, |number| !gone(Kind::Hold, number));
+        for task in scenario.holds.iter_mut().filter(|_| gone(Kind::Skew, 1)) {
+            if let HoldAction::Use(usage) = &mut task.action {
+                usage.clock.slow_ppm = 0;
+            }
+        }
         for (at, node) in scenario.nodes.iter_mut().enumerate() {
             if gone(Kind::Skew, 1) {
                 node.clock.slow_ppm = 0;

@@ -4,7 +4,8 @@ use super::{Span, Timestamp};
 use crate::{
     network::{Bursts, Jam, Path, Shape, Slowness},
     scenario::{
-        Blackout, Kind, NodePlan, Outage, Pause, PowerCut, Protocols, Scenario, ScenarioPart, Split,
+        Blackout, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut, Protocols,
+        Scenario, ScenarioPart, Split,
     },
     sim::CrashPoint,
     words::access_text,
@@ -190,6 +191,8 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
         Kind::Outage => outage(scenario, number),
         Kind::Force => "at the end, an operator uses force during partitions".into(),
         Kind::Restore => "at the end, an operator restores backups during partitions".into(),
+        Kind::Drill => "at the end, members fail one at a time while clients have holds".into(),
+        Kind::Hold => hold_task(&scenario.holds[number - 1]),
         Kind::PowerCut => power_cut(scenario, number),
         Kind::Task(node) => task(&scenario.nodes[node], number),
     }
@@ -263,6 +266,27 @@ fn task_text(task: &Task) -> String {
         Task::Leave => "leave".into(),
         Task::Nothing => "nothing".into(),
     }
+}
+
+fn hold_task(task: &HoldTask) -> String {
+    let text = match &task.action {
+        HoldAction::Break(lock) => format!("break {lock}"),
+        HoldAction::Switch(is_on) => format!("turn holds {}", if *is_on { "on" } else { "off" }),
+        HoldAction::Use(usage) => {
+            let end = match usage.habit {
+                Habit::Releases | Habit::Healthy => "release it",
+                Habit::Dies => "die",
+                Habit::Detaches => "detach, release it",
+            };
+            let (ttl, work) = (Span(usage.ttl), Span(usage.work));
+            format!(
+                "hold {}{} with a ttl of {ttl}, {end} after {work}",
+                usage.lock,
+                access_text(usage.access)
+            )
+        }
+    };
+    format!("group + {:<8} {text}", Span(task.at).to_string())
 }
 
 /// Counts the tasks of each kind.

@@ -36,7 +36,7 @@ use super::{
     shared::{Shared, digest},
 };
 use roundelay_core::{
-    bootstrap, change, detector,
+    bootstrap, change, detector, holds,
     id::{InstanceId, Name, NodeId},
     multicast,
     mutation::Mutation,
@@ -95,6 +95,7 @@ pub(crate) struct Setup {
     pub(crate) carries: fn(&Message) -> bool,
     /// The rule that all nodes leave out.
     pub(crate) mutation: Option<Mutation>,
+    pub(crate) hold_mutation: Option<holds::Mutation>,
     pub(crate) goals: Vec<Goal>,
 }
 
@@ -112,6 +113,7 @@ impl Setup {
             fires: |timer| !matches!(timer, Timer::Detector(_) | Timer::Change(_)),
             carries: |message| !matches!(message, Message::Detector(_)),
             mutation: None,
+            hold_mutation: None,
             goals: Vec::new(),
         }
     }
@@ -281,6 +283,9 @@ impl SmallGroup {
         }
         let mut next = State { invariants, violation, ..state.clone() };
         next.members[node] = outcome.member.clone();
+        if next.violation.is_none() {
+            next.violation = super::holds::violation(&next).map(Arc::new);
+        }
         if !packets.is_empty() {
             packets.extend(state.network.iter().cloned());
             packets.sort_unstable_by_key(Shared::digest);

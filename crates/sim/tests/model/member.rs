@@ -3,12 +3,13 @@
 use super::adapter::{NOW, Setup};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
-    bootstrap, multicast,
+    bootstrap, holds, multicast,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     stack::{self, Stack, Timer},
     tokenring::{self, LockName, Ticket},
     view::Record,
 };
+use roundelay_sim::SystemUnderTest;
 use std::collections::BTreeSet;
 
 /// One node with the state of its driver and its application.
@@ -42,6 +43,8 @@ pub(crate) struct Counts {
     pub(crate) released: u8,
     /// The number of refused or cancelled requests.
     pub(crate) refused: u8,
+    /// The view in which a take has succeeded, or 0.
+    pub(crate) taken_in: u8,
     pub(crate) delivered: u8,
     pub(crate) sent: u8,
     /// Whether the node has left gracefully.
@@ -68,6 +71,9 @@ impl Member {
     pub(crate) fn handle(&mut self, input: InputOf<Stack>, setup: &Setup) -> Vec<EffectOf<Stack>> {
         if let Input::Timer(timer) = &input {
             self.timers.remove(timer);
+        }
+        if let (Input::Start(_), Some(mutation)) = (&input, setup.hold_mutation) {
+            SystemUnderTest::omit(&mut self.machine, mutation);
         }
         // Random numbers depend only on the state.
         let mut rng = Rng::seed_from_u64(self.machine.id().raw() ^ self.draws);
@@ -107,10 +113,16 @@ impl Member {
                 counts.released += 1;
                 self.held.retain(|held| *held != (lock.clone(), *ticket));
             }
+            stack::Event::Lock(tokenring::Event::Lost { lock, ticket, .. }) => {
+                self.held.retain(|held| *held != (lock.clone(), *ticket));
+            }
             stack::Event::Lock(tokenring::Event::Refused { .. })
             | stack::Event::Order(multicast::Event::Refused { .. }) => counts.refused += 1,
             stack::Event::Order(multicast::Event::Delivered(_)) => counts.delivered += 1,
             stack::Event::Order(multicast::Event::Sent { .. }) => counts.sent += 1,
+            stack::Event::Holds(holds::Event::Answered {
+                answer: holds::Answer::Taken(_), ..
+            }) => counts.taken_in = counts.views,
             stack::Event::LeaveDone => counts.left = true,
             _ => {}
         }

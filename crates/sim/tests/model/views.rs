@@ -14,7 +14,8 @@ use roundelay_core::{
     tokenring::Mode,
 };
 
-const SECOND_VIEW: Goal = ("view 2 is in use", |_, state| state.counts().any(|it| it.views == 2));
+pub(crate) const SECOND_VIEW: Goal =
+    ("view 2 is in use", |_, state| state.counts().any(|it| it.views == 2));
 
 const RESTARTED_ACCEPTS: Goal = ("a restarted member has accepted the next view", |_, state| {
     state.members.iter().filter(|member| member.restarts > 0).any(|member| {

@@ -1,0 +1,204 @@
+//! Exclusion across holds and ordinary guards.
+//!
+//! Only a client knows how long it relies on its hold, so this check cannot be made from the steps of the nodes alone.
+
+use crate::invariant::may_share;
+use roundelay_core::{
+    holds::HoldId,
+    id::NodeId,
+    time::Time,
+    tokenring::{Access, LockName, Ticket},
+};
+use std::collections::BTreeMap;
+
+/// No hold is valid at the same true time as a hold or a guard that excludes it, nor after such a grant with a larger
+/// fence. No renewal succeeds that was sent after a break or a release had succeeded.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    guards: Vec<Guard>,
+    /// The hold of each client, and its deadline in true time.
+    holds: BTreeMap<usize, (Claim, Time)>,
+    /// All grants so far.
+    grants: Vec<Claim>,
+    /// When each hold was reported as broken or released.
+    retired: BTreeMap<HoldId, Time>,
+    /// Whether the group may have branches, which do not exclude each other (V12).
+    pub(super) has_branches: bool,
+}
+
+/// The right to use a lock.
+#[derive(Clone, Debug)]
+pub(super) struct Claim {
+    /// The client, unless the claim belongs to the application of a node.
+    pub(super) client: Option<usize>,
+    pub(super) lock: LockName,
+    pub(super) access: Access,
+    pub(super) slot: u16,
+    pub(super) fence: u64,
+}
+
+#[derive(Debug)]
+struct Guard {
+    /// The node, as long as the instance of the grant runs.
+    node: Option<NodeId>,
+    ticket: Ticket,
+    claim: Claim,
+    /// The end of the lease in true time.
+    until: Time,
+}
+
+/// The result of a check. An error describes the violation.
+pub(super) type Checked = Result<(), String>;
+
+impl Claim {
+    /// A client may have a guard beside its own hold.
+    fn excludes(&self, other: &Self) -> bool {
+        let is_own = self.client.is_some() && self.client == other.client;
+        let shares = may_share((self.access, self.slot), (other.access, other.slot));
+        self.lock == other.lock && !is_own && !shares
+    }
+}
+
+impl Ledger {
+    /// Notes a new guard that is valid from `now` to `until`.
+    pub(super) fn grant(
+        &mut self,
+        (node, ticket): (NodeId, Ticket),
+        claim: Claim,
+        now: Time,
+        until: Time,
+    ) -> Checked {
+        self.check_alone("guard", &claim, now)?;
+
+        self.grants.push(claim.clone());
+        self.guards.push(Guard { node: Some(node), ticket, claim, until });
+        Ok(())
+    }
+
+    pub(super) fn end_guard(&mut self, node: NodeId, ticket: Ticket) {
+        self.guards.retain(|guard| (guard.node, guard.ticket) != (Some(node), ticket));
+    }
+
+    /// Sets the end of a node's guards.
+    pub(super) fn set_lease(&mut self, node: NodeId, until: impl Fn() -> Time) {
+        for guard in self.guards.iter_mut().filter(|guard| guard.node == Some(node)) {
+            guard.until = until();
+        }
+    }
+
+    /// Notes the end of an instance. Its guards stay valid until the end of its lease.
+    pub(super) fn end_instance(&mut self, node: NodeId) {
+        for guard in &mut self.guards {
+            guard.node.take_if(|own| *own == node);
+        }
+    }
+
+    /// Returns whether the guard of a client is valid up to this time.
+    pub(super) fn covers(&self, ticket: Ticket, time: Time) -> bool {
+        self.guards.iter().any(|guard| guard.ticket == ticket && time <= guard.until)
+    }
+
+    /// Notes that a client relies on its hold from `now` to `until`.
+    pub(super) fn hold(&mut self, client: usize, claim: &Claim, now: Time, until: Time) -> Checked {
+        if until <= now || self.has_branches {
+            return Ok(());
+        }
+        self.check_alone("hold", claim, now)?;
+
+        let is_later = |grant: &&Claim| grant.fence > claim.fence && grant.excludes(claim);
+        if let Some(later) = self.grants.iter().find(is_later) {
+            return Err(format!("the hold {claim:?} is valid after the grant {later:?}"));
+        }
+
+        self.holds.insert(client, (claim.clone(), until));
+        Ok(())
+    }
+
+    pub(super) fn end_hold(&mut self, client: usize) {
+        self.holds.remove(&client);
+    }
+
+    /// Notes that a break or a release of this hold has succeeded.
+    pub(super) fn retire(&mut self, id: HoldId, now: Time) {
+        self.retired.entry(id).or_insert(now);
+    }
+
+    /// Checks a renewal that has succeeded.
+    pub(super) fn check_renewal(&self, id: HoldId, sent: Time) -> Checked {
+        match self.retired.get(&id) {
+            Some(end) if *end < sent && !self.has_branches => {
+                Err(format!("hold {id} is renewed after its break or release at {end:?}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that no valid claim excludes this one. Of two claims that overlap, one begins while the other is valid.
+    fn check_alone(&self, kind: &str, claim: &Claim, now: Time) -> Checked {
+        let guards = self.guards.iter().map(|guard| ("guard", &guard.claim, guard.until));
+        let holds = self.holds.values().map(|(claim, until)| ("hold", claim, *until));
+
+        match guards.chain(holds).find(|(_, other, until)| now < *until && other.excludes(claim)) {
+            Some((other_kind, other, until)) if !self.has_branches => Err(format!(
+                "the {kind} {claim:?} begins while the {other_kind} {other:?} is valid until {until:?}"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::tests::{at, id};
+
+    fn claim(client: usize, fence: u64) -> Claim {
+        let lock = LockName::default_lock();
+        Claim { client: Some(client), lock, access: Access::Exclusive, slot: 0, fence }
+    }
+
+    /// Client 1 has a hold from 10 ms to 100 ms.
+    fn held() -> Ledger {
+        let mut ledger = Ledger::default();
+        ledger.hold(1, &claim(1, 1), at(10), at(100)).unwrap();
+        ledger
+    }
+
+    #[test]
+    fn hold_excludes_others_until_its_deadline() {
+        assert!(held().grant((id(1), 1), claim(2, 2), at(99), at(200)).is_err());
+        assert!(held().hold(2, &claim(2, 2), at(99), at(200)).is_err());
+
+        assert_eq!(held().grant((id(1), 1), claim(2, 2), at(100), at(200)), Ok(()));
+        assert_eq!(held().grant((id(1), 1), claim(1, 2), at(50), at(200)), Ok(()));
+    }
+
+    #[test]
+    fn hold_stays_invalid_after_a_later_grant() {
+        let mut ledger = held();
+        ledger.grant((id(1), 1), claim(2, 2), at(100), at(200)).unwrap();
+        ledger.end_guard(id(1), 1);
+
+        let error = ledger.hold(1, &claim(1, 1), at(300), at(400)).unwrap_err();
+        assert!(error.contains("after the grant"), "{error}");
+    }
+
+    #[test]
+    fn guard_outlives_its_instance() {
+        let mut ledger = Ledger::default();
+        ledger.grant((id(1), 1), claim(1, 1), at(10), at(100)).unwrap();
+        ledger.end_instance(id(1));
+        ledger.set_lease(id(1), || Time::ZERO);
+
+        assert!(ledger.hold(2, &claim(2, 2), at(99), at(200)).is_err());
+    }
+
+    #[test]
+    fn only_an_earlier_renewal_succeeds_after_a_break() {
+        let mut ledger = held();
+        ledger.retire(HoldId(1), at(50));
+
+        assert_eq!(ledger.check_renewal(HoldId(1), at(49)), Ok(()));
+        assert!(ledger.check_renewal(HoldId(1), at(51)).is_err());
+    }
+}

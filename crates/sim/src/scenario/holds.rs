@@ -1,0 +1,167 @@
+//! Draws the clients that take holds, and the people who break locks and turn holds off.
+
+use super::{Scenario, drawing::SLOW_PPM_MAX};
+use crate::{
+    dice::{Dice, ms},
+    sim::Clock,
+    work::Task,
+};
+use core::time::Duration;
+use roundelay_core::{
+    detector, holds,
+    tokenring::{Access, LockName, Mode},
+};
+
+/// The name of the random stream.
+const HOLDS: u64 = 0x686f_6c64_5f69_7421;
+/// The default lease of an agent.
+const LEASE: Duration = Duration::from_secs(5);
+
+/// Something that a machine outside the group does with holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HoldTask {
+    /// The time after the first view of the group.
+    pub(crate) at: Duration,
+    /// The seed for the choices of the machine, and for its network.
+    pub(crate) seed: u64,
+    pub(crate) action: HoldAction,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum HoldAction {
+    Use(Usage),
+    Break(LockName),
+    /// Turns holds on, or off.
+    Switch(bool),
+}
+
+/// How a client uses a lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Usage {
+    pub(crate) lock: LockName,
+    pub(crate) access: Access,
+    pub(crate) ttl: Duration,
+    /// The time from the grant to the take, unless a view change comes first.
+    pub(crate) take_after: Duration,
+    /// The time from the grant to the end.
+    pub(crate) work: Duration,
+    pub(crate) habit: Habit,
+    /// The clock of the client's machine.
+    pub(crate) clock: Clock,
+}
+
+/// The kinds of clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Habit {
+    /// It releases its hold at the end.
+    Releases,
+    /// Its machine falls silent at the end, while its command may run until the deadline.
+    Dies,
+    /// No process stands for its hold. It renews at any time, even after its deadline.
+    Detaches,
+    /// It has a reliable network, and must not be stopped before the end.
+    Healthy,
+}
+
+impl Usage {
+    /// Draws a client that works for up to `span`.
+    pub(crate) fn draw(
+        dice: &mut Dice,
+        (lock, access): (LockName, Access),
+        lease: Duration,
+        span: Duration,
+    ) -> Self {
+        let habit = dice.pick(&[Habit::Releases, Habit::Releases, Habit::Dies, Habit::Detaches]);
+        let longest = if habit == Habit::Detaches { lease * 3 } else { holds::default_ttl(lease) };
+        let ttl = dice.pick(&[ms(300), ms(1000), ms(2000), longest]);
+
+        // A client that ends shortly after its take began cancels it.
+        let take_after = dice.pick(&[ms(0), ms(100), span / 2]);
+        let work_max = dice.pick(&[ms(20), ms(500), span, span]);
+        let work = take_after + dice.up_to(work_max);
+
+        let any = dice.between(0, SLOW_PPM_MAX);
+        let slow_ppm = dice.pick(&[0, any, SLOW_PPM_MAX]) as u32;
+        let clock = Clock { epoch: Duration::ZERO, slow_ppm };
+        Self { lock, access, ttl, take_after, work, habit, clock }
+    }
+}
+
+impl Scenario {
+    /// Returns the lease of the group, or zero.
+    pub(crate) fn lease(&self) -> Duration {
+        self.group_config().map_or(Duration::ZERO, |group| group.founding.lease)
+    }
+
+    /// Adds holds to some runs with locks, and a drill to some of these.
+    pub(super) fn draw_holds(mut self) -> Self {
+        let mut dice = Dice::new(self.seed ^ HOLDS);
+        if !self.protocols.lock || !self.group_can_start() || !dice.chance(400) {
+            return self;
+        }
+
+        self.settings.save_max = dice.pick(&[ms(1), ms(20), ms(500)]);
+        let allows_drill = !self.has_operator() && !self.joined && self.mode == Mode::Rest;
+        if dice.chance(400) && allows_drill {
+            self.fault_plan.drills = true;
+            self.use_defaults_of_agents();
+        }
+
+        let locks = self.draw_contended_locks(&mut dice);
+        for _ in 0..dice.pick(&[2, 5, 10]) {
+            let at = dice.up_to(self.fault_time);
+            let lock = locks[dice.index(locks.len())].clone();
+            let usage = Usage::draw(&mut dice, lock, self.lease(), self.fault_time);
+
+            if dice.chance(200) {
+                let soon = at + dice.up_to(usage.work + usage.take_after);
+                self.add_hold_task(&mut dice, soon, HoldAction::Break(usage.lock.clone()));
+            }
+            self.add_hold_task(&mut dice, at, HoldAction::Use(usage));
+        }
+
+        if dice.chance(300) {
+            let off = dice.up_to(self.fault_time);
+            let on = off + dice.up_to(self.fault_time);
+            self.add_hold_task(&mut dice, off, HoldAction::Switch(false));
+            self.add_hold_task(&mut dice, on, HoldAction::Switch(true));
+        }
+        self
+    }
+
+    fn add_hold_task(&mut self, dice: &mut Dice, at: Duration, action: HoldAction) {
+        self.holds.push(HoldTask { at, seed: dice.number(), action });
+    }
+
+    /// Draws some requests of the applications, so that the clients compete with them.
+    fn draw_contended_locks(&self, dice: &mut Dice) -> Vec<(LockName, Access)> {
+        let tasks = self.nodes.iter().flat_map(|node| node.plan.tasks());
+        let requests = tasks.filter_map(|task| match task {
+            Task::Lock(lock, access, ..) => Some((lock.clone(), *access)),
+            _ => None,
+        });
+
+        let mut locks = dice.shuffled(requests);
+        locks.push((LockName::default_lock(), Access::Exclusive));
+        locks.truncate(4);
+        locks
+    }
+
+    /// Sets the timing for which a holder is promised to outlast a failure.
+    fn use_defaults_of_agents(&mut self) {
+        for node in &mut self.nodes {
+            node.config.detector = detector::Config { heartbeat: ms(1000), suspect_min: ms(3000) };
+            let Some(group) = &mut node.config.group else { continue };
+
+            group.founding.lease = LEASE;
+            group.change.grace = ms(100);
+            group.change.patience = ms(3000);
+            group.change.repeat = ms(200);
+            if let Some(lock) = &mut group.lock {
+                lock.repeat = ms(100);
+                lock.locks_max = 1000;
+                lock.waiters_max = 1000;
+            }
+        }
+    }
+}
