@@ -4,7 +4,7 @@ import asyncio
 import os
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -16,23 +16,32 @@ import roundelay
 from processes import PROGRAM, ROOT, Agent, group, reserved, run
 from roundelay import _api, aio
 
-#: Seconds. Even an overloaded machine restarts an agent in this time.
-LONG = 120
+#: Seconds. No such hold expires during a test.
+LONG = 3600
 SIGNALS = pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGKILL], ids=lambda stop: stop.name)
 
 
 @pytest.fixture
 def trio(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Agent]]:
     """A group that keeps its majority without the last agent, which is the default one."""
-    with group(3, lease=5) as agents:
+    with group(3) as agents:
         monkeypatch.setenv("ROUNDELAY_AGENT", agents[-1].address)
         yield agents
 
 
-def is_free(name: str, agent: str, timeout: float = 0) -> bool:
-    with suppress(roundelay.LockBusy), roundelay.lock(name, timeout=timeout, agent=agent):
-        return True
-    return False
+def ask(agent: Agent, method: str, **fields: object) -> _api.Proto:
+    with _api.connect(agent.address) as channel:
+        return _api.start(channel, method, fields).result()
+
+
+def fences(agent: Agent, name: str) -> list[int]:
+    """Asks who holds a lock. After a crash, an attempt to acquire it would have to wait for a lease."""
+    return [holder.fence for holder in ask(agent, "Holders", lock=name).holders]
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    while not condition():
+        time.sleep(0.05)
 
 
 def await_event(call: _api.Call, kind: str) -> _api.Proto:
@@ -42,60 +51,51 @@ def await_event(call: _api.Call, kind: str) -> _api.Proto:
 @SIGNALS
 def test_lock_survives_a_restart_of_its_agent(trio: list[Agent], stop: signal.Signals) -> None:
     other, _, agent = trio
+    plain_request = roundelay.lock("plain")
     with ExitStack() as stack:
-        with roundelay.lock("plain") as plain, roundelay.lock("long", ttl=LONG) as long:
+        with plain_request as plain, roundelay.lock("long", ttl=LONG) as long:
             # Without a ttl, a lock becomes a hold a moment after its grant.
-            with _api.connect(agent.address) as channel:
-                while _api.start(channel, "Status", {}).result().holds.count < 2:
-                    time.sleep(0.05)
-            time.sleep(0.2)
-            deadline = plain._deadline
+            wait_until(lambda: plain_request._session._hold)
+            ticket = plain._ticket
 
             agent.send_signal(stop)
             stack.enter_context(agent.successor())
-            while plain._deadline < deadline + 2:
-                time.sleep(0.05)
-            assert plain.held
-            assert long.held
-            assert not is_free("plain", other.address)
-            assert not is_free("long", other.address)
+            wait_until(lambda: plain._ticket not in (ticket, None))
+            assert (fences(other, "plain"), fences(other, "long")) == ([plain.fence], [long.fence])
 
-        assert is_free("plain", other.address)
-        assert is_free("long", other.address)
+        wait_until(lambda: ask(other, "Status").holds.count == 0)
 
 
 def test_end_of_a_block_waits_for_the_agent(trio: list[Agent]) -> None:
     other, _, agent = trio
 
     async def work() -> Agent:
-        async with aio.lock("nightly", ttl=LONG):
+        async with aio.lock("backup", ttl=LONG):
             agent.kill()
             agent.wait()
             restart = asyncio.create_task(asyncio.to_thread(agent.successor))
         return await restart
 
     with asyncio.run(work()):
-        assert is_free("nightly", other.address, LONG / 2)
+        wait_until(lambda: ask(other, "Status").holds.count == 0)
 
 
-def test_work_stops_if_the_agent_does_not_return(trio: list[Agent]) -> None:
-    other, _, agent = trio
-
+def test_work_stops_if_the_agent_does_not_return() -> None:
     def work() -> None:
         # The end of this block must not keep the outer one from ending.
-        with roundelay.lock("inner", ttl=LONG):
+        with roundelay.lock("inner", ttl=LONG, agent=agent.address):
             agent.kill()
             agent.wait()
         time.sleep(600)
 
     def take_over() -> float:
-        with roundelay.lock("nightly", agent=other.address):
+        with roundelay.lock("backup", agent=other.address):
             return time.monotonic()
 
-    with ThreadPoolExecutor() as pool:
+    with group(3, lease=3) as (other, _, agent), ThreadPoolExecutor() as pool:
         with (  # noqa: PT012
-            pytest.raises(roundelay.LockLost, match="nightly: the agent did not return in time"),
-            roundelay.lock("nightly", ttl=4),
+            pytest.raises(roundelay.LockLost, match="backup: the agent did not return in time"),
+            roundelay.lock("backup", ttl=4, agent=agent.address),
         ):
             taken = pool.submit(take_over)
             work()
@@ -105,7 +105,7 @@ def test_work_stops_if_the_agent_does_not_return(trio: list[Agent]) -> None:
 @SIGNALS
 def test_job_of_a_grpc_client_is_recorded_after_a_restart(trio: list[Agent], stop: signal.Signals) -> None:
     other, _, agent = trio
-    request = {"lock": "nightly", "job": {"period_ms": 3_600_000}, "hold": True, "ttl_ms": LONG * 1000}
+    request = {"lock": "backup", "job": {"period_ms": 3_600_000}, "hold": True, "ttl_ms": LONG * 1000}
     with _api.connect(agent.address, *_api.QUICK_RECONNECT) as channel:
         first = _api.start(channel, "Lock", request)
         hold = await_event(first, "held").hold
@@ -121,10 +121,8 @@ def test_job_of_a_grpc_client_is_recorded_after_a_restart(trio: list[Agent], sto
                 assert _api.is_transient(call), call.details()
                 time.sleep(0.05)
             _api.start(channel, "Unlock", {"ticket": ticket, "exit_code": 0}).result()
-
-    with _api.connect(other.address) as channel:
-        skipped = await_event(_api.start(channel, "Lock", request), "skipped")
-    assert (skipped.machine, skipped.fence) == ("web3", fence)
+            (job,) = ask(other, "Jobs").jobs
+            assert (job.success.machine, job.success.fence) == ("web3", fence)
 
 
 def test_detached_hold_is_renewed_and_released_elsewhere(other: str) -> None:
@@ -145,7 +143,8 @@ def test_detached_hold_is_renewed_and_released_elsewhere(other: str) -> None:
 
     assert roundelay.renew("deploy", hold.id, agent=other).fence == hold.fence
     roundelay.release("deploy", hold.id, agent=other)
-    assert is_free("deploy", other)
+    with roundelay.lock("deploy", timeout=0) as lock:
+        assert lock.fence > hold.fence
     for step in (roundelay.renew, roundelay.release):
         with pytest.raises(roundelay.NotHeld):
             step("deploy", hold.id)
