@@ -5,24 +5,33 @@ pub(crate) mod stray;
 
 use crate::options::Options;
 use roundelay::{
-    FailedLink, Node, NodeId, PeerState, Standing, View,
+    FailedLink, Name, Node, NodeId, PeerState, Standing, View,
     core::{node::Status, time::longest_elsewhere},
     holds::default_ttl,
+};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, MemberTarget},
 };
 use std::{
     collections::BTreeSet,
     sync::{
-        OnceLock,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant, SystemTime},
 };
 use stray::StrayGate;
-use tokio::{sync::watch, time::sleep_until};
+use tokio::{
+    sync::watch,
+    time::{sleep, sleep_until, timeout_at},
+};
 
 /// A previous group finds this agent within this time, because it dials absent members every two
 /// seconds. Until then the agent grants nothing, or a lock could have two holders.
 const DISCOVERY_TIME: Duration = Duration::from_secs(3);
+/// The pause before a member that has not answered is asked again.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// The group as this agent sees it.
 pub(crate) struct GroupState {
@@ -36,8 +45,8 @@ pub(crate) struct GroupState {
     pub(crate) alone_until: Option<Instant>,
     /// Without a data directory, the agent cannot know which locks an earlier instance has granted.
     is_stateless: bool,
-    /// The latest end of such locks and holds. Set if a stateless agent has bootstrapped its group.
-    created_until: OnceLock<Instant>,
+    /// The latest end of such locks and holds, if the agent is stateless and has a view. It only moves closer.
+    forgotten_until: watch::Sender<Option<Instant>>,
     /// None before the first view.
     leases_end: watch::Sender<Option<LeasesEnd>>,
 }
@@ -61,19 +70,18 @@ impl GroupState {
             lacks_majority: AtomicBool::new(false),
             alone_until: creates_alone.then(|| Instant::now() + DISCOVERY_TIME),
             is_stateless,
-            created_until: OnceLock::new(),
+            forgotten_until: watch::Sender::new(None),
             leases_end: watch::Sender::new(None),
         }
     }
 
-    pub(crate) fn note_view(&self, view: &View) {
+    pub(crate) fn note_view(self: &Arc<Self>, view: &View) {
         let left = longest_elsewhere(view.lease);
         let at = Instant::now() + left;
         let clock = SystemTime::now() + left;
 
-        if self.is_stateless && view.number == 1 {
-            self.created_until
-                .get_or_init(|| Instant::now() + longest_elsewhere(default_ttl(view.lease)));
+        if self.is_stateless && self.leases_end.borrow().is_none() {
+            self.await_forgotten(view);
         }
         self.leases_end.send_replace(Some(LeasesEnd { view: view.number, at, clock }));
     }
@@ -107,7 +115,7 @@ impl GroupState {
     }
 
     fn embargo_until(&self) -> Option<Instant> {
-        let until = self.alone_until.max(self.created_until.get().copied());
+        let until = self.alone_until.max(*self.forgotten_until.borrow());
         until.filter(|until| *until > Instant::now())
     }
 
@@ -117,10 +125,77 @@ impl GroupState {
             // A client that waits for the group learns of the view before it is noted here.
             self.joined().await;
         }
+
+        let mut changes = self.forgotten_until.subscribe();
         while let Some(until) = self.embargo_until() {
+            drop(timeout_at(until.into(), changes.changed()).await);
+        }
+        self.confirmed().await;
+    }
+
+    /// Whether this agent is in a group, and has no reason to expect that it belongs to another one.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        let may_be_found = self.alone_until.is_some_and(|until| until > Instant::now());
+        self.leases_end.borrow().is_some()
+            && !may_be_found
+            && self.node.standing() == Standing::Clear
+    }
+
+    /// Waits until this agent has no reason to expect that it belongs to another group.
+    pub(crate) async fn confirmed(&self) {
+        if let Some(until) = self.alone_until.filter(|until| *until > Instant::now()) {
             sleep_until(until.into()).await;
         }
         self.node.wait_standing(|standing| *standing == Standing::Clear).await;
+    }
+
+    /// The time until the clients of a forgotten group have stopped.
+    pub(crate) fn forgotten_for(&self) -> Duration {
+        let until = *self.forgotten_until.borrow();
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
+    /// Waits for the clients of a forgotten group, after the first view of a stateless agent. A newcomer waits only as
+    /// long as the oldest member, which is usually not at all.
+    fn await_forgotten(self: &Arc<Self>, view: &View) {
+        let until = Instant::now() + longest_elsewhere(default_ttl(view.lease));
+        self.forgotten_until.send_replace(Some(until));
+
+        let own =
+            view.position(self.node.name().id()).map(|position| view.members[position].incarnation);
+        let oldest = view.members[0].clone();
+        if own == Some(oldest.incarnation) {
+            return;
+        }
+
+        let group = Arc::clone(self);
+        tokio::spawn(timeout_at(until.into(), async move {
+            let left = group.wait_of(&oldest.name).await;
+            group
+                .forgotten_until
+                .send_replace(Some(until.min(Instant::now() + longest_elsewhere(left))));
+        }));
+    }
+
+    /// Asks a member how long it still waits for the clients of a forgotten group, until it answers.
+    async fn wait_of(&self, member: &Name) -> Duration {
+        let ask = async || {
+            let known =
+                self.node.members().await.into_iter().find(|known| known.name == *member)?;
+            let target = MemberTarget::new(&self.node, known.address);
+            let mut calls = Agent::reach_member(&target).await.ok()?.calls;
+
+            let status = calls.status(v1::StatusRequest {}).await.ok()?.into_inner();
+            (status.view > 0)
+                .then(|| Duration::from_millis(status.holds.unwrap_or_default().wait_ms))
+        };
+
+        loop {
+            match ask().await {
+                Some(left) => return left,
+                None => sleep(ASK_AGAIN).await,
+            }
+        }
     }
 
     /// Whether the group has been stable long enough to grant all locks. If so, a refused lock is

@@ -133,7 +133,7 @@ impl Acquirer {
                 let lock = Box::pin(RelayedLock::acquire(upstream, call)).await?;
                 Ok(Grant::Relayed(Box::new(lock)))
             }
-            (None, _) if call.known_fence().is_some() => {
+            (None, _) if !call.request.replaces.is_empty() => {
                 Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
             }
             (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,

@@ -81,7 +81,7 @@ impl AnyMember {
     pub(super) async fn end(&self, request: &v1::HoldRequest) -> Result<(), Status> {
         let end = |member| async move {
             match member {
-                Member::Own(holds) => holds.release(request.clone(), true).await,
+                Member::Own(holds) => holds.end(request.clone()).await,
                 Member::Other(mut calls) => calls.end_hold(request.clone()).await.map(drop),
             }
         };

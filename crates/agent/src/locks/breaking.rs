@@ -8,15 +8,22 @@ use super::{
 };
 use futures_util::future::join_all;
 use roundelay::{
-    Holder, LockName, Name, Node,
+    Holder, Holders, LockName, Name, Node,
     holds::{Hold, Note},
 };
-use roundelay_client::api::{invalid, lock_name, unavailable, v1};
-use std::collections::{BTreeMap, BTreeSet};
+use roundelay_client::api::{invalid, lock_name, unavailable, unknown, v1};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// The longest name of a person who breaks a lock, in bytes. With the name of the machine, it fits into a note.
 const BY_BYTES_MAX: usize = 100;
+/// How long a break waits for a member that does not answer. The group removes a frozen one sooner.
+const SILENCE_MAX: Duration = Duration::from_secs(8);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Adds the machine to the name of the person who breaks a lock, unless another agent has.
 pub(crate) fn complete(request: v1::BreakRequest, node: &Node) -> Result<v1::BreakRequest, Status> {
@@ -81,8 +88,26 @@ pub(crate) async fn break_lock(
     Ok(v1::BreakResponse { broken, unreachable: table.describe(&lock, left).await })
 }
 
+/// Returns all holders of a lock. A silent member may have one, so this waits until it answers or is removed.
 async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, Status> {
-    Ok(node.holders(lock.clone()).await.map_err(unavailable)?.holders)
+    let started = Instant::now();
+
+    loop {
+        let Holders { holders, silent, .. } =
+            node.holders(lock.clone()).await.map_err(unavailable)?;
+        if silent.is_empty() {
+            return Ok(holders);
+        }
+
+        if started.elapsed() >= SILENCE_MAX {
+            let names: Vec<&str> = silent.iter().map(Name::as_str).collect();
+            return Err(unknown(format!(
+                "these members do not say who holds the lock: {}",
+                names.join(", ")
+            )));
+        }
+        sleep(RETRY_DELAY).await;
+    }
 }
 
 /// Breaks the holds of a lock, and describes them. `known` has the holders from a moment before.

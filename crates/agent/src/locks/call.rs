@@ -98,9 +98,10 @@ impl LockCall {
             .then(|| Duration::from_millis(self.request.ttl_ms))
     }
 
-    /// The fencing token that the client already has, if the lock replaces its hold.
+    /// The fencing token that the client already has, if the call resumes or replaces its hold.
     pub(crate) fn known_fence(&self) -> Option<u64> {
-        (!self.request.replaces.is_empty()).then_some(self.request.known_fence)
+        let continues = !self.request.resume.is_empty() || !self.request.replaces.is_empty();
+        (continues && self.request.known_fence > 0).then_some(self.request.known_fence)
     }
 
     /// The request for a hold, after the client has had its lock for this long.

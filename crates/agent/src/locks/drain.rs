@@ -141,16 +141,17 @@ impl Drain {
     pub(crate) async fn supervise(self: Arc<Self>, limit: Option<Duration>, output: Output) {
         loop {
             let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
-            tokio::select! {
-                () = self.started() => {}
+            let is_terminated = tokio::select! {
+                () = self.started() => false,
                 Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
                     self.start(Purpose::Restart, limit.unwrap_or_default());
+                    true
                 }
-            }
+            };
 
             // A drain that was requested in another way survives SIGTERM, too.
             let signals = signals.unwrap_or_else(|| self.shutdown.intercept_sigterm());
-            if !self.report(signals, &output).await {
+            if !self.report(signals, &output).await && !is_terminated {
                 output.line("the drain was cancelled; the agent stays in its group").await;
                 systemd::set_status("in the group");
                 continue;

@@ -269,6 +269,7 @@ impl Held {
             member: self.owner.machine.to_string(),
             fence: self.fence,
             held_ms: Some(self.since.elapsed().as_millis() as u64),
+            group_fence: (self.group_fence != self.fence).then_some(self.group_fence),
             note: note_text(self.owner.note.as_ref()),
             ..v1::LockHolder::default()
         }

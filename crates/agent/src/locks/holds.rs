@@ -44,7 +44,8 @@ impl MemberHolds {
         };
 
         let off = status.obstacle == Some(HoldError::Off);
-        v1::HoldsStatus { count: status.count as u64, off, old_member }
+        let wait_ms = self.group.forgotten_for().as_nanos().div_ceil(1_000_000) as u64;
+        v1::HoldsStatus { count: status.count as u64, off, old_member, wait_ms }
     }
 
     /// Stores a lock as a hold for the client of an observer.
@@ -58,7 +59,7 @@ impl MemberHolds {
 
         // The observer no longer listens to this grant once it has the hold, so it would miss a break.
         if self.grants.guard(request.ticket).is_none() {
-            let _ = self.release(name_of(&hold), true).await;
+            let _ = self.end(name_of(&hold)).await;
             return Err(lost());
         }
         Ok(hold)
@@ -94,20 +95,23 @@ impl MemberHolds {
         Ok(answer)
     }
 
-    /// Releases a hold. Only the agent of its holder (`is_holder`) may release that of a running client.
-    pub(crate) async fn release(
-        &self,
-        request: v1::HoldRequest,
-        is_holder: bool,
-    ) -> Result<(), Status> {
+    /// Releases a detached hold.
+    pub(crate) async fn release(&self, request: v1::HoldRequest) -> Result<(), Status> {
         let (lock, id) = parse(&request)?;
 
-        if is_holder {
-            self.in_group(self.node.end_hold(lock, id)).await
-        } else {
-            check_in_use(&self.status().await)?;
-            self.in_group(self.node.unlock(lock, id)).await
-        }
+        check_in_use(&self.status().await)?;
+        self.in_group(self.node.unlock(lock, id)).await
+    }
+
+    /// Releases a hold for the agent that has seen its holder stop, or knows that it never started.
+    pub(crate) async fn end(&self, request: v1::HoldRequest) -> Result<(), Status> {
+        let lock = lock_name(&request.lock).map_err(invalid)?;
+        let id = match request.fence {
+            0 => request.hold.parse().map_err(invalid)?,
+            fence => self.in_group(self.find(&lock, fence)).await?,
+        };
+
+        self.in_group(self.node.end_hold(lock, id)).await
     }
 
     pub(crate) async fn finish_job(&self, request: v1::FinishJobRequest) -> Result<(), Status> {
@@ -135,10 +139,19 @@ impl MemberHolds {
 
     /// Returns whether this member can answer at once.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.group.is_cut_off() && !self.group.is_embargoed()
+        !self.group.is_cut_off() && self.group.is_confirmed()
     }
 
-    /// Waits for the answer of the group. During the embargo, this agent may be in another group than the hold, and
+    /// Returns the hold with this fencing token. The exchange first brings the table up to date.
+    async fn find(&self, lock: &LockName, fence: u64) -> Result<HoldId, HoldError> {
+        self.node.renew_holds(Vec::new()).await?;
+
+        let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
+        let found = known.iter().find(|it| it.hold.lock == *lock && it.hold.fence == fence);
+        found.map(|it| it.hold.id).ok_or(HoldError::Unknown)
+    }
+
+    /// Waits for the answer of the group. At first, this agent may be in another group than the hold, and
     /// would report it as ended.
     async fn in_group<T>(
         &self,
@@ -146,7 +159,7 @@ impl MemberHolds {
     ) -> Result<T, Status> {
         let ready = async {
             self.group.joined().await;
-            self.group.embargo_ended().await;
+            self.group.confirmed().await;
         };
         if timeout(GROUP_TIMEOUT, ready).await.is_err() {
             return Err(unavailable("the agent is not in its group yet"));
@@ -227,7 +240,7 @@ pub(crate) fn explain(error: &HoldError) -> Status {
 
 /// Returns the request that names a hold.
 pub(crate) fn name_of(hold: &v1::Hold) -> v1::HoldRequest {
-    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone() }
+    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), fence: 0 }
 }
 
 /// Describes the holder of a hold.
@@ -241,6 +254,7 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
         note: note_text(terms.note.as_ref()),
         expires_ms: Some(expires_in.as_millis() as u64),
         detached: if terms.is_detached { hold.id.to_string() } else { String::new() },
+        group_fence: None,
         broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },
     }
 }

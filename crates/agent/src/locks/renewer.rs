@@ -167,6 +167,12 @@ impl Kept {
         }
     }
 
+    /// Whether the hold can be renewed, and the group does not want an ordinary lock in its place.
+    pub(super) fn is_wanted(&self) -> bool {
+        let validity = self.validity.borrow();
+        validity.lost.is_none() && !validity.must_return
+    }
+
     /// Waits until the hold is lost, and returns the reason.
     pub(super) async fn lost(&self) -> String {
         let mut validity = self.validity.clone();

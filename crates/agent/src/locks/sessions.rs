@@ -18,7 +18,7 @@ use roundelay_client::{
         refused, unavailable,
         v1::{self, lock_event::Kind},
     },
-    boot::nanos,
+    boot::{self, nanos},
 };
 use roundelay_program::Shutdown;
 use std::{
@@ -102,14 +102,39 @@ impl LockSessions {
 
         let request = v1::TakeHoldRequest { detached: true, ..call.take_request(Duration::ZERO) };
         let taken = self.acquirer.take_hold(call, &grant, request).await;
-        // Only the result of a job can fail to be recorded.
-        let _ = grant.release(None).await;
+        self.release_unused(call, grant, taken.as_ref().err()).await;
         Ok(Some(taken?.into_hold()))
     }
 
-    /// Releases a detached hold whose client has not received it.
-    pub(crate) async fn abandon(&self, hold: &v1::Hold) {
-        drop(timeout(GROUP_TIMEOUT, self.renewer.members.end(&name_of(hold))).await);
+    /// Releases a hold that no client uses. If no member answers, the hold expires by itself.
+    pub(crate) async fn abandon(&self, hold: &v1::HoldRequest) {
+        drop(timeout(GROUP_TIMEOUT, self.renewer.members.end(hold)).await);
+    }
+
+    /// The error for a ticket that releases nothing. The next instance of the agent may continue its hold.
+    pub(crate) fn unknown_ticket(&self) -> Status {
+        if self.is_sparing() {
+            unavailable(LEAVING)
+        } else {
+            refused(Code::NotFound, "the lock is no longer held")
+        }
+    }
+
+    /// Releases an ordinary lock that its client has not got, after a take that may have failed with this error.
+    async fn release_unused(&self, call: &LockCall, grant: Grant, error: Option<&Status>) {
+        let fence = self.acquirer.granted(call, &grant).fence;
+        // Only the result of a job can fail to be recorded.
+        let _ = grant.release(None).await;
+
+        // A member that has failed may have stored the hold, which would block the lock for its time to live.
+        if error.is_some_and(|error| error.code() == Code::Unavailable) {
+            self.abandon(&v1::HoldRequest {
+                lock: call.lock.to_string(),
+                hold: String::new(),
+                fence,
+            })
+            .await;
+        }
     }
 
     /// Stores an ordinary lock as a hold, and renews that from now on.
@@ -222,7 +247,7 @@ impl LockSessions {
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
             if let Form::Held(kept) = form {
-                self.abandon(&kept.hold).await;
+                self.abandon(&name_of(&kept.hold)).await;
             }
             return Err(unavailable(LEAVING));
         }
@@ -255,20 +280,29 @@ impl LockSessions {
             Err(error) => Err(error),
         };
 
-        // Only the result of a job can fail to be recorded.
-        let _ = grant.release(None).await;
+        self.release_unused(call, grant, form.as_ref().err()).await;
         form
     }
 
     /// Continues the hold of a client whose earlier call has ended.
     async fn resume(&self, call: &LockCall) -> Result<(), Status> {
-        let request =
-            v1::HoldRequest { lock: call.lock.to_string(), hold: call.request.resume.clone() };
+        let request = v1::HoldRequest {
+            lock: call.lock.to_string(),
+            hold: call.request.resume.clone(),
+            fence: 0,
+        };
         let renewed = tokio::select! {
             biased;
             () = self.leaving.requested() => return Err(unavailable(LEAVING)),
             () = call.closed() => return Ok(()),
-            renewed = self.renewer.members.renew(&request) => renewed?,
+            renewed = self.renewer.members.renew(&request) => renewed,
+        };
+        let renewed = match renewed {
+            Err(error) if error.code() == Code::Aborted => {
+                self.end_broken(call, &request, error.message()).await;
+                return Ok(());
+            }
+            renewed => renewed?,
         };
 
         // Only the agent of the holder can see that it is gone.
@@ -282,7 +316,7 @@ impl LockSessions {
             .checked_sub(Duration::from_millis(hold.held_ms))
             .unwrap_or_else(Instant::now);
         let granted = v1::Granted {
-            fence: hold.fence,
+            fence: call.known_fence().unwrap_or(hold.fence),
             slot: hold.slot,
             // This is the lease for the default time to live. An observer does not know it otherwise.
             lease_ms: hold.ttl_ms / 2,
@@ -296,6 +330,17 @@ impl LockSessions {
             .ok_or_else(|| unavailable("another call still has this hold"))?;
         self.hold(call, Form::Held(kept), granted, since).await;
         Ok(())
+    }
+
+    /// Stops a client whose hold was broken while it had no agent, and releases the hold when the client is gone.
+    async fn end_broken(&self, call: &LockCall, hold: &v1::HoldRequest, reason: &str) {
+        let deadline_ns = nanos(boot::now() + call.stop_time());
+        call.send(Ok(Kind::Lost(v1::Lost { reason: reason.into(), deadline_ns }))).await;
+
+        call.closed().await;
+        if !call.client_may_continue() {
+            self.abandon(hold).await;
+        }
     }
 
     /// Reports the grant, keeps the lock for the client, and releases it at the end.

@@ -191,7 +191,7 @@ impl LockTable {
             .flat_map(|info| info.holders);
         holders
             .filter(|holder| holder.held_ms.is_some())
-            .map(|holder| (holder.fence, holder))
+            .map(|holder| (holder.group_fence.unwrap_or(holder.fence), holder))
             .collect()
     }
 

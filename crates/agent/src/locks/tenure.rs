@@ -108,13 +108,32 @@ impl Tenure<'_> {
     /// Keeps an ordinary lock, and turns it into a hold as soon as the group can store one.
     async fn keep_ordinary(&mut self, grant: Grant) -> Step {
         match self.until_held(&grant).await {
-            Ok(kept) => {
-                self.client.announce_hold(&kept.hold.id);
-                self.releasing = Some(release_when_covered(grant, &kept, self.client.deadline));
-                ControlFlow::Continue(Form::Held(kept))
-            }
+            Ok(kept) => self.change_to_hold(grant, kept).await,
             Err(ended) => ControlFlow::Break(Ended { grant: Some(grant), ..ended }),
         }
+    }
+
+    /// Releases an ordinary lock once its hold lasts as long as the client may rely on the ordinary lock. After a slow
+    /// take, that needs a renewal.
+    async fn change_to_hold(&mut self, grant: Grant, kept: Kept) -> Step {
+        let promised = self.client.deadline;
+        let call = self.client.call;
+        let mut validity = kept.validity.clone();
+
+        let end = tokio::select! {
+            biased;
+            _ = validity.wait_for(|validity| validity.deadline >= promised) => None,
+            end = self.client.follow_hold(&kept) => Some(end),
+            () = self.sessions.stops(call) => Some(End::Lost(LEAVING.into())),
+        };
+        if let Some(end) = end {
+            return self.end_both(end, grant, kept).await;
+        }
+
+        self.client.announce_hold(&kept.hold.id);
+        // Only the result of a job can fail to be recorded.
+        self.releasing = Some(tokio::spawn(async move { drop(grant.release(None).await) }));
+        ControlFlow::Continue(Form::Held(kept))
     }
 
     /// Follows an ordinary lock until the group has stored it as a hold, or until the client has stopped.
@@ -178,24 +197,29 @@ impl Tenure<'_> {
         }
     }
 
-    /// Releases a hold once the ordinary lock lasts as long as the client may rely on the hold.
+    /// Releases a hold once the ordinary lock lasts as long as the client may rely on the hold. That can take a time to
+    /// live, so the hold is still renewed, and stays if the group wants holds again.
     async fn end_return(&mut self, grant: Grant, kept: Kept) -> Step {
-        kept.stop_renewing();
         let promised = self.client.deadline;
         let lease = self.sessions.acquirer.lease_of(self.client.call, &grant);
 
-        let covered = async {
+        let hold_stays = async {
             while deadline_of(&grant, lease) < promised {
+                if kept.is_wanted() {
+                    return true;
+                }
                 sleep(boot::POLL).await;
             }
+            false
         };
-        let end = tokio::select! {
-            () = covered => None,
-            end = self.follow_grant(&grant) => Some(end),
+        let step = tokio::select! {
+            hold_stays = hold_stays => Ok(hold_stays),
+            end = self.follow_grant(&grant) => Err(end),
         };
-        if let Some(end) = end {
-            let ended = self.end(end, None).await;
-            return ControlFlow::Break(Ended { grant: Some(grant), kept: Some(kept), ..ended });
+        match step {
+            Ok(true) => return self.change_to_hold(grant, kept).await,
+            Ok(false) => {}
+            Err(end) => return self.end_both(end, grant, kept).await,
         }
 
         self.client.announce_hold("");
@@ -219,6 +243,12 @@ impl Tenure<'_> {
         Ended { work, grant: None, kept }
     }
 
+    /// Ends a tenure whose client relies on the ordinary lock, although there is a hold, too.
+    async fn end_both(&mut self, end: End, grant: Grant, kept: Kept) -> Step {
+        let work = self.client.wind_down(end, false).await;
+        ControlFlow::Break(Ended { work, grant: Some(grant), kept: Some(kept) })
+    }
+
     async fn finish_job(&self, exit_code: u32) -> Result<(), Status> {
         let request = v1::FinishJobRequest {
             lock: self.client.call.lock.to_string(),
@@ -240,19 +270,4 @@ impl Tenure<'_> {
             drop(timeout(GROUP_TIMEOUT, renewer.members.end(&name_of(&kept.hold))).await);
         }
     }
-}
-
-/// Releases an ordinary lock in the background, once its hold lasts until the deadline of the client.
-fn release_when_covered(grant: Grant, kept: &Kept, promised: Duration) -> JoinHandle<()> {
-    let mut validity = kept.validity.clone();
-
-    tokio::spawn(async move {
-        let is_covered = validity.wait_for(|validity| validity.deadline >= promised).await.is_ok();
-        if !is_covered {
-            boot::sleep_until(promised).await;
-        }
-
-        // Only the result of a job can fail to be recorded.
-        let _ = grant.release(None).await;
-    })
 }

@@ -7,7 +7,7 @@ use crate::{
         call::{ClosedByAgent, LockCall, LockEvents},
         drain::{Drain, Purpose},
         grants::Grants,
-        holds::{GROUP_TIMEOUT, MemberHolds, check_in_use},
+        holds::{GROUP_TIMEOUT, MemberHolds, check_in_use, name_of},
         jobs,
         sessions::LockSessions,
         table::LockTable,
@@ -90,7 +90,7 @@ impl v1::agent_server::Agent for Service {
     async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
         let v1::UnlockRequest { ticket, exit_code } = request.into_inner();
         let released = self.calls.grants.release(ticket, exit_code).await;
-        released.ok_or_else(|| refused(Code::NotFound, "the lock is no longer held"))??;
+        released.ok_or_else(|| self.calls.sessions.unknown_ticket())??;
         Ok(Response::new(v1::UnlockResponse {}))
     }
 
@@ -112,7 +112,7 @@ impl v1::agent_server::Agent for Service {
         let (answer, answered) = oneshot::channel();
         tokio::spawn(async move {
             if let Err(Ok(Some(hold))) = answer.send(calls.sessions.detach(&call).await) {
-                calls.sessions.abandon(&hold).await;
+                calls.sessions.abandon(&name_of(&hold)).await;
             }
         });
 
@@ -141,7 +141,7 @@ impl v1::agent_server::Agent for Service {
                 .await;
         }
 
-        self.member().await?.release(request.into_inner(), false).await?;
+        self.member().await?.release(request.into_inner()).await?;
         Ok(Response::new(v1::ReleaseResponse {}))
     }
 
@@ -183,7 +183,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn end_hold(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
-        self.member().await?.release(request.into_inner(), true).await?;
+        self.member().await?.end(request.into_inner()).await?;
         Ok(Response::new(v1::ReleaseResponse {}))
     }
 

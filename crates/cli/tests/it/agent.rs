@@ -342,8 +342,8 @@ fn stopped_client_keeps_its_lock() {
     signal(&holder.child(), "STOP");
     let since = Instant::now();
     group[0].signal("TERM");
-    group[0].expect_exit_within(1, secs(5) + STALL);
-    // The last deadline of the client is about one lease away.
+    group[0].expect_exit_within(0, secs(5) + STALL);
+    // The client cannot resume its hold, whose last deadline is more than a lease away.
     let took = next.timed_line().0 - since;
     assert!(took > secs(3), "the lock was free after {took:?}");
     holder.signal("CONT");

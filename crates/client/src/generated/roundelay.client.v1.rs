@@ -46,7 +46,7 @@ pub struct LockRequest {
     pub note: ::prost::alloc::string::String,
     /// Id of a hold that an earlier call on this machine has got. The call continues it: its events are "held" and
     /// "granted", with a new ticket, and then the usual ones. After UNAVAILABLE or an error without an outcome, try again.
-    /// Any other error means that the lock is lost. Do not end this call before the work has ended, even if it is slow.
+    /// Any other error, or "lost", means that the lock is lost. Do not end this call before the work has ended, even if it is slow.
     #[prost(string, tag = "12")]
     pub resume: ::prost::alloc::string::String,
     /// Set by an observer to its own name.
@@ -55,7 +55,8 @@ pub struct LockRequest {
     /// Set by an observer to the id of a hold that returns to an ordinary lock.
     #[prost(string, tag = "14")]
     pub replaces: ::prost::alloc::string::String,
-    /// Set with "replaces": the fencing token that the client knows.
+    /// With "resume" or "replaces": the fencing token of the first grant. The group knows the lock by a newer one if it
+    /// has been an ordinary lock in between.
     #[prost(uint64, tag = "15")]
     pub known_fence: u64,
 }
@@ -95,6 +96,9 @@ pub struct HoldRequest {
     /// Id of the hold.
     #[prost(string, tag = "2")]
     pub hold: ::prost::alloc::string::String,
+    /// Only for EndHold, in place of the id: the fencing token of a hold whose take has not been answered.
+    #[prost(uint64, tag = "3")]
+    pub fence: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseResponse {}
@@ -456,6 +460,9 @@ pub struct LockHolder {
     /// Who has broken the lock, if somebody has.
     #[prost(string, tag = "8")]
     pub broken_by: ::prost::alloc::string::String,
+    /// Set if a hold has returned to an ordinary lock: the newer fencing token by which the group knows that.
+    #[prost(uint64, optional, tag = "9")]
+    pub group_fence: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}
@@ -611,6 +618,10 @@ pub struct HoldsStatus {
     /// A member, or a node that wants to become one, whose version has no holds. Clients then get ordinary locks.
     #[prost(string, tag = "3")]
     pub old_member: ::prost::alloc::string::String,
+    /// Time until a new group without data directories grants locks, in milliseconds. Clients of the former group may
+    /// run until then.
+    #[prost(uint64, tag = "4")]
+    pub wait_ms: u64,
 }
 /// A node of another group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

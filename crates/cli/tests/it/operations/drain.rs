@@ -4,8 +4,21 @@ use super::{UNTIL_GO, rejoin, start_command, trio};
 use crate::harness::{PROGRAM, assert_contains};
 
 #[test]
-fn command_survives_rolling_restart() {
+fn restart_does_not_wait_for_a_hold() {
     let mut group = trio();
+    let mut backup = group.hold(2, "backup");
+
+    group[2].signal("TERM");
+    rejoin(&mut group, 2);
+
+    group.run(0, "lock backup --try -- true").reports(75, "web3");
+    backup.release();
+}
+
+#[test]
+fn ordinary_lock_survives_rolling_restart() {
+    let mut group = trio();
+    group.ok(0, "holds off");
     let line = format!("lock backup -- sh -c {UNTIL_GO}; '{PROGRAM}' lock inner -- echo complete");
     let mut backup = start_command(&group, 2, &line);
     group.ok(2, "lock other -- true");
@@ -45,6 +58,7 @@ fn drain_ends_at_its_limit() {
 #[test]
 fn observer_avoids_draining_member() {
     let mut group = trio();
+    group.ok(0, "holds off");
     group.observe(3);
     group.wait_output(3, "status", "observer through");
     let status = group.ok(3, "status");

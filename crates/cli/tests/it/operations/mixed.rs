@@ -71,7 +71,7 @@ fn downgrade_needs_holds_off() {
         group.remove(2).stop();
         let refused = group.dir.start_other(&released, &group.agent_line(2, FLAGS)).pipe("");
         assert!(
-            refused.code != Some(0) && refused.stderr.contains("cannot read its format"),
+            refused.code != Some(0) && refused.stderr.contains("was written by version"),
             "{refused:?}"
         );
         group.join(2, FLAGS);

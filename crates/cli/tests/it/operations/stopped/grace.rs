@@ -29,9 +29,9 @@ fn long_lease_leaves_time_to_end() {
 
 #[test]
 fn leaving_agent_waits_for_the_grace_period() {
-    let mut group = Group::joined(1, "--lease 1m");
+    let group = Group::joined(1, "--lease 1m");
     let holder = slow_to_end(&group, 0, "--grace 20s", 3.0);
-    group[0].stop();
+    group.ok(0, "leave");
     expect_cleanup(&group, holder);
 }
 
@@ -39,6 +39,7 @@ fn leaving_agent_waits_for_the_grace_period() {
 fn leaving_member_waits_for_the_client_of_an_observer() {
     let mut group = Group::new(2);
     group.join(0, "--lease 1m --data-dir $NAME");
+    group.ok(0, "holds off");
     group.observe(1);
     group.run(1, "lock nightly --grace 30s -- true").reports(2, "use at most 29s");
 
@@ -65,7 +66,7 @@ fn command_is_killed_after_the_grace_period() {
     let mut next = group.enqueue(1, 1, "nightly -- echo mine");
 
     let since = Instant::now();
-    group[0].signal("TERM");
+    let _leave = group.spawn(0, "leave");
     let took = next.timed_line().0 - since;
     assert!(!is_alive(&command), "the command runs without the lock");
     assert!(secs(3) <= took && took < secs(40), "{took:?}");
