@@ -303,7 +303,7 @@ class Session:
         with self._releasing:
             if self._is_over or lock._loss is not None:
                 raise _api.stopped(self._address)
-            request = self._request | {"resume": self._hold, "known_fence": lock.fence}
+            request = self._request | {"resume": self._hold}
             self._events = _api.start(self._channel, "Lock", request, wait_for_agent=True)
 
     def _follow(self, is_resumed: bool) -> str | None:

@@ -50,8 +50,7 @@ impl Metrics {
 
         self.group(registry, &status);
         self.lock(registry, &status);
-        let holds = self.status.agent().await.holds.unwrap_or_default().count;
-        gauge(registry, "holds", "Holds in the whole group", holds);
+        self.holds(registry).await;
         jobs::register(registry, &self.node.jobs().await);
         self.order(registry, &status);
         gossip(registry, &status);
@@ -106,6 +105,19 @@ impl Metrics {
         gauge(registry, "locks_known", "Locks that this member knows", lock.locks.len());
         gauge(registry, "locks_held", "Locks held by clients of this member", held);
         gauge(registry, "lock_waiters", "Clients of this member that wait for a lock", waiters);
+    }
+
+    /// An agent outside of its group does not know the number.
+    async fn holds(&self, registry: &mut Registry) {
+        let status = self.status.agent().await;
+        if status.view > 0 {
+            gauge(
+                registry,
+                "holds",
+                "Holds in the whole group",
+                status.holds.unwrap_or_default().count,
+            );
+        }
     }
 
     fn order(&self, registry: &mut Registry, status: &Status) {

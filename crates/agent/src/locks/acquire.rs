@@ -2,7 +2,7 @@
 
 use super::{
     any_member::Timed,
-    call::{LockCall, NotGranted},
+    call::{FirstGrant, LockCall, NotGranted},
     grants::slot,
     holds::{self, MemberHolds, check_available, check_versions},
     jobs,
@@ -142,10 +142,15 @@ impl Acquirer {
     }
 
     /// Acquires an ordinary lock in place of the hold with this id. The client keeps its fencing token.
-    pub(crate) async fn replace(&self, call: &LockCall, hold: &str, fence: u64) -> Option<Grant> {
+    pub(crate) async fn replace(
+        &self,
+        call: &LockCall,
+        hold: &str,
+        first: FirstGrant,
+    ) -> Option<Grant> {
         match &self.upstream {
             Some(upstream) => {
-                let lock = RelayedLock::replace(upstream, call, hold, fence).await.ok()?;
+                let lock = RelayedLock::replace(upstream, call, hold, first).await.ok()?;
                 Some(Grant::Relayed(Box::new(lock)))
             }
             None => self.return_hold(call, hold).await.ok(),

@@ -3,7 +3,7 @@
 //! A break never frees the lock. Each holder releases it when it has stopped, or its deadline passes (L7).
 
 use super::{
-    holds::{MemberHolds, check_in_use, holder},
+    holds::{MemberHolds, check_in_use, fence_of, holder},
     table::LockTable,
 };
 use futures_util::future::join_all;
@@ -121,7 +121,7 @@ async fn break_holds(
     let broken = holds.break_holds(lock.clone(), by.clone()).await?;
 
     // The clients of this agent need not wait for their next renewal.
-    let fences: Vec<u64> = broken.iter().map(|hold| hold.fence).collect();
+    let fences: Vec<u64> = broken.iter().map(fence_of).collect();
     table.grants.break_clients(lock, &fences, by.as_str());
 
     let listed = known.iter().filter_map(|holder| holder.hold.as_ref());

@@ -42,6 +42,13 @@ pub(crate) struct LockCall {
     closed_by_agent: ClosedByAgent,
 }
 
+/// The grant that a client knows. It stays the same while its lock changes between an ordinary one and a hold.
+#[derive(Clone, Copy)]
+pub(crate) struct FirstGrant {
+    pub(crate) fence: u64,
+    pub(crate) since: Instant,
+}
+
 /// The response stream of a call. It is dropped when the client disconnects.
 pub(crate) struct LockEvents(mpsc::Receiver<Event>);
 
@@ -98,16 +105,11 @@ impl LockCall {
             .then(|| Duration::from_millis(self.request.ttl_ms))
     }
 
-    /// The fencing token that the client already has, if the call resumes or replaces its hold.
-    pub(crate) fn known_fence(&self) -> Option<u64> {
-        let continues = !self.request.resume.is_empty() || !self.request.replaces.is_empty();
-        (continues && self.request.known_fence > 0).then_some(self.request.known_fence)
-    }
-
-    /// The request for a hold, after the client has had its lock for this long.
-    pub(crate) fn take_request(&self, held: Duration) -> v1::TakeHoldRequest {
-        let held_ms = held.as_millis() as u64;
-        v1::TakeHoldRequest { ttl_ms: self.request.ttl_ms, held_ms, ..Default::default() }
+    /// The fencing token that the client uses and the time of its grant, if the lock replaces its hold.
+    pub(crate) fn first_grant(&self) -> Option<FirstGrant> {
+        let request = &self.request;
+        (!request.replaces.is_empty())
+            .then(|| FirstGrant::before(request.first_fence, request.held_ms))
     }
 
     /// How long the client may take to stop its work, if its deadline allows that.
@@ -161,6 +163,18 @@ impl LockCall {
     /// when the client of an observer exits.
     pub(crate) fn client_may_continue(&self) -> bool {
         self.request.relayed || self.closed_by_agent.load(Ordering::Acquire)
+    }
+}
+
+impl FirstGrant {
+    /// A grant from this many milliseconds ago.
+    pub(crate) fn before(fence: u64, held_ms: u64) -> Self {
+        let now = Instant::now();
+        Self { fence, since: now.checked_sub(Duration::from_millis(held_ms)).unwrap_or(now) }
+    }
+
+    pub(crate) fn held_ms(self) -> u64 {
+        self.since.elapsed().as_millis() as u64
     }
 }
 

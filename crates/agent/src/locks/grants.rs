@@ -2,7 +2,7 @@
 
 use super::{
     acquire::Grant,
-    call::LockCall,
+    call::{FirstGrant, LockCall},
     holds::{Owner, note_text},
     tenure::Form,
 };
@@ -48,7 +48,7 @@ struct Held {
     owner: Owner,
     /// The fencing token that the client knows.
     fence: u64,
-    /// The fencing token that the group knows. It is larger after a hold has returned to an ordinary lock.
+    /// The fencing token of the ordinary lock, which is larger if that has replaced a hold. Otherwise `fence`.
     group_fence: u64,
     /// The guard, if this member has granted the lock and it is not a hold.
     guard: Weak<Guard>,
@@ -98,8 +98,7 @@ impl Grants {
     pub(super) fn add(
         &self,
         call: &LockCall,
-        fence: u64,
-        since: Instant,
+        FirstGrant { fence, since }: FirstGrant,
     ) -> (u64, mpsc::Receiver<Order>) {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (orders, received) = mpsc::channel(1);

@@ -95,12 +95,17 @@ impl MemberHolds {
         Ok(answer)
     }
 
-    /// Releases a detached hold.
+    /// Releases a detached hold, or a broken one.
     pub(crate) async fn release(&self, request: v1::HoldRequest) -> Result<(), Status> {
         let (lock, id) = parse(&request)?;
 
         check_in_use(&self.status().await)?;
-        self.in_group(self.node.unlock(lock, id)).await
+        let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
+        if known.iter().any(|it| it.hold.id == id && is_releasable(&it.hold)) {
+            self.in_group(self.node.end_hold(lock, id)).await
+        } else {
+            self.in_group(self.node.unlock(lock, id)).await
+        }
     }
 
     /// Releases a hold for the agent that has seen its holder stop, or knows that it never started.
@@ -196,6 +201,8 @@ pub(crate) async fn take(
     let mut terms = node.hold_terms(ttl);
     terms.machine = owner.machine;
     terms.note = owner.note;
+    terms.first_fence =
+        Some(request.first_fence).filter(|fence| (1..guard.fence()).contains(fence));
     terms.is_detached = request.detached;
     terms.since_ms = terms.since_ms.saturating_sub(request.held_ms);
 
@@ -248,19 +255,30 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
     let terms = &hold.terms;
     v1::LockHolder {
         member: terms.machine.to_string(),
-        fence: hold.fence,
+        fence: fence_of(hold),
         slot: slot(hold.access, hold.slot),
         held_ms: Some(held_ms(hold)),
         note: note_text(terms.note.as_ref()),
         expires_ms: Some(expires_in.as_millis() as u64),
-        detached: if terms.is_detached { hold.id.to_string() } else { String::new() },
+        detached: terms.is_detached,
         group_fence: None,
+        hold: if is_releasable(hold) { hold.id.to_string() } else { String::new() },
         broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },
     }
 }
 
 pub(crate) fn note_text(note: Option<&Note>) -> String {
     note.map(ToString::to_string).unwrap_or_default()
+}
+
+/// The fencing token that the holder uses.
+pub(crate) fn fence_of(hold: &Hold) -> u64 {
+    hold.terms.first_fence.unwrap_or(hold.fence)
+}
+
+/// Whether an operator may release a hold. A broken one may belong to a machine that will never report its end.
+fn is_releasable(hold: &Hold) -> bool {
+    hold.terms.is_detached || matches!(hold.state, State::Broken(_))
 }
 
 fn parse(request: &v1::HoldRequest) -> Result<(LockName, HoldId), Status> {
@@ -273,7 +291,7 @@ fn to_api(hold: &Hold, asked: Instant) -> v1::Hold {
     v1::Hold {
         id: hold.id.to_string(),
         lock: hold.lock.to_string(),
-        fence: hold.fence,
+        fence: fence_of(hold),
         slot: slot(hold.access, hold.slot),
         machine: terms.machine.to_string(),
         note: note_text(terms.note.as_ref()),

@@ -4,7 +4,7 @@
 //! lock before its own deadline only on request: if it loses the observer, the client may still
 //! run (H11).
 
-use super::call::{LockCall, NotGranted};
+use super::call::{FirstGrant, LockCall, NotGranted};
 use crate::group::observer::{ANSWER_TIMEOUT, Upstream, relay_error};
 use roundelay::core::time::shortest_elsewhere;
 use roundelay_client::{
@@ -89,11 +89,12 @@ impl RelayedLock {
         upstream: &Upstream,
         call: &LockCall,
         hold: &str,
-        fence: u64,
+        first: FirstGrant,
     ) -> Result<Self, NotGranted> {
         let request = v1::LockRequest {
             replaces: hold.into(),
-            known_fence: fence,
+            first_fence: first.fence,
+            held_ms: first.held_ms(),
             resume: String::new(),
             wait_ms: None,
             job: None,

@@ -1,7 +1,7 @@
 //! Renews the holds of all clients of this agent, in one call.
 
 use super::any_member::{AnyMember, PATIENCE, Timed};
-use roundelay::holds::{HoldError, HoldId};
+use roundelay::holds::HoldId;
 use roundelay_client::{api::v1, boot};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -16,6 +16,9 @@ use tokio::{
 const RENEWALS_PER_TTL: u32 = 8;
 /// Even a long hold is renewed this often, so that its holder soon learns of a break.
 const PAUSE_MAX: Duration = Duration::from_millis(1250);
+
+/// The reason that a running client gets if its hold is unknown.
+pub(super) const ENDED: &str = "the group no longer has it, because it has expired, or because all agents have restarted without data directories";
 
 pub(crate) struct Renewer {
     pub(crate) members: AnyMember,
@@ -139,7 +142,7 @@ impl Renewer {
             let Some(entry) = holds.get_mut(&id) else { continue };
             let lost = match answer.broken.get(&id) {
                 Some(by) => Some(broken_by(by)),
-                None => ended.contains(&id).then(|| HoldError::Unknown.to_string()),
+                None => ended.contains(&id).then(|| ENDED.into()),
             };
 
             entry.is_renewed &= lost.is_none();

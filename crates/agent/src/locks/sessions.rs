@@ -3,12 +3,12 @@
 use super::{
     acquire::{Acquirer, Grant},
     any_member::AnyMember,
-    call::{LockCall, NotGranted},
+    call::{FirstGrant, LockCall, NotGranted},
     client::{Client, Work, deadline_of},
     drain::{Drain, extend_stop_timeout},
     grants::Grants,
     holds::{GROUP_TIMEOUT, check_available, name_of},
-    renewer::{Kept, Renewer},
+    renewer::{ENDED, Kept, Renewer},
     tenure::{Form, HAND_OVER_TIME, Tenure},
 };
 use crate::group::stray;
@@ -36,7 +36,8 @@ use tonic::{Code, Status};
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
 pub(super) const LEAVING: &str = "the agent is leaving its group";
-const DRAINING: &str = "the agent is draining, and grants no locks until it is restarted";
+const DRAINING: &str =
+    "the agent is draining, and grants no locks until it is restarted or the drain is cancelled";
 
 /// Serves the calls of clients that wait for a lock or hold one.
 pub(crate) struct LockSessions {
@@ -100,7 +101,11 @@ impl LockSessions {
         let Some(grant) = self.acquire(call).await? else { return Ok(None) };
         self.grants.count_detached(grant.waited());
 
-        let request = v1::TakeHoldRequest { detached: true, ..call.take_request(Duration::ZERO) };
+        let request = v1::TakeHoldRequest {
+            detached: true,
+            ttl_ms: call.request.ttl_ms,
+            ..Default::default()
+        };
         let taken = self.acquirer.take_hold(call, &grant, request).await;
         self.release_unused(call, grant, taken.as_ref().err()).await;
         Ok(Some(taken?.into_hold()))
@@ -142,11 +147,16 @@ impl LockSessions {
         &self,
         call: &LockCall,
         grant: &Grant,
-        since: Instant,
+        first: FirstGrant,
     ) -> Result<Kept, Status> {
-        let taken =
-            Box::pin(self.acquirer.take_hold(call, grant, call.take_request(since.elapsed())))
-                .await?;
+        let request = v1::TakeHoldRequest {
+            ttl_ms: call.request.ttl_ms,
+            held_ms: first.held_ms(),
+            first_fence: first.fence,
+            ..Default::default()
+        };
+
+        let taken = Box::pin(self.acquirer.take_hold(call, grant, request)).await?;
         self.renewer.keep(taken).ok_or_else(|| unavailable("the id of the hold is in use"))
     }
 
@@ -238,12 +248,12 @@ impl LockSessions {
 
     /// Gives a granted lock to its client.
     async fn begin(&self, call: &LockCall, grant: Grant) -> Result<(), Status> {
-        let since = Instant::now();
         let granted = self.acquirer.granted(call, &grant);
+        let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
         let due = grant.due();
         self.grants.wait_times.observe(grant.waited().as_secs_f64());
 
-        let form = self.first_form(call, grant, since).await?;
+        let form = self.first_form(call, grant, first).await?;
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
             if let Form::Held(kept) = form {
@@ -255,7 +265,7 @@ impl LockSessions {
         if let Some(due) = due {
             call.try_send(Kind::Due(due));
         }
-        self.hold(call, form, granted, since).await;
+        self.hold(call, form, granted, first).await;
         Ok(())
     }
 
@@ -264,7 +274,7 @@ impl LockSessions {
         &self,
         call: &LockCall,
         grant: Grant,
-        since: Instant,
+        first: FirstGrant,
     ) -> Result<Form, Status> {
         let needs_hold = call.request.ttl_ms > 0;
         let checked = call.check_grace(self.acquirer.lease_of(call, &grant));
@@ -273,7 +283,7 @@ impl LockSessions {
             Ok(()) if !call.wants_hold() || (!needs_hold && call.request.job.is_none()) => {
                 return Ok(Form::Ordinary(grant));
             }
-            Ok(()) => match self.take_hold(call, &grant, since).await {
+            Ok(()) => match self.take_hold(call, &grant, first).await {
                 Err(_) if !needs_hold => return Ok(Form::Ordinary(grant)),
                 taken => taken.map(Form::Held),
             },
@@ -302,6 +312,9 @@ impl LockSessions {
                 self.end_broken(call, &request, error.message()).await;
                 return Ok(());
             }
+            Err(error) if error.code() == Code::NotFound => {
+                return Err(refused(Code::NotFound, ENDED));
+            }
             renewed => renewed?,
         };
 
@@ -312,11 +325,9 @@ impl LockSessions {
             return Err(refused(Code::FailedPrecondition, reason));
         }
 
-        let since = Instant::now()
-            .checked_sub(Duration::from_millis(hold.held_ms))
-            .unwrap_or_else(Instant::now);
+        let first = FirstGrant::before(hold.fence, hold.held_ms);
         let granted = v1::Granted {
-            fence: call.known_fence().unwrap_or(hold.fence),
+            fence: hold.fence,
             slot: hold.slot,
             // This is the lease for the default time to live. An observer does not know it otherwise.
             lease_ms: hold.ttl_ms / 2,
@@ -328,7 +339,7 @@ impl LockSessions {
             .renewer
             .keep(renewed)
             .ok_or_else(|| unavailable("another call still has this hold"))?;
-        self.hold(call, Form::Held(kept), granted, since).await;
+        self.hold(call, Form::Held(kept), granted, first).await;
         Ok(())
     }
 
@@ -344,10 +355,9 @@ impl LockSessions {
     }
 
     /// Reports the grant, keeps the lock for the client, and releases it at the end.
-    async fn hold(&self, call: &LockCall, form: Form, granted: v1::Granted, since: Instant) {
+    async fn hold(&self, call: &LockCall, form: Form, granted: v1::Granted, first: FirstGrant) {
         let grants = &self.grants;
-        let fence = call.known_fence().unwrap_or(granted.fence);
-        let (ticket, orders) = grants.add(call, fence, since);
+        let (ticket, orders) = grants.add(call, first);
 
         let mut client =
             Client { call, group: &self.acquirer.group, orders, deadline: Duration::ZERO };
@@ -367,7 +377,7 @@ impl LockSessions {
             ..granted
         }));
 
-        let mut tenure = Tenure { sessions: self, client, ticket, fence, since, releasing: None };
+        let mut tenure = Tenure { sessions: self, client, ticket, first, releasing: None };
         let mut ended = tenure.run(form).await;
         let Work::Stopped(release) = &mut ended.work else { return grants.remove(ticket) };
         let release = release.take();
@@ -376,7 +386,7 @@ impl LockSessions {
         let recorded =
             tenure.release(ended, release.as_ref().and_then(|release| release.exit_code)).await;
         grants.release_times.observe(released.elapsed().as_secs_f64());
-        grants.hold_times.observe(since.elapsed().as_secs_f64());
+        grants.hold_times.observe(first.since.elapsed().as_secs_f64());
         grants.remove(ticket);
 
         if let Some(release) = release {

@@ -6,6 +6,7 @@
 
 use super::{
     acquire::Grant,
+    call::FirstGrant,
     client::{Client, End, Work, deadline_of},
     holds::{GROUP_TIMEOUT, name_of},
     renewer::Kept,
@@ -18,7 +19,7 @@ use roundelay_client::{
 use std::{ops::ControlFlow, pin::pin, time::Duration};
 use tokio::{
     task::JoinHandle,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 use tonic::Status;
 
@@ -52,9 +53,7 @@ pub(super) struct Tenure<'a> {
     pub(super) sessions: &'a LockSessions,
     pub(super) client: Client<'a>,
     pub(super) ticket: u64,
-    /// The fencing token that the client knows.
-    pub(super) fence: u64,
-    pub(super) since: Instant,
+    pub(super) first: FirstGrant,
     /// The release of an ordinary lock that has become a hold.
     pub(super) releasing: Option<JoinHandle<()>>,
 }
@@ -138,7 +137,7 @@ impl Tenure<'_> {
 
     /// Follows an ordinary lock until the group has stored it as a hold, or until the client has stopped.
     async fn until_held(&mut self, grant: &Grant) -> Result<Kept, Ended> {
-        let Self { sessions, since, .. } = *self;
+        let Self { sessions, first, .. } = *self;
         let call = self.client.call;
         let mut pause = HOLD_DELAY;
 
@@ -152,7 +151,7 @@ impl Tenure<'_> {
             pause = RETRY_DELAY;
 
             // A take is never abandoned, because its hold would block the lock until it expires.
-            let mut take = pin!(sessions.take_hold(call, grant, since));
+            let mut take = pin!(sessions.take_hold(call, grant, first));
             let end = tokio::select! {
                 biased;
                 taken = &mut take => match taken {
@@ -170,14 +169,14 @@ impl Tenure<'_> {
 
     /// Keeps a hold, until the group wants an ordinary lock in its place and has granted that.
     async fn keep_hold(&mut self, kept: Kept) -> Step {
-        let Self { sessions, fence, .. } = *self;
+        let Self { sessions, first, .. } = *self;
         let call = self.client.call;
 
         let replaced = async {
             let mut validity = kept.validity.clone();
             loop {
                 drop(validity.wait_for(|validity| validity.must_return).await);
-                match Box::pin(sessions.acquirer.replace(call, &kept.hold.id, fence)).await {
+                match Box::pin(sessions.acquirer.replace(call, &kept.hold.id, first)).await {
                     Some(grant) => return grant,
                     None => sleep(RETRY_DELAY).await,
                 }
@@ -252,9 +251,9 @@ impl Tenure<'_> {
     async fn finish_job(&self, exit_code: u32) -> Result<(), Status> {
         let request = v1::FinishJobRequest {
             lock: self.client.call.lock.to_string(),
-            fence: self.fence,
+            fence: self.first.fence,
             exit_code,
-            duration_ms: self.since.elapsed().as_millis() as u64,
+            duration_ms: self.first.held_ms(),
         };
 
         let finished =

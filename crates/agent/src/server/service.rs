@@ -200,7 +200,14 @@ impl v1::agent_server::Agent for Service {
             return relayed_in_time(upstream.member()?.locks(request)).await;
         }
 
+        // An agent outside of its group knows no holds, so all locks would look free.
         let request = request.get_ref();
+        if !request.own && self.calls.node.view().is_none() {
+            return Err(unavailable(
+                "the agent is not in a group yet, so it does not know who holds locks",
+            ));
+        }
+
         let table = &self.calls.table;
         let locks =
             if request.own { table.own(request).await } else { table.of_group(request).await };

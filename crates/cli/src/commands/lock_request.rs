@@ -215,10 +215,7 @@ impl<'a> Request<'a> {
                 Some(period) if self.waited() > longest_wait(period) => {
                     Err(Refused(JobError::TooLate.to_string()).into())
                 }
-                _ => {
-                    let resume = v1::LockRequest { known_fence: granted.fence, ..resume };
-                    Ok(Grant { deadline: self.deadline(&granted), granted, due, events, resume })
-                }
+                _ => Ok(Grant { deadline: self.deadline(&granted), granted, due, events, resume }),
             };
         }
         Err(stopped(agent))

@@ -31,7 +31,7 @@ pub(super) async fn run(Unlock { name, id, call, .. }: Unlock) -> anyhow::Result
         let Some(id) = id else { return break_lock(agent, lock, output).await };
 
         let hold = id.to_string();
-        let request = v1::HoldRequest { lock: lock.clone(), hold: hold.clone() };
+        let request = v1::HoldRequest { lock: lock.clone(), hold: hold.clone(), fence: 0 };
         let reply = agent.calls.clone().release(request).await;
         reply
             .map_err(|status| explain(agent, &status))
@@ -91,10 +91,8 @@ async fn wait_for_commands(
             lines(answer.holders).into_iter().partition(is_broken);
 
         // The holder on a silent member is missing from the answer.
-        let is_running = remaining.iter().any(|holder| holder.detached.is_none())
-            || broken
-                .iter()
-                .any(|holder| holder.detached.is_none() && silent.contains(&holder.member));
+        let is_running = remaining.iter().any(|holder| !holder.detached)
+            || broken.iter().any(|holder| !holder.detached && silent.contains(&holder.member));
         if !is_running || started.elapsed() >= STOP_TIMEOUT {
             let free = remaining.is_empty() && next.is_empty() && silent.is_empty();
             return Ok(UnlockReport::AfterBreak { lock, free, remaining, next, silent });

@@ -117,7 +117,7 @@ impl From<v1::Hold> for HoldLine {
 }
 
 impl From<v1::HoldsStatus> for HoldsLine {
-    fn from(v1::HoldsStatus { count, off, old_member }: v1::HoldsStatus) -> Self {
+    fn from(v1::HoldsStatus { count, off, old_member, .. }: v1::HoldsStatus) -> Self {
         Self { on: !off, count, old_member: Some(old_member).filter(|name| !name.is_empty()) }
     }
 }
@@ -150,16 +150,22 @@ fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let machine = escape(&holder.member);
     let when = holder.expires_ms.map(|ms| format!(" in {}", lasting(ms))).unwrap_or_default();
 
-    match &holder.detached {
-        Some(id) => format!(
-            "{name} is not free yet: the detached hold of {machine} cannot be renewed, and expires{when}. Only if its \
-             work has ended, free the lock earlier with: {}",
-            unlock_command(lock, id)
-        ),
-        None => format!(
-            "{name} is not free yet: the command on {machine} has not reported its end. The lock is free when it \
-             does, or when it expires{when}"
-        ),
+    let state = if holder.detached {
+        format!("the detached hold of {machine} cannot be renewed, and expires{when}")
+    } else {
+        format!(
+            "the command on {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
+        )
+    };
+
+    match &holder.hold {
+        Some(id) => {
+            let unlock = unlock_command(lock, id);
+            format!(
+                "{name} is not free yet: {state}. Only if its work has ended, free the lock earlier with: {unlock}"
+            )
+        }
+        None => format!("{name} is not free yet: {state}"),
     }
 }
 

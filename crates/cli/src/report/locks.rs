@@ -145,8 +145,10 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
         (Some(permits), ..) => format!("{permits} permits, held by {holders}"),
         (None, Some(at), Some(fence)) => format!("held by {} (fence {fence}{since})", escape(at)),
-        (None, Some(at), None) if silent.contains(at) => format!("last held by {}", escape(at)),
-        (None, Some(at), None) => format!("free, last held by {}", escape(at)),
+        (None, Some(at), None) if silent.contains(at) => {
+            format!("its token was last at {}", escape(at))
+        }
+        (None, Some(_), None) => "free".into(),
         (None, None, _) => "free".into(),
     };
 

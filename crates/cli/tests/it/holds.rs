@@ -2,6 +2,7 @@
 
 mod breaking;
 mod detached;
+mod forgotten;
 mod restarts;
 mod switching;
 

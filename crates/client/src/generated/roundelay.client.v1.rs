@@ -55,10 +55,11 @@ pub struct LockRequest {
     /// Set by an observer to the id of a hold that returns to an ordinary lock.
     #[prost(string, tag = "14")]
     pub replaces: ::prost::alloc::string::String,
-    /// With "resume" or "replaces": the fencing token of the first grant. The group knows the lock by a newer one if it
-    /// has been an ordinary lock in between.
+    /// With "replaces": the fencing token that the client uses, and for how many milliseconds it has had the lock.
     #[prost(uint64, tag = "15")]
-    pub known_fence: u64,
+    pub first_fence: u64,
+    #[prost(uint64, tag = "16")]
+    pub held_ms: u64,
 }
 /// A lock that belongs to the group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -153,6 +154,9 @@ pub struct TakeHoldRequest {
     /// Time since the client has got the lock, in milliseconds.
     #[prost(uint64, tag = "4")]
     pub held_ms: u64,
+    /// The fencing token that the client uses, or 0 for that of the grant.
+    #[prost(uint64, tag = "5")]
+    pub first_fence: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewHoldsRequest {
@@ -408,7 +412,7 @@ pub struct LocksResponse {
 pub struct LockInfo {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
-    /// Machine that holds the lock, or the member that had it last.
+    /// Machine that holds the lock, or else the member that has its token.
     #[prost(string, tag = "2")]
     pub at: ::prost::alloc::string::String,
     /// Fencing token of the holder, if the lock is held.
@@ -454,15 +458,18 @@ pub struct LockHolder {
     /// Set for a hold: the time until it has expired if it is not renewed, in milliseconds, according to one member.
     #[prost(uint64, optional, tag = "6")]
     pub expires_ms: ::core::option::Option<u64>,
-    /// Id of a detached hold.
-    #[prost(string, tag = "7")]
-    pub detached: ::prost::alloc::string::String,
+    /// Whether the lock is a detached hold.
+    #[prost(bool, tag = "7")]
+    pub detached: bool,
     /// Who has broken the lock, if somebody has.
     #[prost(string, tag = "8")]
     pub broken_by: ::prost::alloc::string::String,
     /// Set if a hold has returned to an ordinary lock: the newer fencing token by which the group knows that.
     #[prost(uint64, optional, tag = "9")]
     pub group_fence: ::core::option::Option<u64>,
+    /// Id of a hold that Release accepts: a detached or a broken one.
+    #[prost(string, tag = "10")]
+    pub hold: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}
@@ -1186,7 +1193,8 @@ pub mod agent_client {
             self.inner.unary(req, path, codec).await
         }
         /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
-        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, which only Break ends.
+        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, unless it was broken. Release a
+        /// broken hold only if its work has ended.
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
@@ -1901,7 +1909,8 @@ pub mod agent_server {
             request: tonic::Request<super::HoldRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status>;
         /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
-        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, which only Break ends.
+        /// NOT_FOUND as Renew does, and with FAILED_PRECONDITION for the hold of a Lock call, unless it was broken. Release a
+        /// broken hold only if its work has ended.
         async fn release(
             &self,
             request: tonic::Request<super::HoldRequest>,

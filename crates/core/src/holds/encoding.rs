@@ -7,8 +7,9 @@
 //! | --- | --- |
 //! | id, fence, time to live in nanoseconds, time of the grant | 8 each |
 //! | number of permits (0 unless the lock is counted), slot | 2 each |
-//! | flags: shared, detached, closed | 1 |
+//! | flags: shared, detached, closed, has a first fence | 1 |
 //! | lock, machine, note, who broke it | texts |
+//! | first fence, if there is one | 8 |
 //!
 //! A table has the word `hold`, the number of switches (8), the number of holds (4), and each hold after its length (2).
 
@@ -32,17 +33,19 @@ const FIXED_BYTES: usize = 2 + 4 * 8 + 2 * 2 + 1 + 4;
 const SHARED: u8 = 1;
 const DETACHED: u8 = 2;
 const CLOSED: u8 = 4;
+const FIRST_FENCE: u8 = 8;
 
 impl Hold {
     /// Returns the stored form of this hold.
     pub fn encode(&self) -> Vec<u8> {
-        let Terms { machine, ttl, since_ms, note, is_detached } = &self.terms;
+        let Terms { machine, ttl, since_ms, note, is_detached, first_fence } = &self.terms;
         let ttl_ns = u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX);
         let permits = if let Access::Counted(permits) = self.access { permits } else { 0 };
         let breaker = if let State::Broken(by) = &self.state { by.as_str() } else { "" };
         let flags = flag(SHARED, self.access == Access::Shared)
             | flag(DETACHED, *is_detached)
-            | flag(CLOSED, self.state == State::Closed);
+            | flag(CLOSED, self.state == State::Closed)
+            | flag(FIRST_FENCE, first_fence.is_some());
 
         let mut out = Vec::with_capacity(self.size());
         for number in [self.id.0, self.fence, ttl_ns, *since_ms] {
@@ -56,6 +59,9 @@ impl Hold {
         for text in [self.lock.as_str(), machine.as_str(), note, breaker] {
             out.put_u8(text.len() as u8);
             out.put_slice(text.as_bytes());
+        }
+        if let Some(fence) = first_fence {
+            out.put_u64_le(*fence);
         }
         out
     }
@@ -75,6 +81,8 @@ impl Hold {
         let note = read_text(&mut bytes)?;
         let note = if note.is_empty() { None } else { Some(note.parse().ok()?) };
         let breaker = read_text(&mut bytes)?;
+        let first_fence =
+            if flags & FIRST_FENCE == 0 { None } else { Some(bytes.try_get_u64_le().ok()?) };
 
         let access = match permits {
             0 if flags & SHARED != 0 => Access::Shared,
@@ -88,14 +96,16 @@ impl Hold {
             by => State::Broken(by.parse().ok()?),
         };
 
-        let terms = Terms { machine, ttl, since_ms, note, is_detached: flags & DETACHED != 0 };
+        let is_detached = flags & DETACHED != 0;
+        let terms = Terms { machine, ttl, since_ms, note, is_detached, first_fence };
         (slot < permits.max(1)).then_some(Self { id, lock, fence, access, slot, terms, state })
     }
 
     /// Returns the bytes that this hold takes in a table until it is broken.
     pub(super) fn size(&self) -> usize {
         let note = self.terms.note.as_ref().map_or("", Note::as_str);
-        FIXED_BYTES + self.lock.as_str().len() + self.terms.machine.as_str().len() + note.len()
+        let texts = self.lock.as_str().len() + self.terms.machine.as_str().len() + note.len();
+        FIXED_BYTES + texts + self.terms.first_fence.map_or(0, |_| size_of::<u64>())
     }
 }
 
@@ -165,7 +175,12 @@ mod tests {
             id: HoldId(2),
             access: Access::Counted(4),
             slot: 3,
-            terms: Terms { note: "für v7".parse().ok(), is_detached: true, ..terms },
+            terms: Terms {
+                note: "für v7".parse().ok(),
+                is_detached: true,
+                first_fence: Some(5),
+                ..terms
+            },
             state: State::Broken("root on p2".parse().unwrap()),
             ..plain.clone()
         };

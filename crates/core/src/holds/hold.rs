@@ -56,6 +56,9 @@ pub struct Terms {
     pub note: Option<Note>,
     /// Whether no running process stands for the hold. Anybody who has its id may then release it.
     pub is_detached: bool,
+    /// The fencing token that the holder uses, if it is older than that of the hold. A holder keeps its token while its
+    /// lock returns to an ordinary one and becomes a hold again. It is only shown to people.
+    pub first_fence: Option<u64>,
 }
 
 /// The state of a hold. It only advances within a view. A hold blocks its lock in every state.
@@ -74,7 +77,7 @@ pub enum State {
 impl Terms {
     /// Creates the terms for a running process, without a note.
     pub fn new(machine: Name, ttl: Duration, since_ms: u64) -> Self {
-        Self { machine, ttl, since_ms, note: None, is_detached: false }
+        Self { machine, ttl, since_ms, note: None, is_detached: false, first_fence: None }
     }
 
     /// Returns whether the hold can outlast the wait of a new group, so that members must not forget it (L11).

@@ -95,24 +95,26 @@ pub struct HolderLine {
     /// The time until a hold has expired, unless it is renewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_ms: Option<u64>,
-    /// The id of a detached hold.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub detached: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub detached: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken_by: Option<String>,
+    /// The id of a hold that `roundelay unlock` accepts: a detached or a broken one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<String>,
 }
 
 impl HolderLine {
     /// The note and the state of the holder, as parts of a sentence.
     pub fn remarks(&self) -> Vec<String> {
         // The agent of a running command renews its hold, so that time would mislead.
-        let is_expiring = self.detached.is_some() || self.broken_by.is_some();
+        let is_expiring = self.detached || self.broken_by.is_some();
         let remarks = [
             self.note.as_ref().map(|note| format!("\"{note}\"")),
             self.broken_by.as_ref().map(|name| format!("broken by {name}")),
-            self.detached.as_ref().map(|_| "detached".into()),
+            self.detached.then(|| "detached".into()),
             self.expires_ms.filter(|_| is_expiring).map(|ms| format!("expires in {}", lasting(ms))),
-            self.detached.as_ref().map(|id| format!("id {id}")),
+            self.hold.as_ref().map(|id| format!("id {id}")),
         ];
         remarks.iter().flatten().map(|remark| escape(remark)).collect()
     }
@@ -141,8 +143,9 @@ impl From<v1::LockHolder> for HolderLine {
             held_ms: holder.held_ms,
             note: unless_empty(holder.note),
             expires_ms: holder.expires_ms,
-            detached: unless_empty(holder.detached),
+            detached: holder.detached,
             broken_by: unless_empty(holder.broken_by),
+            hold: unless_empty(holder.hold),
         }
     }
 }
@@ -187,8 +190,13 @@ mod tests {
         assert_eq!(describe(running.clone()), "held by web2 for 3 min");
 
         let note = "v2\u{202e}".into();
-        let broken =
-            v1::LockHolder { note, detached: "0f".into(), broken_by: "ann".into(), ..running };
+        let broken = v1::LockHolder {
+            note,
+            detached: true,
+            hold: "0f".into(),
+            broken_by: "ann".into(),
+            ..running
+        };
         let text = r#"held by web2 for 3 min ("v2\u{202e}", broken by ann, detached, expires in 9 s, id 0f)"#;
         assert_eq!(describe(broken), text);
     }

@@ -21,10 +21,7 @@ const FOR_ACQUIRING: [&str; 7] =
     ["detach", "ttl", "note", "try_only", "timeout", "shared", "permits"];
 
 #[derive(Args)]
-#[command(override_usage = "\
-roundelay lock [OPTIONS] <NAME> -- <COMMAND>...
-       roundelay lock [OPTIONS] <NAME> --ttl <TIME> --detach
-       roundelay lock [OPTIONS] <NAME> --renew <ID>")]
+#[command(override_usage = "roundelay lock [OPTIONS] <NAME> -- <COMMAND>...")]
 #[command(after_help = "\
 Examples:
   roundelay lock nightly -- ./backup.sh            wait for the lock, then run

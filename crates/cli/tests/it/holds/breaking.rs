@@ -1,7 +1,7 @@
 //! `roundelay unlock --break` stops the holder, wherever it runs.
 
-use super::start_held;
-use crate::harness::{Group, Process, assert_contains, is_alive};
+use super::{holders, start_again, start_held};
+use crate::harness::{Group, Process, assert_contains, is_alive, retry};
 
 #[test]
 fn command_on_observer_is_stopped() {
@@ -35,4 +35,34 @@ fn detached_hold_blocks_until_it_is_released() {
 
     group.ok(1, &unlock);
     group.ok(0, "lock deploy --try -- true");
+}
+
+#[test]
+fn break_during_a_restart_frees_the_lock() {
+    let mut group = Group::joined(3, "");
+    let (mut holder, _) = start_held(&group, 2, "deploy", "--ttl 1h");
+    group.kill(&[2]);
+
+    let _break = group.spawn(0, "unlock deploy --break");
+    group.wait_output(0, "locks", "broken by");
+    start_again(&mut group, 2);
+
+    holder.finish().reports(76, "broken by");
+    group.ok(0, "lock deploy -- true");
+}
+
+#[test]
+fn operator_releases_the_broken_hold_of_a_dead_machine() {
+    let mut group = Group::joined(3, "");
+    let (mut holder, _) = start_held(&group, 2, "deploy", "--ttl 1h");
+    assert!(holders(&group, 0, "deploy")[0]["hold"].is_null(), "a running command shows no id");
+    group.kill(&[2]);
+    holder.kill();
+
+    let _break = group.spawn(0, "unlock deploy --break");
+    let id = retry("a broken hold", || {
+        Some(holders(&group, 1, "deploy")[0]["hold"].as_str()?.to_owned())
+    });
+    group.ok(1, &format!("unlock deploy {id}"));
+    group.ok(0, "lock deploy -- true");
 }

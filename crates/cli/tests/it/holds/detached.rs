@@ -79,5 +79,5 @@ fn request_waits_across_a_restart() {
     holder.release();
 
     let id = waiter.finish().ok();
-    assert_eq!(holders(&group, 0, "deploy")[0]["detached"], id.trim());
+    assert_eq!(holders(&group, 0, "deploy")[0]["hold"], id.trim());
 }

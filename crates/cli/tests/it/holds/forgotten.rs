@@ -1,0 +1,35 @@
+//! Agents that do not know the holds of their group.
+
+use super::{start_again, start_held};
+use crate::harness::{Group, is_alive};
+
+/// The new group must wait for the commands of the former one, also at members that join it later.
+#[test]
+fn new_group_waits_for_running_commands() {
+    let mut group = Group::new(2);
+    (0..2).for_each(|index| group.join(index, "--lease 3s"));
+    let script = "trap '' TERM; echo $$; exec sleep 100";
+    let mut holder = group.spawn(0, &format!("lock backup --ttl 6s -- sh -c {script}"));
+    let command = holder.line();
+
+    group.kill(&[0, 1]);
+    (0..2).for_each(|index| group.join(index, "--lease 3s"));
+
+    group.ok(1, "lock backup -- true");
+    assert!(!is_alive(&command), "two commands have had the lock");
+    holder.expect_exit(76);
+}
+
+#[test]
+fn agent_outside_of_its_group_lists_no_locks() {
+    let mut group = Group::joined(3, "");
+    let _holder = start_held(&group, 0, "backup", "--ttl 1h");
+    group.kill(&[0, 1, 2]);
+
+    start_again(&mut group, 1);
+    group[1].wait_for("ready");
+    group.run(1, "locks backup").reports(3, "does not know who holds locks");
+
+    [0, 2].into_iter().for_each(|index| start_again(&mut group, index));
+    group.wait_output(1, "locks backup", "held by web1");
+}
