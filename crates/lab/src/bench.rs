@@ -14,6 +14,7 @@ pub(crate) mod assertion;
 mod cost;
 mod fleet;
 mod gossip;
+mod holds;
 mod lock;
 mod member;
 mod multicast;
@@ -39,6 +40,7 @@ pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitC
             Workload::Multicast(args) => multicast::run(args).await,
             Workload::Gossip(args) => gossip::run(args).await,
             Workload::Agent(args) => Box::pin(agent::run(args)).await,
+            Workload::Holds(args) => Box::pin(holds::run(args)).await,
         }
     };
     tokio::select! {

@@ -25,6 +25,18 @@ pub(crate) fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
+/// The processor time that another process has used so far, on Linux.
+pub(crate) fn cpu_time_of(pid: u32) -> Option<Duration> {
+    /// The unit of the times in `/proc`.
+    const TICK: Duration = Duration::from_millis(10);
+
+    // The name of the program may contain spaces. The times in user and in kernel mode are the 12th and 13th field after it.
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    let ticks: u32 = times.map(|ticks| ticks.parse::<u32>().ok()).sum::<Option<_>>()?;
+    Some(TICK * ticks)
+}
+
 /// Reads a field of `/proc/PID/status` in kB: `VmRSS` is the resident memory, `VmHWM` its peak.
 pub(crate) fn memory_kb(pid: impl std::fmt::Display, field: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

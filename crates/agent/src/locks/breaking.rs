@@ -30,9 +30,9 @@ pub(crate) fn complete(request: v1::BreakRequest, node: &Node) -> Result<v1::Bre
     if request.relayed {
         return Ok(request);
     }
-    if request.by.len() > BY_BYTES_MAX {
+    if request.by.len() > BY_BYTES_MAX || request.by.chars().any(char::is_control) {
         return Err(invalid(format!(
-            "the name of who breaks a lock has at most {BY_BYTES_MAX} bytes"
+            "the name of who breaks a lock has at most {BY_BYTES_MAX} bytes, and no control characters"
         )));
     }
 

@@ -329,8 +329,6 @@ impl LockSessions {
         let granted = v1::Granted {
             fence: hold.fence,
             slot: hold.slot,
-            // This is the lease for the default time to live. An observer does not know it otherwise.
-            lease_ms: hold.ttl_ms / 2,
             grace_ms: call.request.grace_ms,
             ..v1::Granted::default()
         };

@@ -188,3 +188,9 @@ fn result_page_is_written() {
         assert_contains(&page, part);
     }
 }
+
+#[test]
+fn holds_are_taken_and_kept() {
+    let result = result("holds --nodes 1 --observers 2 --holds 30 --seconds 1");
+    assert!(result["holds"] == 30 && number(&result, "take_rate") > 0.0, "{result}");
+}

@@ -34,6 +34,8 @@ pub enum Workload {
     Gossip(BenchGossip),
     /// Measure the throughput and latency that a client of an agent gets
     Agent(BenchAgent),
+    /// Measure what the locks of many long commands cost the members
+    Holds(BenchHolds),
 }
 
 /// The nodes of a benchmark, and where they run.
@@ -312,6 +314,39 @@ pub struct BenchAgent {
     #[arg(long, value_name = "N", default_value_t = 2000)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub calls: u32,
+
+    #[command(flatten)]
+    pub report: ReportArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay bench holds
+  roundelay bench holds --observers 100 --holds 10000 --assert 'member_cpu<0.1'
+
+The benchmark starts its own agents on this machine. Clients of the observers acquire one lock each, and keep it. Then it \
+measures the processor time of the members, and checks that no client loses its lock.")]
+pub struct BenchHolds {
+    /// Number of members
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=33))]
+    pub nodes: u16,
+
+    /// Number of observers
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub observers: u16,
+
+    /// Number of holds
+    #[arg(long, value_name = "N", default_value_t = 1000)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=50_000))]
+    pub holds: u32,
+
+    /// Duration of the measurement; a hold expires after 10 seconds without a renewal
+    #[arg(long, value_name = "N", default_value_t = 15)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    pub seconds: u32,
 
     #[command(flatten)]
     pub report: ReportArgs,

@@ -37,7 +37,9 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
     let addresses = machine::free_addresses(nodes.into())?;
     let mut agents = Vec::new();
     for index in 0..addresses.len() {
-        agents.push(in_time("the start of an agent", Box::pin(start(&addresses, index))).await??);
+        agents.push(
+            in_time("the start of an agent", Box::pin(start(&addresses, index, &[]))).await??,
+        );
     }
     let mut writer = agents[0].1.clone();
     let mut reader = agents[agents.len() - 1].1.clone();
@@ -83,11 +85,16 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
 }
 
 /// Starts an agent without the settings of this machine, and waits until it is in the group.
-async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Client)> {
+pub(super) async fn start(
+    addresses: &[String],
+    index: usize,
+    flags: &[&str],
+) -> anyhow::Result<(Child, Client)> {
     let name = format!("p{}", index + 1);
     let address = addresses[index].clone();
     let mut command = Command::new(env::current_exe()?);
     command.args(["agent", "--config", "/dev/null", "--name", &name, "--listen", &address]);
+    command.args(flags);
     if index > 0 {
         command.args(["--join", &addresses[0]]);
     }
@@ -166,7 +173,7 @@ async fn latency(
     Ok([0.5, 0.99].map(|quantile| micros(&times, quantile)))
 }
 
-async fn in_time<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
+pub(super) async fn in_time<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
     let output = timeout(STALL_TIMEOUT, work).await.ok();
     output.with_context(|| format!("waited {STALL_TIMEOUT:?} for {what}"))
 }
