@@ -37,6 +37,7 @@ impl Reservations {
     }
 
     /// Like [`Lock::admits`], for a client that these holds do not [block](Self::block).
+    #[inline(never)]
     fn admits(&self, lock: &Lock, token: &Token) -> Result<u16, Obstacle> {
         let access = lock.next_access();
         let returning = self.returning_slot(lock);
@@ -150,18 +151,20 @@ impl TokenRing {
 
 impl TokenRing {
     /// Returns whether the next client of a lock has to wait until holds end.
+    #[inline]
     pub(super) fn is_reserved(&self, name: &LockName, lock: &Lock) -> bool {
-        self.reserved.get(name).is_some_and(|reservations| reservations.block(lock))
+        self.reservations(name).is_some_and(|reservations| reservations.block(lock))
     }
 
     /// Returns the permit for the next client of a lock, or the reason why it cannot get the lock.
+    #[inline]
     pub(super) fn admits(
         &self,
         name: &LockName,
         lock: &Lock,
         token: &Token,
     ) -> Result<u16, Obstacle> {
-        match self.reserved.get(name) {
+        match self.reservations(name) {
             Some(reservations) => reservations.admits(lock, token),
             None => lock.admits(token, lock.next_access()),
         }
@@ -171,6 +174,12 @@ impl TokenRing {
     pub(super) fn yields_token(&self, name: &LockName, lock: &Lock) -> bool {
         let has_no_claim =
             |reservations: &Reservations| reservations.returning_slot(lock).is_none();
-        self.holds_return && self.reserved.get(name).is_some_and(has_no_claim)
+        self.holds_return && self.reservations(name).is_some_and(has_no_claim)
+    }
+
+    /// Each grant asks for the holds of its lock, so a group without any skips the search.
+    #[inline]
+    fn reservations(&self, name: &LockName) -> Option<&Reservations> {
+        if self.reserved.is_empty() { None } else { self.reserved.get(name) }
     }
 }
