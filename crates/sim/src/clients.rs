@@ -314,7 +314,7 @@ impl<'a> Clients<'a> {
                 self.pending.insert(ticket, (node, None));
             }
             Command::Holds(Release { ticket, id, .. }) => {
-                _ = self.pending.insert(ticket, (node, Some(id)))
+                self.pending.insert(ticket, (node, Some(id)));
             }
             Command::Holds(Cancel(ticket)) => _ = self.pending.remove(&ticket),
             _ => {}

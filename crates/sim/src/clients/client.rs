@@ -335,6 +335,10 @@ impl Client {
         start: Time,
         world: &mut World,
     ) -> Result<(), Fault> {
+        if *result == Renewal::Ended {
+            world.ledger.check_end(self.number, world.now)?;
+        }
+
         match result {
             // A client that returns its hold keeps the deadline that it has (L14).
             _ if self.granted().is_some() && matches!(result, Renewal::Extended(_)) => {}
@@ -360,8 +364,8 @@ impl Client {
         Ok(())
     }
 
-    /// Returns when the client stops unless its hold is renewed. A real command is asked to stop when a fifth of the
-    /// time remains, so a healthy client must not get that far. The others use all of their time.
+    /// Returns when the client stops unless its hold is renewed. A real command is asked to stop before its deadline,
+    /// so a healthy client must keep a fifth of its time in reserve. The others use all of it.
     fn stop_time(&self) -> Option<Time> {
         let until = self.hold.as_ref()?.until;
         let margin =

@@ -12,7 +12,8 @@ use roundelay_core::{
 use std::collections::BTreeMap;
 
 /// No hold is valid at the same true time as a hold or a guard that excludes it, nor after such a grant with a larger
-/// fence. No renewal succeeds that was sent after a break or a release had succeeded.
+/// fence. No hold ends before its deadline, unless it is released. No renewal
+/// succeeds that was sent after a break or a release had succeeded.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     guards: Vec<Guard>,
@@ -133,6 +134,16 @@ impl Ledger {
         }
     }
 
+    /// Checks the report that the hold of a client has ended. The client might not have received it.
+    pub(super) fn check_end(&self, client: usize, now: Time) -> Checked {
+        match self.holds.get(&client) {
+            Some((claim, until)) if now < *until && !self.has_branches => {
+                Err(format!("the hold {claim:?} has ended before its deadline at {until:?}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that no valid claim excludes this one. Of two claims that overlap, one begins while the other is valid.
     fn check_alone(&self, kind: &str, claim: &Claim, now: Time) -> Checked {
         let guards = self.guards.iter().map(|guard| ("guard", &guard.claim, guard.until));
@@ -181,6 +192,12 @@ mod tests {
 
         let error = ledger.hold(1, &claim(1, 1), at(300), at(400)).unwrap_err();
         assert!(error.contains("after the grant"), "{error}");
+    }
+
+    #[test]
+    fn hold_does_not_end_before_its_deadline() {
+        assert!(held().check_end(1, at(99)).is_err());
+        assert_eq!(held().check_end(1, at(100)), Ok(()));
     }
 
     #[test]

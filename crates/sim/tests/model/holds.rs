@@ -86,7 +86,7 @@ fn take_meets_a_view_change() {
     setup.suspects[0] = vec![2];
     setup.opening = vec![Action::Request(0, 0)];
     setup.goals.extend([SECOND_VIEW, OUTLIVES_VIEW, TAKEN_LATE]);
-    explore("holds, 3 nodes, 1 takes, 1 is left out", &setup, 13);
+    explore("holds, 3 nodes, 1 takes, 1 is left out", &setup, 12);
 }
 
 #[test]

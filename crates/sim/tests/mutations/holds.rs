@@ -12,8 +12,8 @@ const RANDOM: [(Mutation, &str); 6] = [
     (Mutation::RenewsClosed, "hold_exclusion"),
     (Mutation::NoClockMargin, "hold_exclusion"),
     (Mutation::BreakEnds, "hold_exclusion"),
-    (Mutation::NewcomerWithoutTable, "hold_exclusion"),
-    (Mutation::NewcomerExpires, "holder_goes_on"),
+    (Mutation::NewcomerWithoutTable, "holder_goes_on"),
+    (Mutation::NewcomerExpires, "hold_exclusion"),
 ];
 
 /// The others need a rare coincidence, or an earlier version. `stack/tests/holds/rules.rs` in the core has a script for each.
