@@ -190,8 +190,13 @@ mod tests {
     #[test]
     fn old_member_is_named_unless_holds_are_off() {
         let problem = |off, old_member: &str| {
-            HoldsLine::from(v1::HoldsStatus { count: 0, off, old_member: old_member.into() })
-                .problem()
+            HoldsLine::from(v1::HoldsStatus {
+                count: 0,
+                off,
+                old_member: old_member.into(),
+                wait_ms: 0,
+            })
+            .problem()
         };
         assert_eq!(problem(false, ""), None);
         assert!(problem(false, "web3").unwrap().starts_with("web3 runs a version without holds"));

@@ -30,6 +30,7 @@ fn agent_outside_of_its_group_lists_no_locks() {
     group[1].wait_for("ready");
     group.run(1, "locks backup").reports(1, "does not know who holds locks");
 
-    [0, 2].into_iter().for_each(|index| start_again(&mut group, index));
+    start_again(&mut group, 0);
+    start_again(&mut group, 2);
     group.wait_output(1, "locks backup", "held by web1");
 }
