@@ -15,7 +15,7 @@ use roundelay_core::{
 };
 
 /// No node restarts.
-const INSTANCE: InstanceId = rules::current(InstanceId(1));
+const INSTANCE: InstanceId = rules::instance(InstanceId(1));
 /// Replaces [`TABLES_MAX`] if nodes die silently. So many member tables take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.
@@ -151,6 +151,7 @@ mod tests {
         let own = node.members().next().unwrap();
 
         assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
-        assert_eq!(rules::known_to(own.life), rules::CURRENT);
+        assert_eq!(rules::known_to(own.life), rules::HOLDS - 1);
+        assert_eq!(rules::HOLDS, rules::CURRENT, "a stack adds only holds, which gossip ignores");
     }
 }
