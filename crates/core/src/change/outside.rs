@@ -119,8 +119,9 @@ impl Outside {
         }
 
         if self.is_awaited {
+            // The wait must outlast the pause between two repetitions of that member.
             self.is_awaited = false;
-            cx.set_timer(Timer::Patience, node.config.patience);
+            cx.set_timer(Timer::Patience, node.config.patience + node.config.repeat);
         } else {
             node.finish_leaving(cx);
         }

@@ -46,14 +46,20 @@ fn last_member_waits_for_removed_ones() {
 /// One of two members leaves. The other one has promised, and then hears nothing for a while.
 #[test]
 fn leaver_waits_for_the_next_view() {
-    let mut group = group(2);
-    group.command(0, Command::Leave);
-    group.run_until(|group| group.machines[&1].change.status().wedged);
+    // The shorter patience ends between two repetitions of the other member.
+    for patience in [3000 * MS, 150 * MS] {
+        let mut group = group(2);
+        for machine in group.machines.values_mut() {
+            machine.change.node.config.patience = patience;
+        }
+        group.command(0, Command::Leave);
+        group.run_until(|group| group.machines[&1].change.status().wedged);
 
-    group.cut.insert((0, 1));
-    run_and_exit(&mut group, 30);
-    group.cut.clear();
-    run_and_exit(&mut group, 2);
+        group.cut.insert((0, 1));
+        run_and_exit(&mut group, 30);
+        group.cut.clear();
+        run_and_exit(&mut group, 2);
 
-    assert_eq!((group.machines.len(), group.common_view().unwrap().number), (1, 2));
+        assert_eq!((group.machines.len(), group.common_view().unwrap().number), (1, 2));
+    }
 }
