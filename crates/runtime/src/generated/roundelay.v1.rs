@@ -305,7 +305,7 @@ pub mod hold_change {
 pub struct BrokenHolds {
     #[prost(fixed64, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<u64>,
-    /// Who breaks the holds.
+    /// The person or program that breaks the holds.
     #[prost(string, tag = "2")]
     pub by: ::prost::alloc::string::String,
 }
