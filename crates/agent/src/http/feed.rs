@@ -180,11 +180,8 @@ impl Feed {
         let view = node.view();
         let mut state = State::new(node.status().await, view.as_ref(), |id| node.name_of(*id));
 
-        // A member reports the holds of its own machine, and the first member all others.
         for Listed { hold, .. } in node.known_holds(Bound::Unbounded, LOCKS_MAX).await {
-            let Some(view) = &view else { break };
-            let reporter = &view.members[view.position(hold.terms.machine.id()).unwrap_or(0)];
-            state.note_hold(&hold, reporter.name == *node.name());
+            state.note_hold(&hold);
         }
 
         if let Some((_, until)) = self.source.group.leases_end() {

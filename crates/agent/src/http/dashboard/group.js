@@ -83,13 +83,20 @@ export class Group {
     for (const name of state.members) this.#member(name);
     for (const [name] of state.peers) this.#member(name);
     const held = (state, lock) => state?.locks.find((one) => one.lock === lock)?.fence ?? null;
-    for (const { lock, fence, machine } of before?.locks ?? []) {
-      if (fence !== null && held(state, lock) !== fence) this.#release(machine ?? member.name, lock, fence, now);
+    for (const { lock, fence } of before?.locks ?? []) {
+      if (fence !== null && held(state, lock) !== fence) this.#release(lock, fence, now);
     }
     for (const { lock, fence, together, machine } of state.locks) {
-      if (fence === null || held(before, lock) === fence) continue;
-      this.#granted({ lock, fence, together, node: machine ?? member.name, since: now, until: null });
+      if (fence === null) continue;
+      // Every member reports a hold, which began as the grant of one of them.
+      const known = machine && this.#grant(lock, fence);
+      if (known) known.node = machine;
+      else if (held(before, lock) !== fence) this.#granted({ lock, fence, together, node: machine ?? member.name, since: now, until: null });
     }
+  }
+
+  #grant(lock, fence) {
+    return this.grants.findLast((grant) => grant.lock === lock && grant.fence === fence);
   }
 
   /** A grant with a larger fence ends earlier ones, except those that can coexist. */
@@ -107,16 +114,15 @@ export class Group {
     if (this.grants.length > GRANTS_MAX) this.grants.shift();
   }
 
-  #release(node, lock, fence, now) {
-    const same = (grant) => grant.node === node && grant.lock === lock && grant.fence === fence;
-    const grant = this.grants.findLast(same);
+  #release(lock, fence, now) {
+    const grant = this.#grant(lock, fence);
     if (grant) grant.until ??= now;
   }
 
   /** A member has gone silent, so its grants end here as far as this page knows. */
   #endGrants(member, now) {
     for (const { lock, fence, machine } of member.state?.locks ?? []) {
-      if (fence !== null) this.#release(machine ?? member.name, lock, fence, now);
+      if (fence !== null && !machine) this.#release(lock, fence, now);
     }
   }
 
@@ -231,7 +237,8 @@ export class Group {
     }
     for (const lock of locks.values()) {
       // While a token travels, it is drawn at its last place.
-      lock.at ??= lock.holder ?? this.grants.findLast((grant) => grant.lock === lock.name)?.node ?? null;
+      const seenAt = lock.holder ?? this.grants.findLast((grant) => grant.lock === lock.name)?.node;
+      lock.at ??= this.members.has(seenAt) ? seenAt : null;
       // A member that the group has removed cannot be next.
       const last = (name) => lock.order.length + (this.ring.includes(name) ? 0 : 1);
       const place = (name) => (lock.order.includes(name) ? lock.order.indexOf(name) : last(name));

@@ -143,7 +143,7 @@ function timeline(group, chosen) {
     const lock = chosen() ?? group.mainLock();
     const shown = group.grants.filter((grant) => grant.lock === lock && (grant.until ?? now) > now - WINDOW);
     const queue = group.locks().find((one) => one.name === lock)?.queue ?? [];
-    const all = group.names();
+    const all = [...new Set([...group.names(), ...shown.map((grant) => grant.node)])];
     const names = all.length <= LINES_MAX ? all
       : all.filter((name) => queue.includes(name) || shown.some((grant) => grant.node === name));
     left = labelWidth(names);

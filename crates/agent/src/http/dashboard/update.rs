@@ -1,7 +1,10 @@
 //! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
 //! the precision of JavaScript are strings.
 
-use crate::{group::missing_nodes, locks::table::waits_for_lease};
+use crate::{
+    group::missing_nodes,
+    locks::{holds::fence_of, table::waits_for_lease},
+};
 use bytes::Bytes;
 use roundelay::{
     NodeId, View,
@@ -191,25 +194,19 @@ impl State {
         }
     }
 
-    /// Shows a lock as held. Its token may be anywhere, so one member has to report the holder.
-    pub(crate) fn note_hold(&mut self, hold: &Hold, reports_holder: bool) {
+    /// Shows a lock as held. Every member reports each hold, because a page may not get the updates of the others.
+    pub(crate) fn note_hold(&mut self, hold: &Hold) {
         let name = hold.lock.as_str();
-        let index = match self.locks.binary_search_by(|lock| lock.lock.as_str().cmp(name)) {
-            Ok(index) => index,
-            Err(index) if reports_holder => {
-                self.locks.insert(index, LockState { lock: name.into(), ..LockState::default() });
-                index
-            }
-            Err(_) => return,
-        };
+        let index = self.locks.partition_point(|lock| lock.lock.as_str() < name);
+        if self.locks.get(index).is_none_or(|lock| lock.lock != name) {
+            self.locks.insert(index, LockState { lock: name.into(), ..LockState::default() });
+        }
 
         let lock = &mut self.locks[index];
+        lock.fence = Some(fence_of(hold).to_string());
+        lock.machine = Some(hold.terms.machine.to_string());
+        lock.together = hold.access != tokenring::Access::Exclusive;
         lock.is_leased = false;
-        if reports_holder {
-            lock.fence = Some(hold.fence.to_string());
-            lock.machine = Some(hold.terms.machine.to_string());
-            lock.together = hold.access != tokenring::Access::Exclusive;
-        }
     }
 
     /// Records when the leases of lost members end.

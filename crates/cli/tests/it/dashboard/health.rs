@@ -10,6 +10,8 @@ fn dead_member_is_shown() {
     if let Some(browser) = &browser {
         browser.open(&format!("http://{}/", group.address(0)));
     }
+    // Only an ordinary lock waits for a lease.
+    group.ok(0, "holds off");
     let _holder = group.hold(2, "nightly");
     group.kill(&[2]);
 
@@ -50,4 +52,27 @@ fn next_lock_holder_is_shown() {
         return group.locks()[0].queue";
     assert_eq!(browser.run(queue), json!(["web1", "web3", "web4"]));
     group.stop();
+}
+
+#[test]
+fn hold_of_an_observer_is_shown_once() {
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::joined(2, "");
+    group.observe(2);
+    browser.open(&format!("http://{}/", group.address(1)));
+    browser.run(
+        "import('/group.js').then(({ Group }) => {
+           window.group = new Group();
+           new EventSource('/api/group').onmessage = ({ data }) => window.group.take(JSON.parse(data));
+         })",
+    );
+
+    let mut holder = group.hold(2, "nightly");
+    browser.wait("return window.group?.locks()[0]?.holder === 'web3'");
+    let grants = "return window.group.grants.map(({ node, until }) => [node, until])";
+    assert_eq!(browser.run(grants), json!([["web3", null]]));
+
+    holder.release();
+    browser
+        .wait("return window.group.grants[0].until !== null && !window.group.locks()[0]?.holder");
 }
