@@ -34,8 +34,8 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7464"
     spec:
-      # The time of --drain, and 15 s to leave the group. Other containers get SIGTERM at the same time as the agent:
-      # one that runs commands under a lock has to wait for them, too.
+      # The time of --drain, and 15 s to leave the group. Other containers get SIGTERM while the agent drains: one
+      # that runs commands under a lock has to wait for them, too.
       terminationGracePeriodSeconds: 3615
       # With the securityContext of the container, this satisfies the "restricted" Pod Security Standard.
       securityContext:
@@ -74,6 +74,10 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
           ports:
             - {name: agent, containerPort: 7464}
+          # No agent returns to a pod that is being deleted, so the agent waits for all of its commands.
+          lifecycle:
+            preStop:
+              exec: {command: [/usr/bin/roundelay, leave, --drain=1h]}
           readinessProbe:
             httpGet: {path: /readyz, port: agent}
             periodSeconds: 2
