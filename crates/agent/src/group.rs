@@ -11,7 +11,7 @@ use roundelay::{
 };
 use roundelay_client::{
     api::v1,
-    connection::{Agent, MemberTarget},
+    connection::{Agent, MemberTarget, Misconfigured},
 };
 use std::{
     collections::BTreeSet,
@@ -24,13 +24,15 @@ use std::{
 use stray::StrayGate;
 use tokio::{
     sync::watch,
-    time::{sleep, sleep_until, timeout_at},
+    time::{sleep, sleep_until, timeout, timeout_at},
 };
 
 /// A previous group finds this agent within this time, because it dials absent members every two
 /// seconds. Until then the agent grants nothing, or a lock could have two holders.
 const DISCOVERY_TIME: Duration = Duration::from_secs(3);
-/// The pause before a member that has not answered is asked again.
+/// How long a member may take to answer.
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause before the next member is asked.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// The group as this agent sees it.
@@ -149,52 +151,52 @@ impl GroupState {
         self.node.wait_standing(|standing| *standing == Standing::Clear).await;
     }
 
-    /// The time until the clients of a forgotten group have stopped.
-    pub(crate) fn forgotten_for(&self) -> Duration {
+    /// The time until the clients of a forgotten group have stopped. None until the first view is noted.
+    pub(crate) fn forgotten_for(&self) -> Option<Duration> {
+        self.leases_end.borrow().as_ref()?;
+
         let until = *self.forgotten_until.borrow();
-        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+        Some(until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now())))
     }
 
     /// Waits for the clients of a forgotten group, after the first view of a stateless agent. A newcomer waits only as
-    /// long as the oldest member, which is usually not at all.
+    /// long as the earlier members, which is usually not at all.
     fn await_forgotten(self: &Arc<Self>, view: &View) {
         let until = Instant::now() + longest_elsewhere(default_ttl(view.lease));
         self.forgotten_until.send_replace(Some(until));
 
-        let own =
-            view.position(self.node.name().id()).map(|position| view.members[position].incarnation);
-        let oldest = view.members[0].clone();
-        if own == Some(oldest.incarnation) {
-            return;
-        }
+        let own = view.position(self.node.name().id()).map_or(0, |at| view.members[at].incarnation);
+        let earlier = view.members.iter().filter(|member| member.incarnation < own);
+        let earlier: Vec<Name> = earlier.map(|member| member.name.clone()).collect();
 
         let group = Arc::clone(self);
         tokio::spawn(timeout_at(until.into(), async move {
-            let left = group.wait_of(&oldest.name).await;
-            group
-                .forgotten_until
-                .send_replace(Some(until.min(Instant::now() + longest_elsewhere(left))));
+            for member in earlier.iter().cycle() {
+                if let Ok(Some(left)) = timeout(ASK_TIMEOUT, group.wait_of(member)).await {
+                    let end = until.min(Instant::now() + longest_elsewhere(left));
+                    group.forgotten_until.send_replace(Some(end));
+                    return;
+                }
+                sleep(ASK_AGAIN).await;
+            }
         }));
     }
 
-    /// Asks a member how long it still waits for the clients of a forgotten group, until it answers.
-    async fn wait_of(&self, member: &Name) -> Duration {
-        let ask = async || {
-            let known =
-                self.node.members().await.into_iter().find(|known| known.name == *member)?;
-            let target = MemberTarget::new(&self.node, known.address);
-            let mut calls = Agent::reach_member(&target).await.ok()?.calls;
+    /// Asks a member how long it still waits for the clients of a forgotten group.
+    async fn wait_of(&self, member: &Name) -> Option<Duration> {
+        let known = self.node.members().await.into_iter().find(|known| known.name == *member)?;
+        let mut calls =
+            match Agent::reach_member(&MemberTarget::new(&self.node, known.address)).await {
+                Ok(agent) => agent.calls,
+                // Without a key, agents on different machines cannot call each other. Every restart would have to wait.
+                Err(error) if error.is::<Misconfigured>() => return Some(Duration::ZERO),
+                Err(_) => return None,
+            };
 
-            let status = calls.status(v1::StatusRequest {}).await.ok()?.into_inner();
-            (status.view > 0)
-                .then(|| Duration::from_millis(status.holds.unwrap_or_default().wait_ms))
-        };
-
-        loop {
-            match ask().await {
-                Some(left) => return left,
-                None => sleep(ASK_AGAIN).await,
-            }
+        match calls.status(v1::StatusRequest {}).await.ok()?.into_inner().holds {
+            Some(holds) => holds.wait_ms.map(Duration::from_millis),
+            // A group with a member of an earlier version has no holds.
+            None => Some(Duration::ZERO),
         }
     }
 

@@ -44,7 +44,8 @@ impl MemberHolds {
         };
 
         let off = status.obstacle == Some(HoldError::Off);
-        let wait_ms = self.group.forgotten_for().as_nanos().div_ceil(1_000_000) as u64;
+        let wait_ms =
+            self.group.forgotten_for().map(|left| left.as_nanos().div_ceil(1_000_000) as u64);
         v1::HoldsStatus { count: status.count as u64, off, old_member, wait_ms }
     }
 
@@ -113,7 +114,7 @@ impl MemberHolds {
         let lock = lock_name(&request.lock).map_err(invalid)?;
         let id = match request.fence {
             0 => request.hold.parse().map_err(invalid)?,
-            fence => self.in_group(self.find(&lock, fence)).await?,
+            fence => self.in_group(self.find(&lock, fence, &request.machine)).await?,
         };
 
         self.in_group(self.node.end_hold(lock, id)).await
@@ -147,13 +148,20 @@ impl MemberHolds {
         !self.group.is_cut_off() && self.group.is_confirmed()
     }
 
-    /// Returns the hold with this fencing token. The exchange first brings the table up to date.
-    async fn find(&self, lock: &LockName, fence: u64) -> Result<HoldId, HoldError> {
+    /// Returns the hold of a machine with this fencing token. The exchange first brings the table up to date.
+    async fn find(&self, lock: &LockName, fence: u64, machine: &str) -> Result<HoldId, HoldError> {
         self.node.renew_holds(Vec::new()).await?;
 
         let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
-        let found = known.iter().find(|it| it.hold.lock == *lock && it.hold.fence == fence);
-        found.map(|it| it.hold.id).ok_or(HoldError::Unknown)
+        let is_wanted = |hold: &Hold| {
+            hold.lock == *lock && hold.fence == fence && hold.terms.machine.as_str() == machine
+        };
+        known
+            .into_iter()
+            .map(|it| it.hold)
+            .find(is_wanted)
+            .map(|hold| hold.id)
+            .ok_or(HoldError::Unknown)
     }
 
     /// Waits for the answer of the group. At first, this agent may be in another group than the hold, and
@@ -247,7 +255,7 @@ pub(crate) fn explain(error: &HoldError) -> Status {
 
 /// Returns the request that names a hold.
 pub(crate) fn name_of(hold: &v1::Hold) -> v1::HoldRequest {
-    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), fence: 0 }
+    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), ..Default::default() }
 }
 
 /// Describes the holder of a hold.

@@ -133,12 +133,9 @@ impl LockSessions {
 
         // A member that has failed may have stored the hold, which would block the lock for its time to live.
         if error.is_some_and(|error| error.code() == Code::Unavailable) {
-            self.abandon(&v1::HoldRequest {
-                lock: call.lock.to_string(),
-                hold: String::new(),
-                fence,
-            })
-            .await;
+            let lock = call.lock.to_string();
+            let machine = call.owner.machine.to_string();
+            self.abandon(&v1::HoldRequest { lock, fence, machine, hold: String::new() }).await;
         }
     }
 
@@ -299,7 +296,7 @@ impl LockSessions {
         let request = v1::HoldRequest {
             lock: call.lock.to_string(),
             hold: call.request.resume.clone(),
-            fence: 0,
+            ..Default::default()
         };
         let renewed = tokio::select! {
             biased;

@@ -99,7 +99,8 @@ pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
 /// Acquires a detached hold, and prints its id.
 async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let (agent, hold) = Request::new(args, reporter)?.until_detached().await?;
-    let request = v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), fence: 0 };
+    let request =
+        v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), ..Default::default() };
     let report = LockReport::Detached(hold.into());
 
     let line = if args.format == Format::Json { to_json(&report) } else { request.hold.clone() };
@@ -124,7 +125,8 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     status_with_holds(&agent, "--renew").await.with_context(failure)?;
 
     let mut calls = agent.calls.clone();
-    let request = v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), fence: 0 };
+    let request =
+        v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), ..Default::default() };
     let reply = timeout(AGENT_RESTART_MAX, calls.renew(request)).await;
     let hold = match reply.map_err(|_| agent.silent()).with_context(failure)? {
         Ok(hold) => HoldLine::from(hold.into_inner()),

@@ -31,7 +31,8 @@ pub(super) async fn run(Unlock { name, id, call, .. }: Unlock) -> anyhow::Result
         let Some(id) = id else { return break_lock(agent, lock, output).await };
 
         let hold = id.to_string();
-        let request = v1::HoldRequest { lock: lock.clone(), hold: hold.clone(), fence: 0 };
+        let request =
+            v1::HoldRequest { lock: lock.clone(), hold: hold.clone(), ..Default::default() };
         let reply = agent.calls.clone().release(request).await;
         reply
             .map_err(|status| explain(agent, &status))

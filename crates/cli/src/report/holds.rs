@@ -194,7 +194,7 @@ mod tests {
                 count: 0,
                 off,
                 old_member: old_member.into(),
-                wait_ms: 0,
+                wait_ms: None,
             })
             .problem()
         };

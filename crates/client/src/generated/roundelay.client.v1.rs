@@ -86,7 +86,7 @@ pub struct Hold {
     pub held_ms: u64,
     #[prost(bool, tag = "9")]
     pub detached: bool,
-    /// Time for which the hold was still valid when this agent answered, in milliseconds.
+    /// Remaining time to live at the moment of the answer, in milliseconds.
     #[prost(uint64, tag = "10")]
     pub valid_ms: u64,
 }
@@ -97,9 +97,11 @@ pub struct HoldRequest {
     /// Id of the hold.
     #[prost(string, tag = "2")]
     pub hold: ::prost::alloc::string::String,
-    /// Only for EndHold, in place of the id: the fencing token of a hold whose take has not been answered.
+    /// Only for EndHold, in place of the id: the fencing token and the machine of a hold whose take has not been answered.
     #[prost(uint64, tag = "3")]
     pub fence: u64,
+    #[prost(string, tag = "4")]
+    pub machine: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseResponse {}
@@ -339,7 +341,7 @@ pub struct Granted {
     #[prost(uint64, tag = "3")]
     pub deadline_ns: u64,
     /// Lease of the group in milliseconds, or the time to live if that is shorter. Only the deadline of a hold can be
-    /// further in the future.
+    /// further in the future. It is 0 after "resume": keep the value of the first grant.
     #[prost(uint64, tag = "4")]
     pub lease_ms: u64,
     /// Number of the permit, from 0, if the lock has permits. Only one holder has it at a time. Compare fencing tokens
@@ -461,7 +463,7 @@ pub struct LockHolder {
     /// Whether the lock is a detached hold.
     #[prost(bool, tag = "7")]
     pub detached: bool,
-    /// Who has broken the lock, if somebody has.
+    /// The person or program that has broken the lock, if any.
     #[prost(string, tag = "8")]
     pub broken_by: ::prost::alloc::string::String,
     /// Set if a hold has returned to an ordinary lock: the newer fencing token by which the group knows that.
@@ -626,9 +628,9 @@ pub struct HoldsStatus {
     #[prost(string, tag = "3")]
     pub old_member: ::prost::alloc::string::String,
     /// Time until a new group without data directories grants locks, in milliseconds. Clients of the former group may
-    /// run until then.
-    #[prost(uint64, tag = "4")]
-    pub wait_ms: u64,
+    /// run until then. Not set before the agent is in a group.
+    #[prost(uint64, optional, tag = "4")]
+    pub wait_ms: ::core::option::Option<u64>,
 }
 /// A node of another group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

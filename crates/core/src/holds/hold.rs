@@ -57,7 +57,7 @@ pub struct Terms {
     /// Whether no running process stands for the hold. Anybody who has its id may then release it.
     pub is_detached: bool,
     /// The fencing token that the holder uses, if it is older than that of the hold. A holder keeps its token while its
-    /// lock returns to an ordinary one and becomes a hold again. It is only shown to people.
+    /// lock returns to an ordinary one and becomes a hold again. The protocol does not use it.
     pub first_fence: Option<u64>,
 }
 
