@@ -1,7 +1,9 @@
 //! A command outlives its agent, but not its deadline.
 
 use super::{start_again, start_held};
-use crate::harness::{Group, assert_contains, is_alive, json_lines, signal, wait_until};
+use crate::harness::{
+    Group, PROGRAM, Process, assert_contains, is_alive, json_lines, signal, wait_until,
+};
 
 const RESUMED: &str = r#""event":"resumed""#;
 
@@ -90,7 +92,11 @@ fn leave_ends_commands_unless_drain_is_cancelled() {
     let (mut holder, command) = start_held(&group, 1, "backup", "--ttl 10m");
     group.run(1, "leave --cancel").reports(1, "cannot cancel the drain");
 
-    let [mut interrupted, mut waiting] = [(); 2].map(|()| group.spawn(1, "leave --drain 1h"));
+    // The environment of the tests may ignore SIGINT, which children inherit.
+    let line =
+        format!("--default-signal=INT {PROGRAM} leave --drain 1h --agent {}", group.address(1));
+    let mut interrupted = Process::spawn(&mut group.dir.command("env", &line));
+    let mut waiting = group.spawn(1, "leave --drain 1h");
     interrupted.wait_text("backup");
     waiting.wait_text("backup");
     interrupted.signal("INT");
