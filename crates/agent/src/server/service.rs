@@ -200,9 +200,10 @@ impl v1::agent_server::Agent for Service {
             return relayed_in_time(upstream.member()?.locks(request)).await;
         }
 
-        // An agent outside of its group knows no holds, so all locks would look free.
+        // An agent outside of its group knows no holds, so all locks would look free. A stray answers for its own group.
         let request = request.get_ref();
-        if !request.own && self.calls.node.view().is_none() {
+        let is_outside = !request.own && self.calls.node.view().is_none();
+        if is_outside && self.calls.messages.stray().problem().is_none() {
             return Err(unavailable(
                 "the agent is not in a group yet, so it does not know who holds locks",
             ));
