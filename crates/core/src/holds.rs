@@ -6,7 +6,7 @@
 //!
 //! Each change and each renewal is an *exchange*: it goes to all members of the view, and is complete when all have
 //! replied. One member is therefore enough to carry the holds into the next view. `docs/protocols/holds.md` has the
-//! rules L1 to L14.
+//! rules L1 to L15.
 //!
 //! | module | job |
 //! | --- | --- |

@@ -205,8 +205,8 @@ impl Node {
     /// Acquires an ordinary guard beside a hold, before all waiting clients. Keep renewing the hold until this returns,
     /// and [end](Node::end_hold) it afterwards.
     ///
-    /// Call this when [`HoldsStatus::obstacle`] is [`HoldError::Off`] or [`HoldError::OldMember`]. At other times,
-    /// clients that wait at other members can delay it until the hold ends.
+    /// Call this when [`HoldsStatus::obstacle`] is [`HoldError::Off`], [`HoldError::OldMember`] or [`HoldError::Stalled`].
+    /// At other times, clients that wait at other members can delay it until the hold ends.
     ///
     /// # Errors
     ///

@@ -83,7 +83,8 @@ impl MemberHolds {
         let results = self.in_group(self.node.renew_holds(ids)).await?;
 
         let obstacle = self.node.holds_status().await.obstacle;
-        let must_return = matches!(obstacle, Some(HoldError::Off | HoldError::OldMember(_)));
+        let must_return =
+            matches!(obstacle, Some(HoldError::Off | HoldError::OldMember(_) | HoldError::Stalled));
         let mut answer = v1::RenewHoldsResponse { must_return, ..Default::default() };
         for (id, result) in request.holds.into_iter().zip(results) {
             match result {

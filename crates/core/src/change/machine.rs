@@ -297,6 +297,12 @@ impl ViewChange {
         self.member().is_some_and(|member| member.ending.is_postponed)
     }
 
+    /// Whether a quorum has lost a member, but waits for slow transfers before it changes the view (V10).
+    pub(crate) fn is_stalled(&self) -> bool {
+        let lacks_member = |member: &MemberState| member.keep(&self.node) != member.all();
+        self.is_postponed() && self.reaches_quorum() && self.member().is_some_and(lacks_member)
+    }
+
     /// The current status.
     pub fn status(&self) -> Status {
         let Some(member) = self.member() else { return Status::default() };

@@ -45,6 +45,8 @@ pub struct Holds {
     pub(super) notices: VecDeque<Notice>,
     /// A node of an earlier version that asks to join (L12).
     old_joiner: Option<Name>,
+    /// Whether a member is lost, and the next view waits for slow transfers (L15).
+    pub(super) is_stalled: bool,
     last_exchange: u64,
     pub(super) is_ticking: bool,
     mutation: Option<Mutation>,
@@ -145,6 +147,8 @@ impl Holds {
             Some(Refusal::OldMember(name.clone()))
         } else if self.table.is_off() {
             Some(Refusal::Off)
+        } else if self.is_stalled {
+            Some(Refusal::Stalled)
         } else {
             None
         }
@@ -166,6 +170,7 @@ impl Holds {
             returns: BTreeMap::new(),
             notices: VecDeque::new(),
             old_joiner: None,
+            is_stalled: false,
             last_exchange: 0,
             is_ticking: false,
             mutation: None,
@@ -197,6 +202,16 @@ impl Holds {
             cx.emit(Event::JoinerWaits(name.clone()));
         }
         self.old_joiner = joiner;
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_stalled
+    }
+
+    /// Notes whether exchanges cannot complete for a long time. Clients return their holds meanwhile (L15).
+    pub(crate) fn set_stalled(&mut self, is_stalled: bool, cx: &mut Cx<'_>) {
+        self.is_stalled = is_stalled;
+        self.advance(cx);
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
 use crate::{time::Time, tokenring::Ticket};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
+    vec,
     vec::Vec,
 };
 use core::mem;
@@ -108,6 +109,9 @@ impl Holds {
     /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
     pub(super) fn advance_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
         self.finish_renewals(members, cx);
+        if self.is_stalled {
+            self.abandon_renewals(cx);
+        }
 
         let renewals = &self.renewals;
         if renewals.batch.is_none()
@@ -148,6 +152,14 @@ impl Holds {
         for (ticket, ids) in batch.requests {
             let results = ids.iter().map(|id| self.renewal_of(*id, batch.accepted.contains(id)));
             answer(ticket, Answer::Renewed(results.collect()), cx);
+        }
+    }
+
+    /// Answers an exchange that waits for a lost member, so that its clients learn of the obstacle (L15).
+    fn abandon_renewals(&mut self, cx: &mut Cx<'_>) {
+        let requests = self.renewals.batch.take().into_iter().flat_map(|batch| batch.requests);
+        for (ticket, ids) in requests {
+            answer(ticket, Answer::Renewed(vec![Renewal::Undecided; ids.len()]), cx);
         }
     }
 

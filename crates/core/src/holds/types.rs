@@ -260,4 +260,6 @@ pub enum Refusal {
     Running(Name),
     /// This lock has a detached hold, which cannot become an ordinary lock.
     Detached(LockName),
+    /// A member is lost, and the next view waits for slow transfers (L15).
+    Stalled,
 }

@@ -187,6 +187,7 @@ impl Holds {
     }
 
     fn end_view(&mut self) {
+        self.is_stalled = false;
         self.requests.end_view();
         self.renewals.end_view();
 

@@ -28,6 +28,9 @@ pub enum HoldError {
     /// Holds are [turned off](crate::Node::switch_holds).
     #[error("holds are turned off in this group; turn them on first")]
     Off,
+    /// A member is lost, and the group finishes a slow transfer before it removes that member.
+    #[error("a member is lost, and the group first finishes a slow transfer; try again afterwards")]
+    Stalled,
     /// This member has no data directory. All members need one for a hold that is detached, or whose time to live is
     /// longer than the [default](super::default_ttl).
     #[error(
@@ -78,6 +81,7 @@ impl HoldError {
             Refusal::Outside => Self::Outside,
             Refusal::OldMember(name) => Self::OldMember(name),
             Refusal::Off => Self::Off,
+            Refusal::Stalled => Self::Stalled,
             Refusal::NoDisk(name) => Self::NoDisk(name),
             Refusal::TooMany => Self::TooMany,
             Refusal::Lost | Refusal::TooLate => Self::Lost,

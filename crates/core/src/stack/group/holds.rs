@@ -31,10 +31,16 @@ impl Group {
     pub(super) fn on_holds_beat(&mut self, cx: &mut Cx<'_>) {
         let Some(holds) = &self.holds else { return };
 
+        let is_stalled = self.change.machine.is_stalled();
+        let was_stalled = holds.machine.is_stalled();
+
         let joiner = self.change.machine.old_joiner();
         if joiner != holds.machine.old_joiner() {
             let joiner = joiner.cloned();
             self.with_holds(cx, |holds, cx| holds.set_old_joiner(joiner, cx));
+        }
+        if is_stalled != was_stalled {
+            self.with_holds(cx, |holds, cx| holds.set_stalled(is_stalled, cx));
         }
 
         self.ask_for_tables(None, cx);

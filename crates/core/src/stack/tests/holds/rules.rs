@@ -1,7 +1,10 @@
 //! The rules of holds whose absence random runs detect too rarely. Each script does harm only without its rule.
 
 use super::*;
-use crate::holds::{Change, Mutation};
+use crate::{
+    holds::{Change, Mutation},
+    testing::effects_of,
+};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -196,6 +199,45 @@ fn old_node_is_admitted_once_the_holds_have_returned() {
     fleet.unlock(guard);
     fleet.run(MOMENT);
     assert!(fleet.granted(rival).is_some());
+}
+
+/// L15: a member crashes while another one receives a large message.
+#[test]
+fn holds_return_while_the_next_view_waits_for_a_transfer() {
+    // Without a total order, only this test reports the pace.
+    let without_order = |node| {
+        let mut config = config(node, 3, node as u128, false);
+        config.group.as_mut().unwrap().order = None;
+        config
+    };
+    let set_underway = |fleet: &mut Fleet, underway| {
+        let group = fleet.group.machines.get_mut(&1).unwrap().group.as_mut().unwrap();
+        let pace = multicast::Pace { underway, ..Default::default() };
+        let input = Input::Command(change::Command::Pace(pace));
+        let scheduler = &mut fleet.group.scheduler;
+        effects_of(&mut group.change.machine, input, scheduler.now, &mut scheduler.rng, None);
+        fleet.run(1000 * MS);
+    };
+    let mut fleet = Fleet::of(group_of(3, 1, without_order), None);
+    let hold = fleet.hold(0, MINUTE);
+
+    set_underway(&mut fleet, u64::MAX);
+    fleet.group.kill(2);
+    let renewal = fleet.send(0, |ticket| Ask::Renew { ticket, ids: vec![hold] });
+    fleet.run(1000 * MS);
+    assert_eq!(fleet.answer(renewal), Some(Answer::Renewed(vec![Renewal::Undecided])));
+    assert_eq!(fleet.holds(0).obstacle(), Some(Refusal::Stalled));
+
+    let rival = fleet.wait(1, Access::Exclusive);
+    let back = fleet.give_back(0, hold);
+    fleet.run(2 * LEASE);
+    let guard = fleet.granted(back).unwrap();
+
+    set_underway(&mut fleet, 0);
+    assert_eq!(fleet.group.members(0), [0, 1]);
+    fleet.release(0, hold);
+    fleet.convert(guard, terms(MINUTE));
+    assert!(fleet.granted(rival).is_none());
 }
 
 /// L13: the first of two members restarts with an old disk, and proposes the next view.
