@@ -178,7 +178,8 @@ fn browser_shows_events() {
     browser.wait_count("main img, main script", 0);
     browser.expect_no_errors();
 
-    // After the holder dies, the page shows that, and the next holder.
+    // After the holder dies, the page shows that, and the next holder. Only an ordinary lock keeps its token.
+    group.ok(0, "holds off");
     let _lost = request_lock(&group, 2);
     see("ring", "web3 has the lock nightly.");
     let mut next = request_lock(&group, 1);
