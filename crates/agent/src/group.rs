@@ -185,13 +185,15 @@ impl GroupState {
     /// Asks a member how long it still waits for the clients of a forgotten group.
     async fn wait_of(&self, member: &Name) -> Option<Duration> {
         let known = self.node.members().await.into_iter().find(|known| known.name == *member)?;
-        let mut calls =
-            match Agent::reach_member(&MemberTarget::new(&self.node, known.address)).await {
-                Ok(agent) => agent.calls,
-                // Without a key, agents on different machines cannot call each other. Every restart would have to wait.
-                Err(error) if error.is::<Misconfigured>() => return Some(Duration::ZERO),
-                Err(_) => return None,
-            };
+        let has_key = self.node.credentials().is_some();
+        let mut calls = match Agent::reach_member(&MemberTarget::new(&self.node, known.address))
+            .await
+        {
+            Ok(agent) => agent.calls,
+            // Without a key, agents on different machines cannot call each other. Every restart would have to wait.
+            Err(error) if !has_key && error.is::<Misconfigured>() => return Some(Duration::ZERO),
+            Err(_) => return None,
+        };
 
         match calls.status(v1::StatusRequest {}).await.ok()?.into_inner().holds {
             Some(holds) => holds.wait_ms.map(Duration::from_millis),
