@@ -299,8 +299,8 @@ impl ViewChange {
 
     /// Whether a quorum has lost a member, but waits for slow transfers before it changes the view (V10).
     pub(crate) fn is_stalled(&self) -> bool {
-        let lacks_member = |member: &MemberState| member.keep(&self.node) != member.all();
-        self.is_postponed() && self.reaches_quorum() && self.member().is_some_and(lacks_member)
+        let has_lost = |member: &MemberState| member.has_lost_member(&self.node);
+        self.is_postponed() && self.reaches_quorum() && self.member().is_some_and(has_lost)
     }
 
     /// The current status.

@@ -14,7 +14,10 @@ use crate::{
     id::NodeId,
     mutation::Mutation,
     time::Time,
-    view::{MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View, positions::all},
+    view::{
+        MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View,
+        positions::{all, contains, each},
+    },
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 
@@ -86,6 +89,15 @@ impl MemberState {
     /// The reachable members, including this one.
     pub(super) fn heard(&self, node: &Local) -> u64 {
         self.connectivity.heard(self.view(), &node.links)
+    }
+
+    /// Whether this member stays, and there is one that none of those who stay can hear.
+    pub(super) fn has_lost_member(&self, node: &Local) -> bool {
+        let keep = self.keep(node);
+        let reports = each(keep & !(1 << self.me)).map(|p| self.connectivity.reported[p]);
+        let heard = reports.flatten().fold(self.heard(node), |heard, hears| heard | hears);
+
+        contains(keep, self.me) && self.all() & !heard != 0
     }
 
     /// The members to keep in the next view: those that can hear each other. Slow ones are left out

@@ -159,7 +159,12 @@ impl Holds {
     fn abandon_renewals(&mut self, cx: &mut Cx<'_>) {
         let requests = self.renewals.batch.take().into_iter().flat_map(|batch| batch.requests);
         for (ticket, ids) in requests {
-            answer(ticket, Answer::Renewed(vec![Renewal::Undecided; ids.len()]), cx);
+            if ids.is_empty() {
+                // An answer would tell its client that the table of this member is current.
+                self.renewals.push(ticket, ids);
+            } else {
+                answer(ticket, Answer::Renewed(vec![Renewal::Undecided; ids.len()]), cx);
+            }
         }
     }
 

@@ -154,6 +154,9 @@ impl Holds {
     /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
     pub(super) fn advance_requests(&mut self, members: &Members, cx: &mut Cx<'_>) {
         let by_majority = self.omits(Mutation::ChangedByMajority);
+        if self.is_stalled {
+            self.abandon_takes(cx);
+        }
 
         loop {
             let is_complete = |batch: &mut Batch| batch.exchange.is_complete(members, by_majority);
@@ -183,6 +186,18 @@ impl Holds {
         }
 
         self.advance(cx);
+    }
+
+    /// Refuses the takes that would wait for a lost member, because their clients keep their guards meanwhile (L15).
+    fn abandon_takes(&mut self, cx: &mut Cx<'_>) {
+        let under_way = self.requests.batch.iter().flat_map(|batch| &batch.requests);
+        let requests = under_way.chain(&self.requests.waiting);
+        let takes = requests.filter(|(_, request)| matches!(request, Request::Take { .. }));
+
+        for ticket in takes.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
+            self.cancel_request(ticket);
+            answer(ticket, Answer::Refused(Refusal::Stalled), cx);
+        }
     }
 
     fn begin_batch(&mut self, members: &Members, cx: &mut Cx<'_>) {

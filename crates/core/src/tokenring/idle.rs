@@ -114,6 +114,8 @@ impl TokenRing {
             None if home == ring.me && lock.exists => Action::KeepRecord,
             None => Action::Forget,
             Some(token) if ring.is_wanted_elsewhere(token, false) => Action::Keep,
+            // The holder needs the token to return its hold, also if the home is lost (L15).
+            Some(_) if self.reserved.contains_key(name) => Action::Keep,
             // A new token would list no permits (H8).
             Some(token) if !token.taken.is_empty() => Action::RecallPermits,
             Some(token) if token.fresh && must_wait => Action::Keep,

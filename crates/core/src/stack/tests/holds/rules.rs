@@ -233,9 +233,15 @@ fn holds_return_while_the_next_view_waits_for_a_transfer() {
     fleet.run(2 * LEASE);
     let guard = fleet.granted(back).unwrap();
 
+    // The release keeps an exchange open, for which a take must not wait.
+    let release =
+        fleet.send(0, |ticket| Ask::Release { ticket, lock: lock(), id: hold, is_holder: true });
+    assert_eq!(fleet.take(guard, terms(MINUTE)), Some(Answer::Refused(Refusal::Stalled)));
+    assert_eq!(fleet.ask(0, |ticket| Ask::Renew { ticket, ids: Vec::new() }), None);
+
     set_underway(&mut fleet, 0);
     assert_eq!(fleet.group.members(0), [0, 1]);
-    fleet.release(0, hold);
+    assert_eq!(fleet.answer(release), Some(Answer::Released));
     fleet.convert(guard, terms(MINUTE));
     assert!(fleet.granted(rival).is_none());
 }
