@@ -246,6 +246,23 @@ fn holds_return_while_the_next_view_waits_for_a_transfer() {
     assert!(fleet.granted(rival).is_none());
 }
 
+/// L15: the home of the lock may be the member that is lost.
+#[test]
+fn idle_token_stays_with_its_hold() {
+    let forgetful = |node| {
+        let mut config = config(node, 3, node as u128, false);
+        config.group.as_mut().unwrap().lock.as_mut().unwrap().idle = Some(1000 * MS);
+        config
+    };
+    let mut fleet = Fleet::of(group_of(3, 1, forgetful), None);
+    let hold = fleet.hold(2, MINUTE);
+    fleet.run(10_000 * MS);
+
+    fleet.group.cut.extend([(2, 0), (2, 1)]);
+    let back = fleet.give_back(2, hold);
+    assert!(fleet.granted(back).is_some());
+}
+
 /// L13: the first of two members restarts with an old disk, and proposes the next view.
 #[test]
 fn restarted_proposer_takes_the_table_of_a_running_member() {
