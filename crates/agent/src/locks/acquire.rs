@@ -174,7 +174,7 @@ impl Acquirer {
         Ok(Timed { asked, answer })
     }
 
-    /// The longest time for which a client may rely on an ordinary lock.
+    /// Returns how long a client may rely on an ordinary lock, at most.
     pub(crate) fn lease_of(&self, call: &LockCall, grant: &Grant) -> Duration {
         let lease = match grant {
             Grant::Own(..) => self.lease(),

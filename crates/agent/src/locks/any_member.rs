@@ -30,14 +30,14 @@ enum Member {
     Other(Client),
 }
 
-/// An answer, and the time on the boot clock at which its request was sent. A deadline counts from then (L4).
+/// An answer, with the send time of its request on the boot clock. A deadline counts from that time (L4).
 pub(crate) struct Timed<T> {
     pub(crate) asked: Duration,
     pub(crate) answer: T,
 }
 
 impl Timed<v1::Hold> {
-    /// Returns the hold, with the time for which it is still valid now.
+    /// Returns the hold, with its remaining time.
     pub(crate) fn into_hold(self) -> v1::Hold {
         let Self { asked, answer: hold } = self;
         let left = (asked + Duration::from_millis(hold.ttl_ms)).saturating_sub(boot::now());

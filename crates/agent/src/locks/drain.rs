@@ -31,7 +31,7 @@ const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 /// The time to leave the group after the commands have ended, with a margin.
 const LEAVE_TIME: Duration = Duration::from_secs(10);
 
-/// Whether the agent drains, and what becomes of its commands when it exits.
+/// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
     grants: Arc<Grants>,
     shutdown: Shutdown,

@@ -28,7 +28,7 @@ pub(crate) struct MemberHolds {
     pub(crate) grants: Arc<Grants>,
 }
 
-/// The client for which a hold is taken.
+/// The client that owns a hold.
 #[derive(Clone)]
 pub(crate) struct Owner {
     pub(crate) machine: Name,

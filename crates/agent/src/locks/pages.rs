@@ -56,7 +56,7 @@ pub(super) fn with_holds(
     v1::LocksResponse { locks: locks.collect(), more: end.is_some(), ..Default::default() }
 }
 
-/// The last name up to which all of these pages are complete, if any has a continuation.
+/// Returns the last name that all of these pages cover, or None if no page has a continuation.
 fn common_end<'a>(pages: impl Iterator<Item = &'a v1::LocksResponse>) -> Option<String> {
     pages.filter(|page| page.more).filter_map(|page| Some(page.locks.last()?.lock.clone())).min()
 }

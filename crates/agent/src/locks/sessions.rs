@@ -73,7 +73,7 @@ impl LockSessions {
         }
 
         drop(timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await);
-        // A client that has waited in vain for its hold has learned of the end later.
+        // A client whose hold has failed was told to stop later, so it needs more time.
         let delay = if self.grants.has_awaited_hold() { HAND_OVER_TIME } else { Duration::ZERO };
         timeout(delay, self.grants.ordinary_released()).await.is_ok()
     }

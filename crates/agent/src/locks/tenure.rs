@@ -1,4 +1,4 @@
-//! The time for which one client has its lock.
+//! Keeps the lock of one client, from the grant to the release.
 //!
 //! The lock begins as an ordinary one, so a short command waits for no disk. A moment later it becomes a hold. If
 //! the group turns holds off, it becomes an ordinary lock again. The old form of the lock is released only when
@@ -32,7 +32,7 @@ pub(super) const HAND_OVER_TIME: Duration = Duration::from_secs(1);
 /// The time limit for recording a job. `roundelay lock` waits a little longer.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// The form in which the agent has the lock of a client.
+/// Whether a client's lock is an ordinary one, a hold, or both.
 pub(super) enum Form {
     Ordinary(Grant),
     Held(Kept),
