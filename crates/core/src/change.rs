@@ -32,6 +32,7 @@ mod pace;
 mod paxos;
 mod proposer;
 mod recovery;
+mod roles;
 mod state;
 #[cfg(test)]
 pub(crate) mod tests;

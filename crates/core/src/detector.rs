@@ -165,7 +165,12 @@ impl Detector {
     /// Exempts peers from heartbeats and suspicion, because other nodes detect their failures.
     pub fn rest(&mut self, is_exempt: impl Fn(NodeId) -> bool) {
         for (id, peer) in &mut self.peers {
-            peer.is_exempt = is_exempt(*id);
+            let was_exempt = core::mem::replace(&mut peer.is_exempt, is_exempt(*id));
+
+            // The peer has had no reason to send anything so far.
+            if was_exempt && !peer.is_exempt && peer.has_link {
+                peer.heard = peer.heard.max(Some(self.due));
+            }
         }
     }
 

@@ -8,6 +8,7 @@
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
 //!   monitors the peers, and [`stack`] combines all protocols. [`node`] offers them behind enums that
 //!   never grow.
+//! * [`roles`] keeps a few nodes as members, and lets the others observe.
 //! * [`link`] tells a driver how to share a busy link between them.
 //!
 //! Each protocol is a [`protocol::Protocol`]: a deterministic state machine that takes one input
@@ -36,6 +37,7 @@ pub mod node;
 pub mod protocol;
 #[cfg(feature = "recording")]
 pub mod recording;
+pub mod roles;
 pub mod rules;
 pub mod stack;
 pub mod stray;

@@ -58,6 +58,7 @@ impl Lane {
             | Message::Lock(_)
             | Message::Jobs(_)
             | Message::Holds(_)
+            | Message::Roles(_)
             | Message::Holders(_) => Self::Urgent,
         }
     }

@@ -13,7 +13,8 @@ use crate::id::{InstanceId, mix64};
 /// * 2: only the older members are homes of locks, and a token waits only for the loss that concerns it (H2).
 /// * 3: members store the records of jobs, and answer who holds a lock. One of two branches gives way (V12).
 /// * 4: members store holds.
-pub const CURRENT: u8 = 4;
+/// * 5: a group has a size, and automatic nodes observe while it is full.
+pub const CURRENT: u8 = 5;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -27,6 +28,9 @@ pub const JOBS: u8 = 3;
 
 /// The first rules with [`holds`](crate::holds).
 pub const HOLDS: u8 = 4;
+
+/// The first rules with [`roles`](crate::roles).
+pub const ROLES: u8 = 5;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
@@ -45,6 +49,8 @@ pub const LAST_FETCH: u8 = 3;
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
 /// mark. In version 0.1.0, all of these bits are random.
 const SHIFT: u32 = 40;
+/// The offset of two flags in the byte of the version. Earlier rules take them for a higher version.
+const FLAGS_SHIFT: u32 = 6;
 /// The offset of the bits above the mark.
 const ABOVE: u32 = 80;
 /// The 40 bits of mark and version.
@@ -79,11 +85,27 @@ pub(crate) const fn mark(id: InstanceId, rules: u8) -> InstanceId {
         let hash = mix64(displaced as u64) >> (u64::BITS - SHIFT);
         kept ^ hash as u128
     };
-    InstanceId(own | MARK | (rules as u128) << SHIFT)
+
+    let flags = if rules >= ROLES { flags_of(id) } else { 0 };
+    with_flags(InstanceId(own | MARK | (rules as u128) << SHIFT), flags)
+}
+
+/// Sets the flags of a marked id, which say whether the instance is [automatic](crate::roles::automatic).
+pub(crate) const fn with_flags(id: InstanceId, flags: u8) -> InstanceId {
+    let shift = SHIFT + FLAGS_SHIFT;
+    InstanceId(id.0 & !(0b11 << shift) | (flags as u128) << shift)
+}
+
+pub(crate) const fn flags_of(instance: InstanceId) -> u8 {
+    version_byte(instance) >> FLAGS_SHIFT
 }
 
 /// Returns the newest rules that an instance knows, or 0 for version 0.1.0.
 pub const fn known_to(instance: InstanceId) -> u8 {
+    version_byte(instance) & ((1 << FLAGS_SHIFT) - 1)
+}
+
+const fn version_byte(instance: InstanceId) -> u8 {
     let number = (instance.0 >> SHIFT) as u8;
     if instance.0 & BITS == MARK | (number as u128) << SHIFT { number } else { 0 }
 }

@@ -9,6 +9,7 @@
 
 mod group;
 mod rivals;
+mod role;
 #[cfg(test)]
 pub(crate) mod tests;
 mod types;
@@ -27,14 +28,16 @@ use crate::{
     jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Context, EffectOf, Input, InputOf, Protocol},
+    roles::{self, Plan},
     rules,
     time::Time,
     tokenring::{self, TokenRing},
     view::{Saved, View},
 };
-use alloc::{boxed::Box, vec::Vec};
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::time::Duration;
 use group::Group;
+use role::RoleState;
 
 type Cx<'a> = Context<'a, Stack>;
 
@@ -96,6 +99,7 @@ pub struct Stack {
     detector: Child<Detector>,
     group: Option<Group>,
     gossip: Option<Child<Gossip>>,
+    role: Option<RoleState>,
     leaving: bool,
 }
 
@@ -118,6 +122,7 @@ impl Stack {
         Self {
             id,
             instance: config.life,
+            role: RoleState::of(&config),
             detector: Child::new(Detector::new(config.detector)),
             group: config.group.map(|group| Group::new(id, group)),
             gossip: config.gossip.map(Gossip::keeping_id).map(Child::new),
@@ -214,6 +219,16 @@ impl Stack {
         Some(&self.group.as_ref()?.holds.as_ref()?.machine)
     }
 
+    /// Returns the newest plan that this node knows.
+    pub fn plan(&self) -> Option<&Arc<Plan>> {
+        self.role.as_ref()?.roles.machine.plan()
+    }
+
+    /// Returns whether this node is an observer, whose clients have to use a member.
+    pub fn observes(&self) -> bool {
+        self.role.as_ref().is_some_and(|role| role.roles.machine.observes())
+    }
+
     /// Returns the gossip protocol, if it is enabled.
     pub fn gossip(&self) -> Option<&Gossip> {
         self.gossip.as_ref().map(|child| &child.machine)
@@ -223,8 +238,11 @@ impl Stack {
     /// application: if it is false, keep the message and ask again after the next input.
     pub fn accepts_sends(&self) -> bool {
         let is_postponed = |group: &Group| group.change.machine.is_postponed();
-        self.order().is_none_or(Multicast::accepts_sends)
-            && !self.group.as_ref().is_some_and(is_postponed)
+        let has_room = self.order().is_none_or(Multicast::accepts_sends)
+            && !self.group.as_ref().is_some_and(is_postponed);
+
+        // An observer refuses the message, and the caller should see that.
+        has_room || self.observes()
     }
 
     /// Returns whether ordered messages are arriving slowly at some member. The view cannot change
@@ -298,13 +316,14 @@ impl Protocol for Stack {
             Input::Appended(_) => {}
         }
 
-        if let Some(group) = &mut self.group
+        while let Some(group) = &mut self.group
             && group.has_events()
         {
             let has_left = group.on_events(cx);
             if has_left {
                 self.finish_leave(cx);
             }
+            self.update_role(cx);
         }
 
         if cx.checks_invariants()
@@ -317,11 +336,14 @@ impl Protocol for Stack {
 
 impl Stack {
     fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
+        let record = saved.as_ref().map(|saved| Box::new(saved.record.clone().into()));
+
         self.detector.handle(Input::Start(None), cx);
         if let Some(group) = &mut self.group {
             group.on_start(saved, cx);
         }
         self.drive_gossip(Input::Start(None), cx);
+        self.drive_roles(Input::Start(record), cx);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
@@ -339,7 +361,8 @@ impl Stack {
                     self.update_peer(from, cx);
                 }
             }
-            Message::Gossip(message) => self.drive_gossip(Input::Message { from, message }, cx),
+            Message::Gossip(message) => self.on_gossip_message(from, message, cx),
+            Message::Roles(message) => self.drive_roles(Input::Message { from, message }, cx),
             Message::Holders(holders::Message::Ask { ticket, lock }) => {
                 let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
                 cx.send(from, Message::Holders(holders::Message::Answer(clients)));
@@ -347,6 +370,8 @@ impl Stack {
             Message::Holders(holders::Message::Answer(clients)) => {
                 cx.emit(Event::Holders(from, clients));
             }
+            _ if self.is_dormant() => {}
+            Message::Bootstrap(message) if self.leads_astray(&message) => {}
             Message::Change(change::Message {
                 cluster: group_id,
                 body: change::Body::Claim(claim),
@@ -378,6 +403,16 @@ impl Stack {
         }
     }
 
+    fn on_gossip_message(&mut self, from: NodeId, message: gossip::Message, cx: &mut Cx<'_>) {
+        let concerns_table =
+            matches!(message, gossip::Message::Members { .. } | gossip::Message::Table { .. });
+
+        self.drive_gossip(Input::Message { from, message }, cx);
+        if concerns_table {
+            self.on_table_changed(cx);
+        }
+    }
+
     fn on_claim(&mut self, from: NodeId, group_id: u64, claim: change::Claim, cx: &mut Cx<'_>) {
         let Some(group) = &mut self.group else { return };
 
@@ -392,6 +427,7 @@ impl Stack {
         match (timer, &mut self.group) {
             (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
             (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
+            (Timer::Roles(timer), _) => self.drive_roles(Input::Timer(timer), cx),
             (_, None) => {}
             (Timer::Bootstrap(timer), Some(group)) => {
                 group.bootstrap.handle(Input::Timer(timer), cx);
@@ -425,11 +461,13 @@ impl Stack {
         if let Some(group) = &mut self.group {
             group.on_beat(cx);
         }
+        self.on_roles_beat(cx);
     }
 
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
+            (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Gossip(command), group) => {
                 if let (gossip::Command::Join { name, .. }, Some(group)) = (&command, group) {
                     group.bootstrap.command(bootstrap::Command::Follow(name.id()), cx);
@@ -462,22 +500,17 @@ impl Stack {
 
     fn on_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
         self.detector.handle(link_input(peer, is_up), cx);
-
-        if let Some(group) = &mut self.group {
-            if is_up {
-                group.introduce(peer, cx);
-            }
-            group.bootstrap.handle(link_input(peer, is_up), cx);
-        }
-
+        self.route_link(peer, is_up, cx);
         self.drive_gossip(link_input(peer, is_up), cx);
         self.update_peer(peer, cx);
     }
 
     /// Passes the detector's state of a peer to the group.
     fn update_peer(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        let is_hidden = self.hides(peer);
         if let Some(group) = &mut self.group {
-            group.update_peer(peer, self.detector.machine.state(peer), cx);
+            let state = self.detector.machine.state(peer).filter(|_| !is_hidden);
+            group.update_peer(peer, state, cx);
         }
     }
 
@@ -487,6 +520,7 @@ impl Stack {
         }
 
         self.leaving = true;
+        self.await_successors(cx);
         match &mut self.group {
             Some(group) => group.on_leave(cx),
             None => self.finish_leave(cx),
@@ -556,3 +590,5 @@ impl ChildEvent for gossip::Event {}
 impl ChildEvent for jobs::Event {}
 
 impl ChildEvent for holds::Event {}
+
+impl ChildEvent for roles::Event {}

@@ -66,7 +66,7 @@ pub struct Value {
     pub loss: bool,
     /// Set in the first view of a group that was recovered without a quorum (V9).
     pub lineage: Option<Recovery>,
-    /// The encoded [`Branch`](crate::branch::Branch), followed by the [holds](crate::holds) and by data of
+    /// The encoded [`Branch`](crate::branch::Branch), followed by the [holds](crate::holds), the [plan](crate::roles) and data of
     /// later versions. Members that cannot interpret it must still pass it on unchanged (V3).
     pub later: Bytes,
 }

@@ -1,7 +1,7 @@
 //! The start of a walk at this node: on a command, or automatically.
 
 use super::{
-    Event, Message, Refusal, Start, StartError, Timer,
+    Event, Message, Refusal, Start, StartError, Timer, Trigger,
     state::{Bootstrap, Cx, REPEAT, State},
 };
 use crate::view::{
@@ -20,6 +20,17 @@ impl Bootstrap {
         // A node that has asked to join a group returns there, and starts none alone (V8).
         let was_joining = self.starts_alone() && !self.earlier.is_empty();
         if self.is_automatic() && !self.leaving && !was_joining {
+            self.wants_start = true;
+            self.start_or_wait(cx);
+        }
+    }
+
+    /// Lets the first listed node start the group by itself from now on (R9).
+    pub(crate) fn start_automatically(&mut self, cx: &mut Cx<'_>) {
+        let was_automatic = self.is_automatic();
+        self.config.trigger = Trigger::FirstOfList;
+
+        if self.is_automatic() && !was_automatic && !self.leaving && self.state == State::Idle {
             self.wants_start = true;
             self.start_or_wait(cx);
         }

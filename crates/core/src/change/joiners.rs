@@ -4,7 +4,7 @@ use super::types::JoinRefusal;
 use crate::{
     id::{InstanceId, Name, NodeId},
     time::Time,
-    view::{View, positions::each},
+    view::{MEMBERS_MAX, View, positions::each},
 };
 use alloc::{collections::BTreeMap, vec, vec::Vec};
 
@@ -34,6 +34,18 @@ pub(super) struct Joiners {
 impl Joiners {
     pub(super) fn new(view: &View, me: usize) -> Self {
         Self { me, asking: BTreeMap::new(), heard_by: vec![Vec::new(); view.len()] }
+    }
+
+    /// Notes a request, and returns whether there is room for it. All members keep the joiners with the lowest ids, so
+    /// that they hear the same ones.
+    pub(super) fn add(&mut self, joiner: Joiner) -> bool {
+        let id = joiner.name.id();
+
+        self.asking.insert(id, joiner);
+        if self.asking.len() > MEMBERS_MAX {
+            self.asking.pop_last();
+        }
+        self.asking.contains_key(&id)
     }
 
     pub(super) fn find(&self, id: NodeId, instance: InstanceId) -> Option<&Joiner> {

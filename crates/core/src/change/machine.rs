@@ -315,7 +315,7 @@ impl ViewChange {
             wedged: member.is_wedged(),
             quorum: self.node.quorum,
             unheard: each(unheard).map(|position| member.id(position)).collect(),
-            complete: member.paces.behind() == 0 && !member.connectivity.reported.contains(&None),
+            complete: member.is_complete(),
             ignored: self.node.ignored.count(),
         }
     }

@@ -80,6 +80,11 @@ impl MemberState {
         self.mute && self.ending.report.as_ref().is_some_and(|report| report.order.is_some())
     }
 
+    /// Whether every member has reported in this view that it has caught up (V4).
+    pub(super) fn is_complete(&self) -> bool {
+        self.paces.behind() == 0 && !self.connectivity.reported.contains(&None)
+    }
+
     /// Whether these members can decide the end of the view.
     pub(super) fn decides(&self, members: u64, cx: &Cx<'_>) -> bool {
         let is_half = 2 * members.count_ones() as usize >= self.view().len();
@@ -118,7 +123,7 @@ impl MemberState {
         &'a self,
         proposer: &'a Proposer,
         number: u64,
-        node: &Local,
+        node: &'a Local,
     ) -> NextView<'a> {
         NextView {
             group_id: self.group_id,
@@ -131,6 +136,7 @@ impl MemberState {
             leavers: 0,
             joiners: Vec::new(),
             holds: &self.attachment.table,
+            places: &node.places,
         }
     }
 

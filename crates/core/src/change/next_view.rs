@@ -5,6 +5,7 @@ use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
     multicast::Cut,
+    roles::Places,
     rules,
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
@@ -55,6 +56,7 @@ pub(super) struct NextView<'a> {
     pub(super) joiners: Vec<&'a Joiner>,
     /// The holds with which the current view ends, in their stored form (L9).
     pub(super) holds: &'a [u8],
+    pub(super) places: &'a Places,
 }
 
 impl NextView<'_> {
@@ -103,7 +105,7 @@ impl NextView<'_> {
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 
-    /// Adds the history of the branch, and the holds. The history forks if the decision needs an operator, or a restarted
+    /// Adds the history of the branch, the holds and the plan. The history forks if the decision needs an operator, or a restarted
     /// member, which may have forgotten that it has decided another value (V12).
     fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
         let old = &self.installed.view;
@@ -114,7 +116,10 @@ impl NextView<'_> {
 
         let branch = Branch::of(self.group_id, self.installed);
         let history = branch.next(self.number, value.order.position, mark).encode();
-        value.later = [&history, self.holds].concat().into();
+        let current = self.places.plan(self.group_id, self.installed);
+        let plan = self.places.encode(&current, &value.view);
+
+        value.later = [&history, self.holds, &plan].concat().into();
         value
     }
 

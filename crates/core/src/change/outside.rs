@@ -4,7 +4,10 @@ use super::{
     state::{Cx, LINGER, Leaving, Local, Outside, Role, ViewChange},
     types::{Body, Event, JoinRefusal, Message, Timer},
 };
-use crate::{id::NodeId, view::Record};
+use crate::{
+    id::NodeId,
+    view::{MEMBERS_MAX, Record},
+};
 use alloc::vec::Vec;
 
 /// A refusal is reported once it has been repeated this often. The first ones may come from a
@@ -59,6 +62,14 @@ impl ViewChange {
         }
     }
 
+    /// Notes whether a peer says that its view lists it.
+    pub(crate) fn note_listed(&mut self, peer: NodeId, is_listed: bool) {
+        let Self { node, role: Role::Outside(outside) } = self else { return };
+
+        outside.listed.retain(|other| *other != peer && node.links.trusted.contains(other));
+        outside.listed.extend(is_listed.then_some(peer));
+    }
+
     pub(super) fn on_join_refused(&mut self, reason: JoinRefusal, cx: &mut Cx<'_>) {
         let Role::Outside(outside) = &mut self.role else { return };
 
@@ -86,11 +97,17 @@ impl Outside {
             return;
         }
 
-        let hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
+        let mut hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
         let receivers = match to {
             Some(peer) => [peer].into(),
             None => hears[..].into(),
         };
+
+        if hears.len() > MEMBERS_MAX {
+            // The request has room for a view. Former members are trusted, too, but do not matter.
+            hears.sort_by_key(|peer| !self.listed.contains(peer));
+            hears.truncate(MEMBERS_MAX);
+        }
 
         let body = Body::Join {
             name: node.config.name.clone(),

@@ -94,7 +94,7 @@ impl MemberState {
         let next = NextView {
             keep,
             leavers: self.ending.leavers,
-            joiners: self.admissible(keep),
+            joiners: self.admitted(keep, node),
             ..self.next_view(proposer, number, node)
         };
         next.compute(cx)

@@ -12,6 +12,7 @@ use crate::{
     id::{InstanceId, NodeId},
     multicast,
     protocol::Context,
+    roles::Places,
     rules,
     tally::Tally,
     time::Time,
@@ -74,6 +75,9 @@ pub(super) struct Local {
     pub(super) leaving: Leaving,
     /// The last member does not leave before this time, because others will want to rejoin.
     pub(super) linger_until: Time,
+    /// Nor does it leave before this time, because observers can take over the group (R8).
+    pub(super) successors_until: Time,
+    pub(super) places: Places,
     /// The members that wanted to leave the previous view.
     pub(super) last_leavers: BTreeSet<NodeId>,
     pub(super) evictions: Evictions,
@@ -169,6 +173,8 @@ pub(super) struct Outside {
     pub(super) notified: BTreeSet<NodeId>,
     /// Whether a remaining member still sends in the previous view, unaware of the new one.
     pub(super) is_awaited: bool,
+    /// Peers that say that they are members.
+    pub(super) listed: BTreeSet<NodeId>,
     /// Whether this node has caught up.
     pub(super) ready: bool,
     /// The reason for the last refusal.
@@ -199,6 +205,8 @@ impl ViewChange {
             quorum: true,
             leaving: Leaving::No,
             linger_until: Time::ZERO,
+            successors_until: Time::ZERO,
+            places: Places::default(),
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             repeating: false,

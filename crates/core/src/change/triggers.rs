@@ -37,7 +37,7 @@ impl MemberState {
         }
 
         let keep = self.keep(node);
-        self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep);
+        self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep, node);
         if !self.may_start(keep, node, cx) || (cx.has(Mutation::NobodyDrives) && self.is_wedged()) {
             self.ending.turn = None;
             return;
@@ -87,7 +87,7 @@ impl MemberState {
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
 
         let is_ready = contains(keep, self.me) && !waits && !self.awaits_transfers(keep);
-        is_ready && self.decides(keep, cx) && self.needs_change(keep)
+        is_ready && self.decides(keep, cx) && self.needs_change(keep, node)
     }
 
     /// Whether the first ballot waits for messages in transit. The members would have to fetch them
@@ -100,7 +100,7 @@ impl MemberState {
 
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
     /// for earlier newcomers to catch up, and members do not leave the group to newcomers alone.
-    fn needs_change(&self, keep: u64) -> bool {
+    fn needs_change(&self, keep: u64, node: &Local) -> bool {
         if self.is_wedged() || self.ending.is_due || keep != self.all() {
             return true;
         }
@@ -112,7 +112,7 @@ impl MemberState {
             return true;
         }
 
-        behind == 0 && !self.admissible(keep).is_empty()
+        behind == 0 && !self.admitted(keep, node).is_empty()
     }
 
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
@@ -284,12 +284,11 @@ impl MemberState {
             return;
         }
 
-        let others = self.joiners.asking.keys().filter(|other| **other != id).count();
         if let Some(position) = self.view().position(id) {
             // V7: a link names the instances at both ends, so the listed instance has ended. After
             // an immediate restart, no member has noticed that.
             self.connectivity.on_ended(position);
-        } else if self.view().len() + others >= MEMBERS_MAX {
+        } else if self.view().len() >= MEMBERS_MAX {
             return cx.send(id, self.message(Body::JoinRefused { reason: JoinRefusal::Full }));
         }
 
@@ -301,8 +300,8 @@ impl MemberState {
             cx.send(id, self.message(Body::JoinRefused { reason }));
         }
 
-        self.joiners.asking.insert(id, joiner);
-        if first.is_none() {
+        let is_kept = self.joiners.add(joiner);
+        if is_kept && first.is_none() {
             self.send_beats(node, cx);
         }
         self.check_view(node, cx);
@@ -319,7 +318,9 @@ impl MemberState {
             cx.send_many(&self.peers, self.message(Body::Leave));
             node.repeat_later(cx);
             self.on_leave(self.me, node, cx);
-        } else if !self.joiners.asking.is_empty() || cx.now() < node.linger_until {
+        } else if !self.joiners.asking.is_empty()
+            || cx.now() < node.linger_until.max(node.successors_until)
+        {
             cx.set_timer(Timer::Patience, node.config.patience);
         } else {
             self.stop(node, cx);

@@ -160,6 +160,19 @@ impl Membership {
         self.spread(0, &[own], neighbors, cx);
     }
 
+    pub(super) fn set_in_group(
+        &mut self,
+        in_group: bool,
+        neighbors: &NeighborTable,
+        cx: &mut Cx<'_>,
+    ) {
+        self.members.set_in_group(in_group);
+
+        let own = self.members.own().clone();
+        self.spread(0, &[own], neighbors, cx);
+        self.relink_soon(cx);
+    }
+
     /// An operator knows that this former member does not return. It counts as departed everywhere,
     /// until it announces itself again.
     pub(super) fn forget(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {

@@ -4,6 +4,7 @@ use super::{
     Config, Member, MemberState, Neighbors, Origin, PIECE_BYTES_MIN, Roster, Rumor, Status,
     anti_entropy::AntiEntropy,
     delivery::Delivery,
+    effects::Cx,
     forwarding::Forwarding,
     membership::{Members, Membership},
     neighbors::Neighbor,
@@ -128,6 +129,23 @@ impl Gossip {
     /// There may be very many. Empty with fixed neighbours.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.table().into_iter().flat_map(Members::live_records)
+    }
+
+    /// The number of live members, this node included.
+    pub(crate) fn live_count(&self) -> usize {
+        self.table().map_or(0, |members| members.live().len())
+    }
+
+    /// The live members that take part in a group.
+    pub(crate) fn live_group(&self) -> impl Iterator<Item = &Member> {
+        self.table().into_iter().flat_map(Members::group)
+    }
+
+    /// Tells all members whether this node takes part in the group from now on.
+    pub(crate) fn set_in_group(&mut self, in_group: bool, cx: &mut Cx<'_>) {
+        if let Some(membership) = &mut self.membership {
+            membership.set_in_group(in_group, &self.shared.neighbors, cx);
+        }
     }
 
     /// The members that have died or left, as far as they are remembered.

@@ -139,6 +139,18 @@ impl Table {
     }
 }
 
+/// Returns the data after the stored form of a table, without reading the holds.
+pub(super) fn skip_table(bytes: &[u8]) -> Option<&[u8]> {
+    let Some(table) = bytes.strip_prefix(TABLE_MARK) else { return Some(bytes) };
+    let mut rest = table.get(size_of::<u64>()..)?;
+
+    for _ in 0..rest.try_get_u32_le().ok()? {
+        let length = rest.try_get_u16_le().ok()?;
+        rest = rest.get(usize::from(length)..)?;
+    }
+    Some(rest)
+}
+
 /// Returns whether the stored form of a table has any hold, without reading the holds.
 pub(super) fn has_holds(table: &[u8]) -> bool {
     let after_switches =

@@ -115,6 +115,11 @@ impl Batch {
 }
 
 impl Holds {
+    /// Returns whether a take, a release or a break waits for its answer here.
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.requests.is_idle() || self.requests.batch.is_some()
+    }
+
     pub(super) fn request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         if self.role.members().is_none() {
             answer(ticket, Answer::Refused(Refusal::Outside), cx);

@@ -43,6 +43,11 @@ pub(super) fn table_of(value: &Value) -> &[u8] {
     Branch::additions(&value.later)
 }
 
+/// Returns the data that follows the table of a value.
+pub(crate) fn after_table(value: &Value) -> &[u8] {
+    super::encoding::skip_table(table_of(value)).unwrap_or_default()
+}
+
 /// Returns whether the table of a value can be read.
 pub(crate) fn has_valid_table(value: &Value) -> bool {
     Table::decode(table_of(value)).is_some()

@@ -247,6 +247,11 @@ impl Multicast {
 
     fn on_leave(&mut self, cx: &mut Cx<'_>) {
         self.order_mut().is_leaving = true;
+        self.stop_joining(cx);
+    }
+
+    /// Ends the catch-up of a node outside of the view, and refuses the sends that wait for one.
+    pub(crate) fn stop_joining(&mut self, cx: &mut Cx<'_>) {
         if let Some(order) = &mut self.order {
             order.refuse_remaining(cx);
             self.end_catch_up(cx);
@@ -281,6 +286,11 @@ impl Multicast {
     pub fn accepts_sends(&self) -> bool {
         let order = self.order();
         order.window.is_open() || order.is_leaving || order.incarnation == 0
+    }
+
+    /// Whether an accepted send has neither a position nor a refusal yet.
+    pub(crate) fn has_pending_sends(&self) -> bool {
+        self.order().has_pending_sends()
     }
 
     /// Whether a message of this size would be refused at once.

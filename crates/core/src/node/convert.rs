@@ -65,7 +65,7 @@ impl TryFrom<stack::Message> for Message {
             stack::Message::Gossip(message) => Self::Gossip(message),
             stack::Message::Jobs(message) => Self::Jobs(message),
             stack::Message::Holders(message) => Self::Holders(message),
-            stack::Message::Holds(_) => return Err(message),
+            stack::Message::Holds(_) | stack::Message::Roles(_) => return Err(message),
         })
     }
 }
@@ -96,7 +96,7 @@ impl TryFrom<stack::Timer> for Timer {
             stack::Timer::Order(timer) => Self::Order(timer),
             stack::Timer::Gossip(timer) => Self::Gossip(timer),
             stack::Timer::Jobs(timer) => Self::Jobs(timer),
-            stack::Timer::Holds(_) => return Err(timer),
+            stack::Timer::Holds(_) | stack::Timer::Roles(_) => return Err(timer),
         })
     }
 }
@@ -136,7 +136,7 @@ impl TryFrom<stack::Event> for Event {
             stack::Event::LeaveDone => Self::LeaveDone,
             stack::Event::Jobs(event) => Self::Jobs(event),
             stack::Event::Holders(member, clients) => Self::Holders(member, clients),
-            stack::Event::Holds(_) => return Err(event),
+            stack::Event::Holds(_) | stack::Event::Roles(_) => return Err(event),
         })
     }
 }

@@ -8,6 +8,7 @@ mod events;
 mod holds;
 mod inputs;
 mod invariants;
+mod role;
 
 use super::{Child, Cx, GroupConfig, link_input, rivals::Rivals};
 use crate::{
@@ -26,6 +27,7 @@ use alloc::{collections::BTreeSet, vec};
 
 /// A current or future member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Group {
     pub(super) bootstrap: Child<Bootstrap>,
     pub(super) change: Child<ViewChange>,
@@ -48,6 +50,10 @@ pub(super) struct Group {
     /// Whether the application has itself begun, frozen or ended a view of the lock or the total
     /// order. They may then disagree with the view change.
     is_overridden: bool,
+    /// Whether new locks and messages are refused, because this node is an observer (R7).
+    observes: bool,
+    /// Whether this node has no links to the group, and does not try to join.
+    is_dormant: bool,
 }
 
 /// The progress of leaving the group.
@@ -81,6 +87,8 @@ impl Group {
             is_silent: false,
             has_sent: false,
             is_overridden: false,
+            observes: false,
+            is_dormant: false,
         }
     }
 
@@ -186,7 +194,7 @@ impl Group {
 
     /// Catches up with the total order, after which a node outside of the group asks to join.
     fn catch_up(&mut self, cx: &mut Cx<'_>) {
-        if self.leaving != Leaving::No {
+        if self.leaving != Leaving::No || self.is_dormant {
             return;
         }
 

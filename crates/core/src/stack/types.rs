@@ -5,7 +5,7 @@
 use crate::{
     bootstrap, change, detector, gossip, holders, holds,
     id::{InstanceId, Name, NodeId},
-    jobs, multicast, rules,
+    jobs, multicast, roles, rules,
     time::Time,
     tokenring,
     view::View,
@@ -82,6 +82,8 @@ pub enum Message {
     Holders(holders::Message),
     /// A message about holds.
     Holds(holds::Message),
+    /// A message about roles.
+    Roles(roles::Message),
 }
 
 /// The timers of a stack.
@@ -105,6 +107,8 @@ pub enum Timer {
     Jobs(jobs::Timer),
     /// A timer of holds.
     Holds(holds::Timer),
+    /// The timer of roles.
+    Roles(roles::Timer),
 }
 
 /// A command of the application.
@@ -134,6 +138,8 @@ pub enum Command {
     Holders(holders::Question),
     /// A request about holds.
     Holds(holds::Command),
+    /// A command about roles.
+    Roles(roles::Command),
 }
 
 /// An event for the application.
@@ -184,6 +190,8 @@ pub enum Event {
     Holders(NodeId, holders::Clients),
     /// An event of holds.
     Holds(holds::Event),
+    /// An event of roles.
+    Roles(roles::Event),
 }
 
 /// The state of a node, for status reports.
@@ -225,6 +233,7 @@ impl_from!(multicast as Order: Message, Timer, Event);
 impl_from!(gossip as Gossip: Message, Timer, Event);
 impl_from!(jobs as Jobs: Message, Timer, Event);
 impl_from!(holds as Holds: Message, Timer, Event);
+impl_from!(roles as Roles: Message, Timer, Event);
 
 impl From<detector::Event> for Event {
     fn from(event: detector::Event) -> Self {

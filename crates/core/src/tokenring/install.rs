@@ -312,13 +312,25 @@ impl TokenRing {
 
         let keeps_guards = self.leaving == Leaving::Abandoning;
         self.leaving = Leaving::Yes;
-        for (name, lock) in &mut self.locks {
-            if !keeps_guards {
+        if !keeps_guards {
+            for (name, lock) in &mut self.locks {
                 for grant in lock.take_guards() {
                     cx.emit(grant.released(name));
                 }
             }
+        }
 
+        self.dismiss_waiters(cx);
+    }
+
+    /// Returns whether a local client has a lock, or waits for one.
+    pub(crate) fn has_clients(&self) -> bool {
+        self.locks.values().any(|lock| lock.has_clients() || !lock.tries.is_empty())
+    }
+
+    /// Refuses the clients that wait, because this member is about to leave its view.
+    pub(crate) fn dismiss_waiters(&mut self, cx: &mut Cx<'_>) {
+        for (name, lock) in &mut self.locks {
             self.waiters -= lock.waiters.len();
             let tries = lock.tries.drain(..).map(|attempt| attempt.waiter);
             for waiter in lock.waiters.drain(..).chain(tries) {

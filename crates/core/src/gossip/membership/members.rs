@@ -28,6 +28,13 @@ const UNKNOWN_INSTANCE: InstanceId = InstanceId(0);
 /// Maximum number of former members of the group in the status.
 const STATUS_MAX: usize = 64;
 
+impl Member {
+    /// Whether the record comes from the member, and not from the memory of an earlier run of this node.
+    pub(crate) fn is_announced(&self) -> bool {
+        self.life != UNKNOWN_INSTANCE
+    }
+}
+
 /// The member table of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Members {
@@ -182,7 +189,7 @@ impl Members {
 
     /// The live members that have announced themselves.
     pub(crate) fn announced(&self) -> impl Iterator<Item = NodeId> {
-        self.live_records().filter(|member| member.life != UNKNOWN_INSTANCE).map(Member::id)
+        self.live_records().filter(|member| member.is_announced()).map(Member::id)
     }
 
     /// The members that were reported dead: latest first, and those of the group after the others.
@@ -295,6 +302,12 @@ impl Members {
         let own = Member { incarnation: claim.incarnation.saturating_add(1), ..own };
         Arc::make_mut(&mut self.table).amend(own.clone());
         Some(Refutation::Record(own))
+    }
+
+    pub(super) fn set_in_group(&mut self, in_group: bool) {
+        let incarnation = self.own().incarnation + 1;
+        let own = Member { incarnation, in_group, ..self.own().clone() };
+        Arc::make_mut(&mut self.table).amend(own);
     }
 
     pub(super) fn leave(&mut self) {

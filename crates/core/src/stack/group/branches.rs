@@ -32,6 +32,7 @@ impl Group {
         claim: Claim,
         cx: &mut Cx<'_>,
     ) -> ControlFlow<()> {
+        self.change.machine.note_listed(from, claim.is_listed);
         self.rivals.on_claim(from, group_id, claim);
         self.update_branch(cx);
 

@@ -58,7 +58,9 @@ impl Group {
             }
             bootstrap::Event::Outside { run: group_id } => {
                 self.change.command(change::Command::Join { cluster: group_id }, cx);
-                cx.emit(Event::Out { left: false, slow: false });
+                if !self.observes {
+                    cx.emit(Event::Out { left: false, slow: false });
+                }
                 self.catch_up(cx);
             }
             bootstrap::Event::WaitingFor(_)

@@ -116,7 +116,7 @@ impl Group {
         lock.machine.has_guard(&hold.lock, hold.fence, (hold.access, hold.slot), now)
     }
 
-    fn with_lock(
+    pub(super) fn with_lock(
         &mut self,
         cx: &mut Cx<'_>,
         step: impl FnOnce(&mut TokenRing, &mut Context<'_, TokenRing>),

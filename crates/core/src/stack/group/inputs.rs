@@ -35,6 +35,12 @@ impl Group {
     }
 
     pub(in crate::stack) fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        if self.observes
+            && let Some(refusal) = Self::refusal_of_observer(&command)
+        {
+            return cx.emit(refusal);
+        }
+
         match command {
             Command::Start => self.bootstrap.command(bootstrap::Command::Start, cx),
             Command::StartWithout(names) => {
@@ -59,7 +65,7 @@ impl Group {
             }
             Command::Jobs(command) => self.jobs.command(command, cx),
             Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
-            Command::Gossip(_) | Command::Holders(_) | Command::Leave => {}
+            Command::Gossip(_) | Command::Holders(_) | Command::Roles(_) | Command::Leave => {}
         }
     }
 

@@ -1,0 +1,86 @@
+//! The part of the view change that concerns [roles](crate::roles).
+
+use super::{
+    joiners::Joiner,
+    state::{Cx, Local, MemberState, Role, ViewChange},
+    types::Body,
+};
+use crate::{
+    id::NodeId,
+    roles::{Places, Plan},
+    time::Time,
+    view::positions::each,
+};
+use alloc::vec::Vec;
+
+impl ViewChange {
+    /// The group id and the number of the view that lists this instance or an earlier one.
+    pub(crate) fn installed_view(&self) -> Option<(u64, u64)> {
+        self.member().map(|member| (member.group_id, member.view().number))
+    }
+
+    /// The plan of that view.
+    pub(crate) fn plan(&self) -> Option<Plan> {
+        self.member().map(|member| member.plan(&self.node))
+    }
+
+    /// Whether that view lists this peer.
+    pub(crate) fn lists(&self, peer: NodeId) -> bool {
+        self.member().is_some_and(|member| member.view().position(peer).is_some())
+    }
+
+    /// Whether this member hears all others, and all have caught up.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.member().is_some_and(|member| {
+            member.is_complete() && !member.is_wedged() && member.heard(&self.node) == member.all()
+        })
+    }
+
+    pub(crate) fn set_places(&mut self, places: &Places) {
+        self.node.places.clone_from(places);
+    }
+
+    /// Asks to be left out of the next view. Unlike a leave, this has no effect on later views (R7).
+    pub(crate) fn retire(&mut self, cx: &mut Cx<'_>) {
+        let Role::Member(member) = &mut self.role else { return };
+
+        cx.send_many(&member.peers, member.message(Body::Leave));
+        member.on_leave(member.me, &mut self.node, cx);
+        self.install_successor(cx);
+    }
+
+    /// Stops asking for a place. The next catch-up resumes that.
+    pub(crate) fn stop_joining(&mut self) {
+        if let Role::Outside(outside) = &mut self.role {
+            outside.ready = false;
+            // A node observes only after it has got the plan of a later view.
+            outside.is_released = true;
+        }
+    }
+
+    /// Lets this node wait for joiners if it leaves as the last member (R8).
+    pub(crate) fn await_successors(&mut self, now: Time) {
+        self.node.successors_until = now + self.node.config.patience;
+    }
+}
+
+impl MemberState {
+    pub(super) fn plan(&self, node: &Local) -> Plan {
+        node.places.plan(self.group_id, &self.installed)
+    }
+
+    /// Returns the joiners that the next view admits beside these members (R5).
+    pub(super) fn admitted(&self, keep: u64, node: &Local) -> Vec<&Joiner> {
+        let joiners = self.admissible(keep);
+        if joiners.is_empty() {
+            return joiners;
+        }
+
+        let plan = self.plan(node);
+        let staying = each(keep & !self.ending.leavers).map(|p| &self.view().members[p]);
+        let asking = joiners.iter().map(|joiner| (&joiner.name, joiner.instance));
+
+        let admitted = node.places.admit(&plan, staying, asking);
+        admitted.filter_map(|id| self.joiners.asking.get(&id)).collect()
+    }
+}

@@ -1,0 +1,90 @@
+//! Roles: a group keeps a few voting members by itself, and all other nodes observe (rules R1 to R9).
+//!
+//! Each decided view has a [`Plan`], which spreads to all nodes. An observer that finds a free place in it draws lots,
+//! and the few winners ask to join. A member that the plan no longer needs retires, and keeps running as an observer.
+//!
+//! Safety does not depend on this module. To the protocols of the group, an observer is a node without links, a
+//! promotion is a join, and a retirement is a leave. `docs/protocols/roles.md` specifies the rules.
+//!
+//! | part | job |
+//! | --- | --- |
+//! | `machine` | decides the role of this node |
+//! | `lottery` | decides when an observer volunteers |
+//! | `spreading` | keeps the newest plan, and passes it on |
+//! | `fleet` | answers questions about all nodes from the member table of gossip |
+//! | `places` | admits joiners, and stores size and zones in the value of a view |
+//! | `plan` | says who is missing or surplus in a view |
+//! | `storage` | marks the instances of automatic nodes |
+
+mod fleet;
+mod lottery;
+mod machine;
+mod places;
+mod plan;
+mod spreading;
+mod storage;
+
+pub use machine::Roles;
+pub(crate) use machine::{Action, Standing};
+pub(crate) use places::Places;
+pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
+pub use storage::{Storage, automatic, storage_of};
+
+use crate::id::Name;
+use alloc::sync::Arc;
+
+/// A message about roles.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Message {
+    /// The newest plan that the sender knows.
+    Plan(Arc<Plan>),
+    /// The zone of the sender, which is a member or asks to join.
+    Zone(Name),
+}
+
+/// The timers of roles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Timer {
+    /// An observer draws lots, or a member checks whether it can retire.
+    Round,
+}
+
+/// A command of the application.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Command {
+    /// The settings of this node. The driver passes them directly after the start.
+    Configure {
+        /// The failure domain of this node.
+        zone: Option<Name>,
+        /// The first listed node creates the group once this many nodes run, unless it is 0 (R9).
+        expected: usize,
+    },
+    /// Change the number of members, from [`SIZE_MIN`] to [`MEMBERS_MAX`](crate::view::MEMBERS_MAX). Only a member can
+    /// do this. It succeeds when a plan has this size, and is given up after twelve seconds.
+    Resize(usize),
+    /// Follow the plans of this group from now on, even if it is unrelated to the former one.
+    Observe {
+        /// The first group in its history.
+        origin: u64,
+    },
+}
+
+/// An event of roles.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Event {
+    /// This node has learned of another plan.
+    Plan(Arc<Plan>),
+    /// This node begins or ceases to observe. An observer refuses locks and ordered messages.
+    Role {
+        /// Whether the node observes from now on.
+        observes: bool,
+    },
+}

@@ -1,0 +1,84 @@
+//! Answers questions about all nodes from the member table of gossip. The answers may be out of date.
+
+use super::{
+    plan::{Plan, Voter},
+    storage::storage_of,
+};
+use crate::{
+    gossip::{Gossip, Member, MemberState},
+    id::{Name, NodeId},
+    rules,
+};
+
+/// The nodes that gossip knows.
+#[derive(Clone, Copy)]
+pub(super) struct Fleet<'a>(pub(super) &'a Gossip);
+
+impl<'a> Fleet<'a> {
+    /// Whether the member table is still on its way.
+    pub(super) fn is_incomplete(self) -> bool {
+        self.0.is_joining()
+    }
+
+    /// The number of live nodes.
+    pub(super) fn len(self) -> usize {
+        self.0.live_count()
+    }
+
+    /// Whether the plan has a place for every automatic node.
+    pub(super) fn fits(self, plan: &Plan) -> bool {
+        self.unlisted(plan).nth(plan.vacancies()).is_none()
+    }
+
+    /// Whether an observer could be promoted.
+    pub(super) fn has_candidate(self, plan: &Plan) -> bool {
+        self.unlisted(plan).any(|member| plan.accepts(member.life))
+    }
+
+    /// The number of automatic nodes that ask to join.
+    pub(super) fn volunteers(self, plan: &Plan) -> usize {
+        let is_volunteer = |it: &&Member| is_automatic(it) && !plan.lists(&it.name, it.life);
+        self.0.live_group().filter(is_volunteer).count()
+    }
+
+    /// Whether a node of an earlier version takes part in a group. It sends no plans.
+    pub(super) fn has_old_member(self) -> bool {
+        self.0.live_group().any(|member| member.is_announced() && !knows_roles(member))
+    }
+
+    /// Whether only these nodes take part in a group.
+    pub(super) fn has_no_members_but(self, listed: &[Name]) -> bool {
+        self.0.live_group().all(|member| listed.contains(&member.name))
+    }
+
+    /// Whether a peer may need this plan: it understands plans, and is not in the view.
+    pub(super) fn may_need(self, peer: NodeId, plan: &Plan) -> bool {
+        let needs = |it: &Member| knows_roles(it) && !plan.lists(&it.name, it.life);
+        self.0.member(peer).filter(|member| member.is_announced()).is_none_or(needs)
+    }
+
+    /// Whether all instances in the plan have ended.
+    pub(super) fn has_outlived(self, plan: &Plan) -> bool {
+        plan.voters.iter().all(|voter| self.has_ended(voter))
+    }
+
+    /// The live automatic nodes whose names are not in the plan.
+    fn unlisted(self, plan: &Plan) -> impl Iterator<Item = &'a Member> {
+        self.0.members().filter(|member| is_automatic(member) && plan.voter(&member.name).is_none())
+    }
+
+    fn has_ended(self, voter: &Voter) -> bool {
+        self.0.member(voter.name.id()).is_some_and(|known| {
+            let is_gone = known.life == voter.instance && known.state != MemberState::Alive;
+            is_gone || known.life > voter.instance
+        })
+    }
+}
+
+fn is_automatic(member: &Member) -> bool {
+    storage_of(member.life).is_some()
+}
+
+fn knows_roles(member: &Member) -> bool {
+    rules::known_to(member.life) >= rules::ROLES
+}

@@ -1,0 +1,403 @@
+//! Decides the role of this node.
+//!
+//! The inputs only note what has happened. [`Roles::update`] follows each of them, because the decision also needs the
+//! state of gossip and of the group.
+
+use super::{
+    Command, Event, Message, Timer,
+    fleet::Fleet,
+    lottery::{Lottery, Opening, ROUND},
+    places::Places,
+    plan::{Plan, SIZE_MIN, Voter},
+    spreading::Spreading,
+};
+use crate::{
+    gossip::Gossip,
+    id::{InstanceId, Name, NodeId},
+    protocol::{Context, Input, InputOf, Protocol},
+    time::Time,
+    view::MEMBERS_MAX,
+};
+use alloc::{sync::Arc, vec::Vec};
+use core::time::Duration;
+
+pub(super) type Cx<'a> = Context<'a, Roles>;
+
+/// A volunteer that is not admitted in this time makes room for others.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(48);
+/// A member tries to change the size for this time.
+const RESIZE_TIMEOUT: Duration = Duration::from_secs(12);
+/// An observer repeats its plan to one peer after this number of heartbeats.
+const REPEAT_BEATS: u64 = 8;
+
+/// The role of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Roles {
+    me: Voter,
+    /// The nodes that create the group together, if this node is one of several.
+    founders: Vec<Name>,
+    /// The number of nodes that the first founder waits for, or 0 (R9).
+    expected: usize,
+    phase: Phase,
+    observes: bool,
+    spreading: Spreading,
+    places: Places,
+    /// The end of the attempt to reach the wanted size.
+    resize_until: Time,
+    /// A plan that has arrived since the last update, and its sender.
+    received: Option<(NodeId, Arc<Plan>)>,
+    started: Time,
+    /// Whether an earlier instance has left a record, so that a view may need this one to vote (V6).
+    has_record: bool,
+    beats: u64,
+    /// Whether [`Timer::Round`] is set. The next step waits for it.
+    is_round_set: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Phase {
+    /// The node does not know yet whether the group has a place for it.
+    Starting,
+    Observing(Lottery),
+    /// The node takes part in the group, and has wanted a place since this time.
+    Joining(Time),
+    Member,
+    /// The node is a member that the plan does not need.
+    Retiring,
+}
+
+/// The state of this node in the protocols of the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The node is in a view.
+    Member {
+        /// Whether it hears all members, and all have caught up.
+        is_settled: bool,
+    },
+    /// The node votes in place of an earlier instance, or has agreed to a bootstrap.
+    Needed,
+    /// The node is in no view.
+    Outside {
+        /// The origin of the group that the node has been in, if there is one. It cannot join another.
+        origin: Option<u64>,
+    },
+}
+
+/// A step that the group has to take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Start the bootstrap.
+    Create,
+    /// End the view, so that the next plan has another size or the zone of this member.
+    Renew,
+    /// Leave the view, if no client depends on this member any more.
+    Retire,
+}
+
+impl Roles {
+    /// Creates the role of a node. `listed` is the list of its bootstrap, and empty without a group.
+    pub(crate) fn new(name: Name, instance: InstanceId, listed: &[Name]) -> Self {
+        let observes = listed.is_empty();
+
+        Self {
+            me: Voter::new(name, instance, None),
+            founders: if listed.len() > 1 { listed.to_vec() } else { Vec::new() },
+            expected: 0,
+            phase: if observes { Phase::Observing(Lottery::default()) } else { Phase::Starting },
+            observes,
+            spreading: Spreading::default(),
+            places: Places::default(),
+            resize_until: Time::ZERO,
+            received: None,
+            started: Time::ZERO,
+            has_record: false,
+            beats: 0,
+            is_round_set: false,
+        }
+    }
+
+    /// Returns the newest plan that this node knows.
+    pub fn plan(&self) -> Option<&Arc<Plan>> {
+        self.spreading.plan.as_ref()
+    }
+
+    /// Returns whether the clients of this node have to use a member.
+    pub fn observes(&self) -> bool {
+        self.observes
+    }
+
+    /// Returns whether the protocols of the group use the links of this node.
+    pub(crate) fn takes_part(&self, standing: Standing) -> bool {
+        let is_outside = matches!(standing, Standing::Outside { .. });
+        match self.phase {
+            Phase::Starting => !is_outside || !self.me.is_automatic() || !self.founders.is_empty(),
+            Phase::Observing(_) => false,
+            Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
+        }
+    }
+
+    /// Returns whether a change of the member table can change the role.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.phase == Phase::Starting
+    }
+
+    pub(crate) fn places(&self) -> &Places {
+        &self.places
+    }
+
+    /// Returns the only group that this node may begin to follow, if its plan names one that still has members.
+    pub(crate) fn group_to_join(&self, gossip: &Gossip) -> Option<u64> {
+        let is_joiner = self.me.is_automatic() && self.founders.is_empty();
+        let plan = self.plan().filter(|plan| is_joiner && !Fleet(gossip).has_outlived(plan))?;
+        Some(plan.group_id)
+    }
+
+    /// Returns whether an observer could take the place of this node.
+    pub(crate) fn has_successor(&self, gossip: &Gossip) -> bool {
+        self.plan().is_some_and(|plan| Fleet(gossip).has_candidate(plan))
+    }
+
+    /// Tells a peer of the group the zone of this node, unless the plan has it.
+    pub(crate) fn introduce(&self, peer: NodeId, cx: &mut Cx<'_>) {
+        if let Some(zone) = self.unlisted_zone() {
+            cx.send(peer, Message::Zone(zone.clone()));
+        }
+    }
+
+    /// Takes the plan of a view that lists this instance or an earlier one.
+    pub(crate) fn on_view(&mut self, plan: Plan, gossip: &Gossip, cx: &mut Cx<'_>) {
+        let plan = Arc::new(plan);
+        if !plan.lists(&self.me.name, self.me.instance) {
+            // The record of the earlier instance may be much older than the plans of the peers.
+            return self.spreading.consider(&plan, Fleet(gossip), cx);
+        }
+
+        let is_needed = plan.without_surplus().voter(&self.me.name).is_some();
+        self.enter(if is_needed { Phase::Member } else { Phase::Retiring }, cx);
+        self.spreading.announce(plan, Fleet(gossip), cx);
+    }
+
+    /// Repeats the plan with a heartbeat, and returns a step that is due.
+    pub(crate) fn on_beat(
+        &mut self,
+        standing: Standing,
+        gossip: &Gossip,
+        cx: &mut Cx<'_>,
+    ) -> Option<Action> {
+        let fleet = Fleet(gossip);
+        let is_repeat_due = self.beats.is_multiple_of(REPEAT_BEATS);
+        self.beats += 1;
+
+        if is_repeat_due || self.takes_part(standing) {
+            self.spreading.send(1, fleet, cx);
+        }
+
+        match standing {
+            Standing::Member { is_settled: true } => {
+                // Zones matter only if there is a choice of members.
+                let has_size = self.plan().is_some_and(|plan| plan.size.is_some());
+                let is_due = has_size && self.unlisted_zone().is_some();
+                (is_due && self.has_successor(gossip)).then_some(Action::Renew)
+            }
+            Standing::Outside { .. } => self.may_create(fleet).then_some(Action::Create),
+            Standing::Member { .. } | Standing::Needed => None,
+        }
+    }
+
+    /// Decides the role after an input, and returns a step that is due.
+    pub(crate) fn update(
+        &mut self,
+        standing: Standing,
+        gossip: &Gossip,
+        cx: &mut Cx<'_>,
+    ) -> Option<Action> {
+        let fleet = Fleet(gossip);
+        if let Some((from, plan)) = self.received.take() {
+            if !matches!(standing, Standing::Member { .. }) {
+                self.spreading.consider(&plan, fleet, cx);
+            }
+            self.spreading.correct(from, &plan, cx);
+        }
+        self.places.last_size = self.plan().and_then(|plan| plan.size);
+
+        match standing {
+            Standing::Member { is_settled } => {
+                let action = self.as_member(cx)?;
+                let is_round_due = !self.is_round_set;
+                self.set_round(cx);
+
+                // A view change would remove a newcomer that has not caught up (V4).
+                (is_settled && is_round_due).then_some(action)
+            }
+            Standing::Needed => {
+                if matches!(self.phase, Phase::Observing(_)) {
+                    self.enter(Phase::Joining(cx.now()), cx);
+                }
+                None
+            }
+            Standing::Outside { origin } => {
+                self.places.wanted_size = None;
+                if self.me.is_automatic() {
+                    self.as_outsider(origin, fleet, cx);
+                }
+                None
+            }
+        }
+    }
+
+    /// Returns the step that a member has yet to take.
+    fn as_member(&mut self, cx: &Cx<'_>) -> Option<Action> {
+        let places = &mut self.places;
+        if places.wanted_size == places.last_size || cx.now() >= self.resize_until {
+            places.wanted_size = None;
+        }
+
+        if places.wanted_size.is_some() {
+            Some(Action::Renew)
+        } else {
+            (self.phase == Phase::Retiring).then_some(Action::Retire)
+        }
+    }
+
+    /// Decides whether an automatic node outside of the view asks for a place, or observes (R4).
+    fn as_outsider(&mut self, origin: Option<u64>, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
+        let now = cx.now();
+        if matches!(self.phase, Phase::Member | Phase::Retiring) {
+            self.enter(Phase::Joining(now), cx);
+        }
+
+        let Some(plan) = self.plan().cloned() else {
+            if self.is_starting() && fleet.has_old_member() {
+                self.enter(Phase::Joining(now), cx);
+            }
+            return;
+        };
+
+        let wants_place = match self.phase {
+            _ if self.may_be_listed(&plan) => true,
+            Phase::Starting if fleet.is_incomplete() => return,
+            Phase::Starting => fleet.fits(&plan),
+            Phase::Joining(since) => {
+                let has_chance = plan.vacancies() > 0 || plan.gains_from(&self.me);
+                fleet.fits(&plan) || (has_chance && now.since(since) < JOIN_TIMEOUT)
+            }
+            _ if origin.is_some_and(|origin| origin != plan.origin) => false,
+            _ => self.volunteers(&plan, fleet, cx),
+        };
+
+        match self.phase {
+            Phase::Joining(_) if wants_place => {}
+            _ if wants_place => self.enter(Phase::Joining(now), cx),
+            Phase::Observing(_) => {}
+            _ => {
+                self.enter(Phase::Observing(Lottery::default()), cx);
+                self.set_round(cx);
+            }
+        }
+    }
+
+    /// Whether the view of this plan counts on this node, as a member or in place of an earlier instance.
+    fn may_be_listed(&self, plan: &Plan) -> bool {
+        let voter = plan.voter(&self.me.name);
+        voter.is_some_and(|voter| voter.instance == self.me.instance || self.has_record)
+    }
+
+    /// Lets an observer draw lots, once per round. Returns whether it volunteers.
+    fn volunteers(&mut self, plan: &Plan, fleet: Fleet<'_>, cx: &mut Cx<'_>) -> bool {
+        let Phase::Observing(lottery) = &mut self.phase else { return false };
+        let Some(opening) = Opening::of(plan, &self.me, cx.now().since(self.started)) else {
+            *lottery = Lottery::default();
+            return false;
+        };
+
+        let wins = !self.is_round_set && lottery.draw(opening, plan, fleet, cx);
+        self.set_round(cx);
+        wins
+    }
+
+    /// Whether this node is the first founder, all expected nodes run, and none knows of a group (R9).
+    fn may_create(&self, fleet: Fleet<'_>) -> bool {
+        let is_first = self.expected > 0 && self.founders.first() == Some(&self.me.name);
+        is_first
+            && self.plan().is_none()
+            && fleet.len() >= self.expected
+            && fleet.has_no_members_but(&self.founders)
+    }
+
+    /// The zone of this node, if the plan lacks it.
+    fn unlisted_zone(&self) -> Option<&Name> {
+        let is_listed = self.plan().is_some_and(|plan| plan.voters.contains(&self.me));
+        self.me.zone.as_ref().filter(|_| !is_listed)
+    }
+
+    fn enter(&mut self, phase: Phase, cx: &mut Cx<'_>) {
+        // A volunteer observes until a view lists it.
+        let observes = match phase {
+            Phase::Observing(_) | Phase::Retiring => true,
+            Phase::Member => false,
+            Phase::Starting | Phase::Joining(_) => self.observes,
+        };
+        self.phase = phase;
+
+        if observes != self.observes {
+            self.observes = observes;
+            cx.emit(Event::Role { observes });
+        }
+    }
+
+    fn set_round(&mut self, cx: &mut Cx<'_>) {
+        if !self.is_round_set {
+            self.is_round_set = true;
+            cx.set_timer(Timer::Round, ROUND);
+        }
+    }
+
+    fn on_command(&mut self, command: Command, now: Time) {
+        match command {
+            Command::Configure { zone, expected } => {
+                self.places.zones.extend(zone.clone().map(|zone| (self.me.name.id(), zone)));
+                self.me.zone = zone;
+                self.expected = expected;
+            }
+            Command::Resize(size @ SIZE_MIN..=MEMBERS_MAX) => {
+                self.places.wanted_size = Some(size);
+                self.resize_until = now + RESIZE_TIMEOUT;
+            }
+            // Members of version 0.1.0 report no origin.
+            Command::Resize(_) | Command::Observe { origin: 0 } => {}
+            Command::Observe { origin } => self.spreading.choose(origin),
+        }
+    }
+}
+
+impl Protocol for Roles {
+    type Message = Message;
+    type Timer = Timer;
+    type Command = Command;
+    type Event = Event;
+
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
+        match input {
+            Input::Start(saved) => {
+                self.started = cx.now();
+                self.has_record = saved.is_some();
+            }
+            Input::Message { from, message: Message::Plan(plan) } => {
+                self.received = Some((from, plan));
+            }
+            Input::Message { from, message: Message::Zone(zone) } => {
+                if self.spreading.is_linked(from) {
+                    self.places.zones.insert(from, zone);
+                }
+            }
+            Input::Timer(Timer::Round) => self.is_round_set = false,
+            Input::Command(command) => self.on_command(command, cx.now()),
+            Input::LinkUp(peer) => self.spreading.on_link_up(peer, cx),
+            Input::LinkDown(peer) => {
+                self.spreading.on_link_down(peer);
+                self.places.zones.remove(&peer);
+            }
+            Input::Appended(_) => {}
+        }
+    }
+}

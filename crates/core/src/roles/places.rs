@@ -1,0 +1,105 @@
+//! The part of roles that the view change uses: whom a proposer admits, and what it stores in a value (R2, R5).
+//!
+//! Size and zones follow the holds in [`Value::later`]: the word `plan`, the size in one byte, and the zone of each
+//! member. A zone has its length in one byte, and an empty one stands for none. Later versions may append data.
+
+use super::{
+    plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
+    storage::storage_of,
+};
+use crate::{
+    branch::Branch,
+    holds,
+    id::{InstanceId, Name, NodeId},
+    view::{MEMBERS_MAX, Member, Value, View},
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use bytes::Buf as _;
+
+const PLAN_MARK: &[u8] = b"plan";
+
+/// What a member knows about the next view, beyond the value of the current one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Places {
+    /// The size in the last plan. It applies if a proposer of an earlier version has dropped the size.
+    pub(super) last_size: Option<usize>,
+    /// The size that an operator has asked this member for.
+    pub(super) wanted_size: Option<usize>,
+    /// The zones of this node and of its peers.
+    pub(super) zones: BTreeMap<NodeId, Name>,
+}
+
+impl Places {
+    /// Returns the plan of a value.
+    pub(crate) fn plan(&self, group_id: u64, value: &Value) -> Plan {
+        let view = &value.view;
+        let stored = decode(holds::after_table(value), view.len());
+        let (size, zones) = stored.unzip();
+
+        let mut zones = zones.into_iter().flatten();
+        let voter = |it: &Member| Voter::new(it.name.clone(), it.life, zones.next().flatten());
+        let voters = view.members.iter().map(voter).collect();
+
+        let size = size.or_else(|| is_created_automatically(view).then_some(SIZE_DEFAULT));
+        let origin = Branch::of(group_id, value).origin;
+        Plan::new(group_id, origin, view.number, size.or(self.last_size), voters)
+    }
+
+    /// Returns the joiners that the next view admits beside the members that stay, the best first.
+    pub(crate) fn admit<'a>(
+        &self,
+        current: &Plan,
+        staying: impl Iterator<Item = &'a Member>,
+        joiners: impl Iterator<Item = (&'a Name, InstanceId)>,
+    ) -> impl Iterator<Item = NodeId> {
+        let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
+        self.next(current, staying).admit(joiners).into_iter().map(|voter| voter.name.id())
+    }
+
+    /// Returns the stored form of the plan of the next view. It is empty if the group has no size.
+    pub(crate) fn encode(&self, current: &Plan, next: &View) -> Vec<u8> {
+        let Plan { size, voters, .. } = self.next(current, next.members.iter());
+        let Some(size) = size else { return Vec::new() };
+
+        let mut out = PLAN_MARK.to_vec();
+        out.push(size as u8);
+        for voter in &voters {
+            let zone = voter.zone.as_ref().map_or("", Name::as_str);
+            out.push(zone.len() as u8);
+            out.extend(zone.as_bytes());
+        }
+        out
+    }
+
+    /// Returns the plan that follows the current one with these members.
+    fn next<'a>(&self, current: &Plan, members: impl Iterator<Item = &'a Member>) -> Plan {
+        let voters = members.map(|it| self.voter(&it.name, it.life, current)).collect();
+        Plan { size: self.wanted_size.or(current.size), voters, ..*current }
+    }
+
+    fn voter(&self, name: &Name, instance: InstanceId, current: &Plan) -> Voter {
+        let listed = current.voter(name).filter(|voter| voter.instance == instance);
+        let zone = self.zones.get(&name.id()).or_else(|| listed?.zone.as_ref());
+        Voter::new(name.clone(), instance, zone.cloned())
+    }
+}
+
+/// Whether automatic nodes have just created the group. The value of a first view has no plan.
+fn is_created_automatically(view: &View) -> bool {
+    view.members.iter().all(|member| member.incarnation == 1 && storage_of(member.life).is_some())
+}
+
+/// Reads the size and the zones of this many members, if they are valid.
+fn decode(bytes: &[u8], members: usize) -> Option<(usize, Vec<Option<Name>>)> {
+    let mut bytes = bytes.strip_prefix(PLAN_MARK)?;
+    let size = usize::from(bytes.try_get_u8().ok()?);
+
+    let mut zones = Vec::new();
+    for _ in 0..members {
+        let length = bytes.try_get_u8().ok()?;
+        let zone = str::from_utf8(bytes.split_off(..usize::from(length))?).ok()?;
+        zones.push(Name::new(zone).ok());
+    }
+
+    (SIZE_MIN..=MEMBERS_MAX).contains(&size).then_some((size, zones))
+}

@@ -1,0 +1,108 @@
+//! Keeps the newest plan, and passes it on over the links of gossip (R3).
+
+use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan};
+use crate::id::NodeId;
+use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
+
+/// The number of peers to which a node forwards a new plan. That reaches about 98 % of a fleet, and the repetitions
+/// reach the rest.
+const FANOUT: usize = 4;
+
+/// The newest plan, and the peers that may need it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Spreading {
+    pub(super) plan: Option<Arc<Plan>>,
+    /// The group that the application has chosen.
+    chosen_origin: Option<u64>,
+    links: BTreeSet<NodeId>,
+}
+
+impl Spreading {
+    pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.links.insert(peer);
+        if let Some(plan) = &self.plan {
+            cx.send(peer, Message::Plan(Arc::clone(plan)));
+        }
+    }
+
+    pub(super) fn on_link_down(&mut self, peer: NodeId) {
+        self.links.remove(&peer);
+    }
+
+    pub(super) fn is_linked(&self, peer: NodeId) -> bool {
+        self.links.contains(&peer)
+    }
+
+    /// Follows the plans of this group from now on.
+    pub(super) fn choose(&mut self, origin: u64) {
+        self.chosen_origin = Some(origin);
+    }
+
+    /// Takes the plan of a view that lists this node, and sends it to all peers.
+    pub(super) fn announce(&mut self, plan: Arc<Plan>, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
+        self.chosen_origin = None;
+        self.replace(plan, cx);
+        self.send(usize::MAX, fleet, cx);
+    }
+
+    /// Takes the plan of a peer if it is better, and forwards it.
+    pub(super) fn consider(&mut self, plan: &Arc<Plan>, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
+        if !self.is_better(plan, fleet) {
+            return;
+        }
+
+        // The peers of a node without a plan have just started as well, and wait for one.
+        let fanout = if self.plan.is_none() { usize::MAX } else { FANOUT };
+        self.replace(Arc::clone(plan), cx);
+        self.send(fanout, fleet, cx);
+    }
+
+    /// Answers a peer whose plan is older.
+    pub(super) fn correct(&self, peer: NodeId, theirs: &Plan, cx: &mut Cx<'_>) {
+        if let Some(own) = &self.plan
+            && are_related(own, theirs)
+            && recency(own) > recency(theirs)
+        {
+            cx.send(peer, Message::Plan(Arc::clone(own)));
+        }
+    }
+
+    /// Sends the plan to this many random peers that may need it.
+    pub(super) fn send(&self, count: usize, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
+        let Some(plan) = &self.plan else { return };
+
+        let needy = self.links.iter().copied().filter(|peer| fleet.may_need(*peer, plan));
+        let mut peers: Vec<NodeId> = needy.collect();
+        while peers.len() > count {
+            peers.swap_remove(cx.random_below(peers.len() as u64) as usize);
+        }
+
+        cx.send_many(&peers.into(), Message::Plan(Arc::clone(plan)));
+    }
+
+    fn replace(&mut self, plan: Arc<Plan>, cx: &mut Cx<'_>) {
+        cx.emit(Event::Plan(Arc::clone(&plan)));
+        self.plan = Some(plan);
+    }
+
+    fn is_better(&self, plan: &Plan, fleet: Fleet<'_>) -> bool {
+        let Some(own) = self.plan.as_deref() else { return true };
+        if !are_related(own, plan) {
+            return self.chosen_origin == Some(plan.origin);
+        }
+
+        // A branch with a larger view may have ended without meeting the one that works (V12).
+        let rank = |plan: &Plan| (!fleet.has_outlived(plan), recency(plan));
+        own != plan && rank(plan) > rank(own)
+    }
+}
+
+/// Whether two plans belong to one group. A recovery changes the id, and a proposer of version 0.1.0 the origin.
+fn are_related(a: &Plan, b: &Plan) -> bool {
+    a.origin == b.origin || a.group_id == b.group_id
+}
+
+/// Orders the plans of a group. Members of one view differ if only some remember a size that its value lacks.
+fn recency(plan: &Plan) -> (u64, bool) {
+    (plan.view, plan.size.is_some())
+}

@@ -1,0 +1,235 @@
+//! Connects the role of a node to gossip and to the group.
+//!
+//! The group uses a link only if both ends take part in it. To its protocols, an observer is therefore a node that is
+//! cut off from all others, which is a fault that they tolerate.
+
+use super::{Child, Config, Cx, Stack, group::Group};
+use crate::{
+    bootstrap,
+    change::ViewChange,
+    detector::State,
+    gossip::{MemberState, Neighbors},
+    id::NodeId,
+    protocol::{Input, InputOf},
+    roles::{Action, Roles, Standing},
+    rules,
+};
+use alloc::collections::BTreeSet;
+
+/// The role of a node, and its effect on the group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct RoleState {
+    pub(super) roles: Child<Roles>,
+    /// Whether the group uses the links of this node.
+    takes_part: bool,
+    /// The peers whose link the group does not use.
+    hidden: BTreeSet<NodeId>,
+    /// The group and the view whose plan the roles have got.
+    planned: Option<(u64, u64)>,
+}
+
+impl RoleState {
+    /// Returns the roles of a node in a joined network, unless its group is closed or its rules are older.
+    pub(super) fn of(config: &Config) -> Option<Self> {
+        let is_joined = matches!(config.gossip.as_ref()?.neighbors, Neighbors::Joined { .. });
+        let bootstrap = config.group.as_ref().map(|group| &group.founding);
+        let is_open = bootstrap.is_none_or(|bootstrap| bootstrap.open);
+        if !is_joined || !is_open || rules::known_to(config.life) < rules::ROLES {
+            return None;
+        }
+
+        let listed = bootstrap.map_or(&[][..], |bootstrap| &bootstrap.list);
+        let roles = Child::new(Roles::new(config.name.clone(), config.life, listed));
+        Some(Self { roles, takes_part: true, hidden: BTreeSet::new(), planned: None })
+    }
+}
+
+impl Stack {
+    /// Returns whether the group of this node is cut off on purpose.
+    pub(super) fn is_dormant(&self) -> bool {
+        self.role.as_ref().is_some_and(|role| !role.takes_part)
+    }
+
+    /// Returns whether the group does not use the link to this peer.
+    pub(super) fn hides(&self, peer: NodeId) -> bool {
+        self.role.as_ref().is_some_and(|role| role.hidden.contains(&peer))
+    }
+
+    /// Returns whether this message would lead a joiner into another group than that of its plan.
+    pub(super) fn leads_astray(&self, message: &bootstrap::Message) -> bool {
+        let (bootstrap::Message::Announce { run, .. } | bootstrap::Message::Active { run, .. }) =
+            message
+        else {
+            return false;
+        };
+
+        let Some((role, gossip)) = self.role.as_ref().zip(self.gossip()) else { return false };
+        let has_no_group = self.open_group().is_none();
+        has_no_group && role.roles.machine.group_to_join(gossip).is_some_and(|id| id != *run)
+    }
+
+    pub(super) fn drive_roles(&mut self, input: InputOf<Roles>, cx: &mut Cx<'_>) {
+        let Some(role) = &mut self.role else { return };
+        role.roles.handle(input, cx);
+        self.update_role(cx);
+    }
+
+    /// Passes a link on to the roles, and to the group if both ends take part in it.
+    pub(super) fn route_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
+        let is_hidden = is_up && !self.shares_group(peer);
+        let mut was_hidden = false;
+
+        if let Some(role) = &mut self.role {
+            role.roles.handle(super::link_input(peer, is_up), cx);
+            was_hidden = role.hidden.remove(&peer);
+            role.hidden.extend(is_hidden.then_some(peer));
+        }
+
+        if is_up && !is_hidden {
+            self.link_group(peer, true, cx);
+        } else if !was_hidden {
+            self.link_group(peer, false, cx);
+        }
+    }
+
+    /// Reacts to a message that may have changed the member table.
+    pub(super) fn on_table_changed(&mut self, cx: &mut Cx<'_>) {
+        let Some(role) = &self.role else { return };
+
+        if role.roles.machine.is_starting() {
+            self.update_role(cx);
+        }
+        if self.group.is_some() && !self.is_dormant() {
+            self.update_links(cx);
+        }
+    }
+
+    /// Does the work of the roles that is repeated with each heartbeat.
+    pub(super) fn on_roles_beat(&mut self, cx: &mut Cx<'_>) {
+        let standing = self.standing();
+        let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
+
+        let mut action = None;
+        role.roles.step(cx, |roles, cx| {
+            for peer in self.group.iter().flat_map(Group::peers_up) {
+                roles.introduce(peer, cx);
+            }
+            action = roles.on_beat(standing, &gossip.machine, cx);
+        });
+
+        self.perform(action, cx);
+        self.update_role(cx);
+        self.on_table_changed(cx);
+    }
+
+    /// Lets the last member wait for observers that can take over the group (R8).
+    pub(super) fn await_successors(&mut self, cx: &Cx<'_>) {
+        let Some((role, gossip)) = self.role.as_ref().zip(self.gossip()) else { return };
+
+        if role.roles.machine.has_successor(gossip)
+            && let Some(group) = &mut self.group
+        {
+            group.change.machine.await_successors(cx.now());
+        }
+    }
+
+    /// Lets the roles decide, and makes gossip and the group follow.
+    pub(super) fn update_role(&mut self, cx: &mut Cx<'_>) {
+        // The stack calls this again when the group has handled its events.
+        if self.role.is_none() || self.group.as_ref().is_some_and(Group::has_events) {
+            return;
+        }
+
+        let standing = self.standing();
+        let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
+        let change = self.group.as_ref().map(|group| &group.change.machine);
+        let installed = change.and_then(ViewChange::installed_view);
+        let is_new_view = core::mem::replace(&mut role.planned, installed) != installed;
+
+        let mut action = None;
+        role.roles.step(cx, |roles, cx| {
+            if is_new_view && let Some(plan) = change.and_then(ViewChange::plan) {
+                roles.on_view(plan, &gossip.machine, cx);
+            }
+            action = roles.update(standing, &gossip.machine, cx);
+        });
+
+        let Some(group) = &mut self.group else { return };
+        let roles = &role.roles.machine;
+        group.change.machine.set_places(roles.places());
+        group.set_observing(roles.observes(), cx);
+
+        // A leaving node finishes in the role that it has.
+        let takes_part = roles.takes_part(standing);
+        if takes_part != role.takes_part && !self.leaving {
+            self.set_taking_part(takes_part, cx);
+        }
+        self.perform(action, cx);
+    }
+
+    fn set_taking_part(&mut self, takes_part: bool, cx: &mut Cx<'_>) {
+        let (Some(role), Some(gossip), Some(group)) =
+            (&mut self.role, &mut self.gossip, &mut self.group)
+        else {
+            return;
+        };
+
+        role.takes_part = takes_part;
+        gossip.step(cx, |gossip, cx| gossip.set_in_group(takes_part, cx));
+        group.set_dormant(!takes_part, cx);
+        self.update_links(cx);
+    }
+
+    fn perform(&mut self, action: Option<Action>, cx: &mut Cx<'_>) {
+        if let Some((action, group)) = action.zip(self.group.as_mut())
+            && !self.leaving
+        {
+            group.perform(action, cx);
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        self.group.as_ref().map_or(Standing::Outside { origin: None }, Group::standing)
+    }
+
+    /// Returns whether this node and a peer take part in the group, as far as this node knows.
+    fn shares_group(&self, peer: NodeId) -> bool {
+        let (Some(role), Some(group)) = (&self.role, &self.group) else { return true };
+
+        let known = self.gossip().and_then(|gossip| gossip.member(peer));
+        let observes = known.is_some_and(|it| it.state == MemberState::Alive && !it.in_group);
+        role.takes_part && (!observes || group.change.machine.lists(peer))
+    }
+
+    /// Shows links to the group, or hides them, after this node or its peers have changed their roles.
+    fn update_links(&mut self, cx: &mut Cx<'_>) {
+        for (peer, state) in self.detector.machine.peers() {
+            let is_shown = self.shares_group(peer);
+            let is_linked = matches!(state, State::Up | State::Suspect);
+            if !is_linked || is_shown != self.hides(peer) {
+                continue;
+            }
+
+            if let Some(role) = &mut self.role
+                && !role.hidden.remove(&peer)
+            {
+                role.hidden.insert(peer);
+            }
+            self.link_group(peer, is_shown, cx);
+            self.update_peer(peer, cx);
+        }
+    }
+
+    fn link_group(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+        if !is_up {
+            return group.bootstrap.handle(Input::LinkDown(peer), cx);
+        }
+
+        group.introduce(peer, cx);
+        if let Some(role) = &mut self.role {
+            role.roles.step(cx, |roles, cx| roles.introduce(peer, cx));
+        }
+        group.bootstrap.handle(Input::LinkUp(peer), cx);
+    }
+}
