@@ -4,6 +4,7 @@ mod events;
 mod holds;
 mod jobs;
 mod messages;
+mod roles;
 
 use bytes::Bytes;
 use core::fmt::Debug;
@@ -55,6 +56,7 @@ impl Wording<'_> {
             stack::Timer::Lock(timer) => ("lock", timer),
             stack::Timer::Jobs(timer) => ("jobs", timer),
             stack::Timer::Holds(timer) => ("holds", timer),
+            stack::Timer::Roles(timer) => ("roles", timer),
             stack::Timer::Order(timer) => ("order", timer),
             stack::Timer::Gossip(timer) => ("gossip", timer),
             other => ("stack", other),
@@ -72,6 +74,7 @@ impl Wording<'_> {
             stack::Command::AllowAbsent => "agree to starts without absent members".into(),
             stack::Command::Jobs(command) => jobs::command(command),
             stack::Command::Holds(command) => holds::command(command),
+            stack::Command::Roles(command) => roles::command(command),
             stack::Command::Holders(question) => format!("ask who holds {}", question.lock),
             stack::Command::Leave => "leave".into(),
             stack::Command::Force(dead) => {

@@ -6,7 +6,7 @@ use roundelay_core::{
     tokenring::{self, Mode},
 };
 
-/// Whether an idle group may send this message. Heartbeats, periodic comparisons and circulating
+/// Whether an idle group may send this message. Heartbeats, plans, periodic comparisons and circulating
 /// tokens are allowed. A group that cannot continue may also repeat its attempts.
 pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool) -> bool {
     use gossip::Message as G;
@@ -14,7 +14,7 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
     let cannot_continue = scenario.group && (stuck || !scenario.group_can_start());
 
     match message {
-        stack::Message::Detector(_) => true,
+        stack::Message::Detector(_) | stack::Message::Roles(_) => true,
         stack::Message::Gossip(G::Hash(_) | G::Table { .. } | G::Ping { .. } | G::Ack { .. }) => {
             true
         }

@@ -152,6 +152,10 @@ mod tests {
 
         assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
         assert_eq!(rules::known_to(own.life), rules::HOLDS - 1);
-        assert_eq!(rules::HOLDS, rules::CURRENT, "a stack adds only holds, which gossip ignores");
+        assert_eq!(
+            rules::ROLES,
+            rules::CURRENT,
+            "a stack adds holds and roles, which gossip ignores"
+        );
     }
 }

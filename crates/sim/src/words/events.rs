@@ -53,6 +53,7 @@ impl Wording<'_> {
             stack::Event::Gossip(event) => self.gossip_event(event),
             stack::Event::Jobs(event) => super::jobs::event(event),
             stack::Event::Holds(event) => super::holds::event(event),
+            stack::Event::Roles(event) => super::roles::event(event),
             stack::Event::Holders(_, clients) => {
                 format!("learned of {} holders", clients.holders.len())
             }

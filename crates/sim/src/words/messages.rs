@@ -14,7 +14,7 @@ pub(crate) fn protocol(message: &stack::Message) -> &'static str {
     match message {
         stack::Message::Detector(_) => "detector",
         stack::Message::Bootstrap(_) => "bootstrap",
-        stack::Message::Change(_) => "change",
+        stack::Message::Change(_) | stack::Message::Roles(_) => "change",
         stack::Message::Lock(_)
         | stack::Message::Jobs(_)
         | stack::Message::Holds(_)
@@ -41,6 +41,7 @@ impl Wording<'_> {
             stack::Message::Lock(message) => self.lock_message(message),
             stack::Message::Jobs(message) => super::jobs::message(message),
             stack::Message::Holds(message) => super::holds::message(message),
+            stack::Message::Roles(message) => super::roles::message(message),
             stack::Message::Holders(_) => "holders".into(),
             stack::Message::Order(message) => self.order_message(message),
             stack::Message::Gossip(message) => self.gossip_message(message),
