@@ -54,5 +54,6 @@ mod window;
 pub use state::Multicast;
 pub use types::{
     Body, Command, Config, Cut, DELIVERY_OVERHEAD, Delivery, Event, HeadWait, Holder, Line,
-    LogEntry, Message, Pace, Refusal, Report, SNAPSHOT_BYTES_MAX, Status, Ticket, Timer, Waiting,
+    LogEntry, Message, Pace, PendingSend, Refusal, Report, SNAPSHOT_BYTES_MAX, Status, Ticket,
+    Timer, Waiting,
 };

@@ -4,7 +4,9 @@ use super::{
     catch_up::{ANNOUNCEMENT, Part},
     state::{Cx, Membership, Multicast, Order},
     stream::Fragment,
-    types::{Body, Command, Config, Cut, Delivery, Event, Message, Pace, Report, Timer},
+    types::{
+        Body, Command, Config, Cut, Delivery, Event, Message, Pace, PendingSend, Report, Timer,
+    },
 };
 use crate::{
     id::NodeId,
@@ -327,6 +329,17 @@ impl Multicast {
     /// The position of the last delivery.
     pub fn position(&self) -> u64 {
         self.order().position
+    }
+
+    /// The message of this node with this sequence, until it is delivered here.
+    pub fn pending_send(&self, sequence: u64) -> Option<PendingSend> {
+        let Order { window, tickets, incarnation, .. } = self.order();
+        let time = window.get(sequence)?.time;
+
+        // The tickets belong to the last messages of the window.
+        let later = (window.last() - sequence) as usize;
+        let ticket = *tickets.iter().nth_back(later)?;
+        Some(PendingSend { ticket, incarnation: *incarnation, time })
     }
 
     /// The kept messages from `position` on, oldest first.

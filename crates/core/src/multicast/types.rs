@@ -359,6 +359,19 @@ pub enum Event {
     },
 }
 
+/// A message of this node that has a sequence and no position yet. Its time changes if it is sent
+/// again in a later view (T10), and its incarnation and sequence too if this node was removed (T8).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PendingSend {
+    /// The ticket of the send.
+    pub ticket: Ticket,
+    /// The incarnation of this node.
+    pub incarnation: u64,
+    /// The Lamport time of the message.
+    pub time: u64,
+}
+
 /// The reason why a message was not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
