@@ -6,7 +6,10 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
-use roundelay_core::multicast::{Delivery, SNAPSHOT_BYTES_MAX};
+use roundelay_core::{
+    Name,
+    multicast::{Delivery, SNAPSHOT_BYTES_MAX},
+};
 use std::{
     collections::VecDeque,
     mem,
@@ -100,8 +103,16 @@ impl SnapshotRequest {
     }
 }
 
-/// Delivered items with their sizes. The size is 0 if the core already counts an item as read.
-pub(crate) type Items = VecDeque<(Delivered, usize)>;
+/// A delivered item on its way to the application.
+pub(crate) struct Item {
+    pub(crate) delivered: Delivered,
+    /// The size, or 0 if the core already counts the item as read.
+    pub(crate) bytes: usize,
+    /// The node on whose behalf a member has sent the message.
+    pub(crate) origin: Option<Name>,
+}
+
+pub(crate) type Items = VecDeque<Item>;
 
 /// Delivered items that the application has not read.
 #[derive(Default)]
@@ -142,7 +153,7 @@ impl Unread {
 
     /// Moves a batch of items into the queue, and wakes the reader.
     pub(crate) fn append(&self, items: &mut Items) {
-        self.backlog.add(items.iter().map(|(_, bytes)| bytes).sum());
+        self.backlog.add(items.iter().map(|item| item.bytes).sum());
 
         let mut queue = lock(&self.queue);
         if queue.items.is_empty() {
@@ -192,7 +203,7 @@ impl Unread {
 
     /// Drops all items. Returns how many bytes to report to the core as read.
     pub(crate) fn clear(&self) -> usize {
-        let bytes = lock(&self.queue).items.drain(..).map(|(_, bytes)| bytes).sum();
+        let bytes = lock(&self.queue).items.drain(..).map(|item| item.bytes).sum();
         self.backlog.remove(bytes)
     }
 

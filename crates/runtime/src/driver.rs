@@ -22,6 +22,7 @@
 //! | `sockets` | opens and closes the sockets of the node |
 //! | `links` | one link per peer and direction, and the messages of this batch |
 //! | `members` | the names and addresses of members |
+//! | `labels` | the origins of ordered messages that members send for other nodes |
 //! | `data_dir` | the saved record, the saved holds and the durable log |
 //! | `giving_way`, `log_limiter` | sets the data of a losing branch aside; limits repeated log lines |
 //! | `timers` | the timers of the core, and the alarm that wakes the loop |
@@ -37,6 +38,7 @@ mod departure;
 pub(crate) mod engine;
 mod executor;
 mod giving_way;
+mod labels;
 mod lease_keeper;
 mod links;
 mod log_limiter;

@@ -69,6 +69,7 @@ mod gossip;
 mod holders;
 pub mod holds;
 pub mod jobs;
+mod label;
 mod lease;
 mod limits;
 mod lock;

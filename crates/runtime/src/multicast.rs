@@ -2,7 +2,7 @@
 
 use crate::{
     bounded_queue::Stopped,
-    delivered::{Delivered, Items},
+    delivered::{Delivered, Item, Items},
     error::SendError,
     node::Node,
     request::{Reply, Submit},
@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
-use roundelay_core::multicast::Delivery;
+use roundelay_core::{Name, multicast::Delivery};
 use std::{
     fmt,
     pin::Pin,
@@ -29,7 +29,7 @@ const DEADLOCK: Duration = Duration::from_secs(5);
 impl Node {
     /// Returns a handle that sends totally ordered messages.
     pub fn multicast(&self) -> Multicast {
-        Multicast { node: self.clone() }
+        Multicast { node: self.clone(), origin: None }
     }
 
     /// Returns the total order: all members deliver the same messages at the same positions.
@@ -59,7 +59,7 @@ impl Node {
     /// ```
     pub fn deliveries(&self) -> Deliveries {
         self.shared().unread.add_reader();
-        Deliveries { shared: Arc::clone(self.shared()), taken: Items::new() }
+        Deliveries { shared: Arc::clone(self.shared()), taken: Items::new(), origin: None }
     }
 
     /// Returns the retained messages, oldest first. After the node has stopped, the list is empty.
@@ -73,9 +73,18 @@ impl Node {
 #[derive(Clone, Debug)]
 pub struct Multicast {
     node: Node,
+    origin: Option<Name>,
 }
 
 impl Multicast {
+    /// Returns a handle that sends on behalf of another node, for example one outside the group.
+    /// Readers get that name from [`Deliveries::origin`]. The payload stays as it is, and this node
+    /// remains the [`Delivery::sender`].
+    #[must_use]
+    pub fn on_behalf_of(self, origin: Name) -> Self {
+        Self { origin: Some(origin), ..self }
+    }
+
     /// Sends a message, and returns its position in the total order, from 1. By then a majority of the members has
     /// the message, so the position is final.
     ///
@@ -149,7 +158,8 @@ impl Multicast {
             return Err(SendError::TooLarge { limit });
         }
 
-        let queued = self.node.requests().sends.push(Submit { payload, reply }, bytes);
+        let submit = Submit { payload, origin: self.origin.clone(), reply };
+        let queued = self.node.requests().sends.push(submit, bytes);
         match self.unless_deadlocked(queued).await {
             Some(Ok(())) => Ok(()),
             Some(Err(Stopped)) => Err(SendError::Stopped),
@@ -209,6 +219,8 @@ pub struct Deliveries {
     shared: Arc<Shared>,
     /// Items that were taken from the driver, and not read yet.
     taken: Items,
+    /// The origin of the last item that was read.
+    origin: Option<Name>,
 }
 
 impl Deliveries {
@@ -225,18 +237,30 @@ impl Deliveries {
             }
         }
     }
+
+    /// Returns the node on whose behalf the last item was sent, if it is a message from
+    /// [`Multicast::on_behalf_of`].
+    ///
+    /// Version 0.1.1 and earlier drop this name, so it is missing if this node got the message from
+    /// such a member. Do not let a replicated state depend on it.
+    pub fn origin(&self) -> Option<&Name> {
+        self.origin.as_ref()
+    }
 }
 
 impl Stream for Deliveries {
     type Item = Delivered;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Delivered>> {
-        let Self { shared, taken } = self.get_mut();
+        let Self { shared, taken, origin: last_origin } = self.get_mut();
         if taken.is_empty() {
             ready!(shared.unread.poll_all(taken, cx));
         }
 
-        let Some((delivered, bytes)) = taken.pop_front() else { return Poll::Ready(None) };
+        let Some(Item { delivered, bytes, origin }) = taken.pop_front() else {
+            return Poll::Ready(None);
+        };
+        *last_origin = origin;
         shared.unread.note_read(&delivered, bytes, taken.is_empty());
         Poll::Ready(Some(delivered))
     }

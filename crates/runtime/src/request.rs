@@ -98,6 +98,8 @@ impl Drop for OpenQuery<'_> {
 /// A message for the total order. The driver takes it when the window has room.
 pub(crate) struct Submit {
     pub(crate) payload: Bytes,
+    /// The node on whose behalf this one sends the message.
+    pub(crate) origin: Option<Name>,
     /// Receives the position.
     pub(crate) reply: Option<Reply<u64, SendError>>,
 }

@@ -13,6 +13,7 @@ mod frame;
 mod hello;
 mod holds;
 pub(crate) mod jobs;
+mod labels;
 mod parts;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -20,10 +21,11 @@ pub(crate) mod v1;
 
 pub(crate) use cache::DecodeCache;
 pub(crate) use decode::{Decoded, decode, to_record};
-pub(crate) use encode::{Encoded, encode_in_parts, encode_names, from_record};
+pub(crate) use encode::{Encoded, encode_in_parts, encode_labeled, encode_names, from_record};
 pub(crate) use fields::{LEASE_MAX, WireError};
 pub(crate) use frame::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, messages};
 pub(crate) use hello::{
     Hello, OLDEST, VERSION, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,
 };
+pub(crate) use labels::{append_labels, read_labels};
 pub(crate) use parts::{Part, Parts};

@@ -36,6 +36,6 @@ pub(super) fn encode_entry(_: &LogEntry, _: Vec<u8>) -> Vec<u8> {
     unreachable!("{DISABLED}")
 }
 
-pub(super) fn decode_entry(_: &[u8]) -> Option<LogEntry> {
+pub(super) fn decode_entry(_: &[u8]) -> Option<(LogEntry, &[u8])> {
     unreachable!("{DISABLED}")
 }

@@ -5,8 +5,9 @@
 mod reader;
 mod replies;
 
+use super::labels::Labels;
 use crate::{
-    delivered::Delivered,
+    delivered::{Delivered, Item},
     error::{Loss, PublishError, SendError},
     event::{Event, Installed},
     lease::Grant,
@@ -142,11 +143,12 @@ impl Application {
 
 // The total order.
 impl Application {
-    pub(super) fn on_order(&mut self, event: multicast::Event) {
+    pub(super) fn on_order(&mut self, event: multicast::Event, labels: &mut Labels) {
         match event {
             multicast::Event::Delivered(delivery) => {
                 let bytes = delivery.payload.len() + DELIVERY_OVERHEAD;
-                self.reader.deliver(Delivered::Message(delivery), bytes);
+                let origin = labels.on_delivered(&delivery);
+                self.reader.push(Item { delivered: Delivered::Message(delivery), bytes, origin });
             }
             multicast::Event::Sent { ticket, position } => self.replies.on_sent(ticket, position),
             multicast::Event::Refused { ticket, reason } => self.refuse_send(ticket, reason),
@@ -179,8 +181,8 @@ impl Application {
     }
 
     /// Notices the first and the last reader. Returns the size of the deliveries that the last one has left unread.
-    pub(super) fn update_reader(&mut self, stack: &Stack) -> usize {
-        self.reader.update(&self.shared.unread, stack.order(), self.installed.as_ref())
+    pub(super) fn update_reader(&mut self, stack: &Stack, labels: &Labels) -> usize {
+        self.reader.update(&self.shared.unread, stack.order(), labels, self.installed.as_ref())
     }
 
     /// Returns the size of the deliveries that have found no reader since the last call, unless it is 0.

@@ -14,6 +14,7 @@ mod stopwatch;
 use crate::{
     bounded_queue::DriverWaker,
     error::StartError,
+    label::Label,
     plan::Plan,
     storage::{
         Storage, StorageError,
@@ -128,6 +129,14 @@ impl DataDir {
         self.saved.take()
     }
 
+    /// Returns the labels of the messages in the durable log. Call this before the first write.
+    pub(super) fn take_labels(&mut self) -> Vec<Label> {
+        match &mut self.journal {
+            Some(Journal { state: State::Idle(log, _), .. }) => log.take_labels(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the holds that the previous instance has saved, or `None` if the node has no data directory.
     pub(super) fn take_holds(&mut self) -> Option<SavedHolds> {
         self.saved_holds.take()
@@ -174,9 +183,9 @@ impl DataDir {
         self.storage.as_deref().map(Storage::set_aside).transpose()
     }
 
-    pub(super) fn append(&mut self, entry: &LogEntry) {
+    pub(super) fn append(&mut self, entry: &LogEntry, labels: &[Label]) {
         if let Some(journal) = &mut self.journal {
-            journal.batch.push(entry);
+            journal.batch.push_labeled(entry, labels);
         }
     }
 
@@ -479,7 +488,7 @@ mod tests {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
         let data_dir = task.driver.executor.data_dir();
-        data_dir.append(&entry(1));
+        data_dir.append(&entry(1), &[]);
 
         let failure = data_dir.finish(Time::ZERO).await.unwrap_err().to_string();
         assert!(failure.contains("the disk did not respond for 30 s"), "{failure}");
@@ -490,7 +499,7 @@ mod tests {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
         let data_dir = task.driver.executor.data_dir();
-        data_dir.append(&entry(1));
+        data_dir.append(&entry(1), &[]);
         assert_eq!(data_dir.deadline(), None);
 
         data_dir.flush(Time::ZERO);
@@ -510,7 +519,7 @@ mod tests {
         let data_dir = task.driver.executor.data_dir();
 
         for number in 1..=3 {
-            data_dir.append(&entry(number));
+            data_dir.append(&entry(number), &[]);
             // The first write is in progress when the other entries arrive.
             data_dir.flush(Time::ZERO);
         }

@@ -112,7 +112,7 @@ impl Engine {
             let decoded = wire::decode(bytes?, &mut self.cache, join)?;
 
             // A node ignores the protocols that only a stack has.
-            if let Decoded::Message(message) = decoded
+            if let Decoded::Message(message) | Decoded::Labeled(message, _) = decoded
                 && let Ok(message) = Message::try_from(message)
             {
                 self.input(now, Input::Message { from, message });

@@ -4,8 +4,8 @@
 //! wake-ups of the application are collected until the end of a *batch* of inputs.
 
 use super::{
-    application::Application, data_dir::DataDir, giving_way, lease_keeper::LeaseKeeper,
-    links::Links, machine::Machine, members, timers::Timers,
+    application::Application, data_dir::DataDir, giving_way, labels::Labels,
+    lease_keeper::LeaseKeeper, links::Links, machine::Machine, members, timers::Timers,
 };
 use crate::{
     error::Failure,
@@ -28,6 +28,7 @@ pub(super) struct Executor {
     timers: Timers<Timer>,
     lease_keeper: LeaseKeeper,
     links: Links,
+    labels: Labels,
     application: Application,
     /// Declared before the data directory, so that its last save ends while the directory is locked.
     job_file: Option<JobFile>,
@@ -55,6 +56,7 @@ impl Executor {
             timers: Timers::new(),
             lease_keeper: LeaseKeeper::default(),
             links,
+            labels: Labels::new(shared.name.id()),
             application,
             job_file,
             data_dir,
@@ -71,6 +73,10 @@ impl Executor {
 
     pub(super) fn links(&mut self) -> &mut Links {
         &mut self.links
+    }
+
+    pub(super) fn labels(&mut self) -> &mut Labels {
+        &mut self.labels
     }
 
     pub(super) fn application(&mut self) -> &mut Application {
@@ -91,6 +97,7 @@ impl Executor {
         if let Some(saved) = &saved {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
         }
+        self.labels.extend(self.data_dir.take_labels());
         self.input(Input::Start(saved.map(Box::new)));
 
         if let Some(saved) = self.data_dir.take_holds() {
@@ -159,6 +166,7 @@ impl Executor {
         let mut effects = self.machine.handle(self.now, input);
         self.report_recording_error();
         self.lease_keeper.publish(self.machine.stack(), &effects, &self.shared.lease);
+        self.labels.label_sends(&effects, self.machine.stack());
 
         for effect in effects.drain(..) {
             match effect {
@@ -171,7 +179,9 @@ impl Executor {
                         break;
                     }
                 }
-                Effect::Append(entry) => self.data_dir.append(&entry),
+                Effect::Append(entry) => {
+                    self.data_dir.append(&entry, &self.labels.for_line(&entry.line))
+                }
                 Effect::Trim(number) => self.data_dir.trim(number),
                 Effect::Emit(event) => self.on_event(event),
             }
@@ -197,7 +207,7 @@ impl Executor {
         if let Some(names) = members::senders_in_catch_up(message, &self.shared) {
             self.links.send_names(to, &names);
         }
-        self.links.send(to, message);
+        self.links.send(to, message, &self.labels.for_message(message));
     }
 
     /// Makes a record durable. Returns false if that fails.
@@ -261,6 +271,7 @@ impl Executor {
             self.input(Input::Timer(timer));
         }
         self.inputs = 0;
+        self.labels.trim(self.machine.stack().order());
 
         self.flush_recording();
         self.data_dir.flush(self.now);
@@ -293,7 +304,7 @@ impl Executor {
 
     /// Tells the core how much the application has read, which makes room for further deliveries.
     pub(super) fn on_read(&mut self, read: usize) {
-        let discarded = self.application.update_reader(self.machine.stack());
+        let discarded = self.application.update_reader(self.machine.stack(), &self.labels);
 
         let bytes = read + discarded;
         if bytes > 0 {
@@ -318,6 +329,7 @@ impl Executor {
             stack::Event::Bootstrap(event) => self.application.on_bootstrap(event),
             stack::Event::Change(event) => self.on_change(event),
             stack::Event::View { view, joins, loss, position } => {
+                self.labels.on_view(view.number);
                 self.application.on_view(Installed { view, joins, loss, position });
                 self.note_group();
             }
@@ -331,7 +343,7 @@ impl Executor {
             stack::Event::Holders(member, clients) => {
                 self.application.replies().on_holders(member, clients);
             }
-            stack::Event::Order(event) => self.application.on_order(event),
+            stack::Event::Order(event) => self.application.on_order(event, &mut self.labels),
             stack::Event::Gossip(event) => self.on_gossip(event),
             stack::Event::LeaveDone => self.stop(),
             _ => unreachable!("the core has the same version, so all its events are listed"),

@@ -5,6 +5,7 @@ mod peer;
 
 use crate::{
     bounded_queue::DriverWaker,
+    label::Label,
     traffic::Counters,
     transport::{
         Arrival,
@@ -188,12 +189,12 @@ impl Links {
     }
 
     /// Sends a message to all of `to` that have a link. The message is encoded once.
-    pub(crate) fn send(&mut self, to: &[NodeId], message: &Message) {
+    pub(crate) fn send(&mut self, to: &[NodeId], message: &Message, labels: &[Label]) {
         let mut lane = Lane::of(message);
         let mut subject = Subject::of(message);
         let mut encoded = None;
         if lane == Lane::Urgent {
-            let urgent = encoded.insert(wire::encode_in_parts(message, &mut self.batch));
+            let urgent = encoded.insert(wire::encode_labeled(message, labels, &mut self.batch));
             if urgent.bytes() > URGENT_BYTES_MAX {
                 lane = lane_of_oversized(message, urgent);
                 subject = Some(Subject::exactly(message));
@@ -214,8 +215,8 @@ impl Links {
                 continue;
             }
 
-            let encoded =
-                encoded.get_or_insert_with(|| wire::encode_in_parts(message, &mut self.batch));
+            let encoded = encoded
+                .get_or_insert_with(|| wire::encode_labeled(message, labels, &mut self.batch));
             if !outgoing.has_unflushed() {
                 self.unflushed.push(*id);
             }

@@ -119,6 +119,10 @@ impl Peers {
             let join = |part| executor.links().add_part(from, link, part);
             match wire::decode(bytes?, &mut self.cache, join)? {
                 Decoded::Message(message) => executor.input(Input::Message { from, message }),
+                Decoded::Labeled(message, labels) => {
+                    executor.labels().extend(labels);
+                    executor.input(Input::Message { from, message });
+                }
                 Decoded::Names(names) => self.on_names(names, executor),
                 Decoded::Incomplete => {}
                 Decoded::Unknown => self.unknown_messages += 1,

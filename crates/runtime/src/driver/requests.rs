@@ -185,13 +185,16 @@ impl RequestHandler {
         }
     }
 
-    fn on_send(&self, Submit { payload, reply }: Submit, executor: &mut Executor) {
+    fn on_send(&self, Submit { payload, origin, reply }: Submit, executor: &mut Executor) {
         let ticket = self.shared.ticket();
         if let Some(reply) = reply {
             executor.application().replies().await_position(ticket, reply);
         }
 
         if executor.is_member() {
+            if let Some(origin) = origin {
+                executor.labels().add_send(ticket, origin);
+            }
             executor.command(Command::Order(multicast::Command::Send { ticket, payload }));
         } else {
             // Only a node that is leaving takes messages without being a member.

@@ -655,6 +655,9 @@ pub struct Stamp {
 pub struct Order {
     #[prost(uint64, tag = "1")]
     pub view: u64,
+    /// The labels of the messages in the body. Of several fragments, the first one has them.
+    #[prost(message, repeated, tag = "14")]
+    pub labels: ::prost::alloc::vec::Vec<Label>,
     #[prost(oneof = "order::Body", tags = "2, 3, 4, 7, 8, 9, 10, 11, 12, 13")]
     pub body: ::core::option::Option<order::Body>,
 }
@@ -684,6 +687,28 @@ pub mod order {
         #[prost(message, tag = "13")]
         Clocks(super::Clocks),
     }
+}
+/// Facts about an ordered message that are not part of its payload. Older versions drop them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Label {
+    /// The first four fields identify the message, as in a Delivery.
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(fixed64, tag = "2")]
+    pub sender: u64,
+    #[prost(uint64, tag = "3")]
+    pub incarnation: u64,
+    #[prost(uint64, tag = "4")]
+    pub sequence: u64,
+    /// The name of the node on whose behalf the sender has sent the message.
+    #[prost(string, tag = "5")]
+    pub origin: ::prost::alloc::string::String,
+}
+/// The labels of an entry of the durable log. They follow the entry, after their length as a varint.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Labels {
+    #[prost(message, repeated, tag = "1")]
+    pub labels: ::prost::alloc::vec::Vec<Label>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Data {

@@ -53,8 +53,9 @@ pub(super) fn encode_entry(entry: &LogEntry, bytes: Vec<u8>) -> Vec<u8> {
     postcard::to_extend(entry, bytes).expect("every entry can be encoded")
 }
 
-pub(super) fn decode_entry(bytes: &[u8]) -> Option<LogEntry> {
-    postcard::from_bytes(bytes).ok()
+/// Returns the entry, and the bytes that follow it.
+pub(super) fn decode_entry(bytes: &[u8]) -> Option<(LogEntry, &[u8])> {
+    postcard::take_from_bytes(bytes).ok()
 }
 
 fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error> {

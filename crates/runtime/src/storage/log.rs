@@ -17,7 +17,10 @@ mod tail;
 pub(crate) use batch::Batch;
 
 use super::{Result, StorageError, failed, sync};
-use crate::file::{self, Staged};
+use crate::{
+    file::{self, Staged},
+    label::Label,
+};
 use format::{header, read_batch};
 use roundelay_core::{
     multicast::{Line, LogEntry},
@@ -48,6 +51,8 @@ pub(crate) struct Log {
     files: VecDeque<u64>,
     /// The newest file, and its size.
     last: Option<(File, u64)>,
+    /// The labels of the entries that were read at the start, until the driver takes them.
+    labels: Vec<Label>,
     /// Keeps the directory locked as long as this may write.
     _lock: Option<Arc<File>>,
 }
@@ -57,7 +62,13 @@ impl Log {
     /// node has been in a view. If so, a missing log means that acknowledged entries may be lost.
     pub(crate) fn open(dir: &Path, was_member: bool) -> Result<(Self, Vec<LogEntry>)> {
         let files = files(dir)?;
-        let mut log = Self { dir: dir.to_owned(), files: VecDeque::new(), last: None, _lock: None };
+        let mut log = Self {
+            dir: dir.to_owned(),
+            files: VecDeque::new(),
+            last: None,
+            labels: Vec::new(),
+            _lock: None,
+        };
         if !was_member {
             log.create_empty(&files)?;
             return Ok((log, Vec::new()));
@@ -115,6 +126,10 @@ impl Log {
     /// Keeps the directory locked as long as the log is open.
     pub(crate) fn locked(self, lock: Option<Arc<File>>) -> Self {
         Self { _lock: lock, ..self }
+    }
+
+    pub(crate) fn take_labels(&mut self) -> Vec<Label> {
+        std::mem::take(&mut self.labels)
     }
 
     pub(crate) fn is_in(dir: &Path) -> Result<bool> {
@@ -191,7 +206,7 @@ impl Log {
         let mut last_batch = 0..0;
         let mut sealed = false;
         while let Some((batch, end)) = read_batch(&bytes, last_batch.end) {
-            append_entries(batch, first, entries, &path)?;
+            self.read_entries(batch, first, entries, &path)?;
             sealed = batch.is_empty();
             last_batch = last_batch.end..end;
         }
@@ -213,26 +228,33 @@ impl Log {
         self.last = Some((file, end as u64));
         Ok(sealed)
     }
-}
 
-/// Appends the entries of a batch, and checks that their numbers are consecutive. The batch is from the
-/// file at `path`, which begins with the entry `first`.
-fn append_entries(
-    batch: &[u8],
-    first: u64,
-    entries: &mut Vec<LogEntry>,
-    path: &Path,
-) -> Result<()> {
-    let decoded = batch::decode(batch).ok_or_else(|| damaged(path, "an invalid entry"))?;
-    for entry in decoded {
-        let expected = entries.last().map_or(first, |last| last.number + 1);
-        if entry.number != expected {
-            return Err(damaged(path, "a gap"));
+    /// Appends the entries of a batch, and checks that their numbers are consecutive. The batch is from the
+    /// file at `path`, which begins with the entry `first`.
+    fn read_entries(
+        &mut self,
+        batch: &[u8],
+        first: u64,
+        entries: &mut Vec<LogEntry>,
+        path: &Path,
+    ) -> Result<()> {
+        let decoded = batch::decode(batch).ok_or_else(|| damaged(path, "an invalid entry"))?;
+        for (entry, labels) in decoded {
+            let expected = entries.last().map_or(first, |last| last.number + 1);
+            if entry.number != expected {
+                return Err(damaged(path, "a gap"));
+            }
+
+            // The labels of an earlier group would match the messages of a new one.
+            if matches!(&entry.line, Line::Began { view, .. } if view.number == 1) {
+                self.labels.clear();
+            }
+            self.labels.extend(labels);
+            entries.push(entry);
         }
-        entries.push(entry);
-    }
 
-    Ok(())
+        Ok(())
+    }
 }
 
 /// Removes an incomplete batch, and writes the last complete one again. The kernel may have kept it in memory although

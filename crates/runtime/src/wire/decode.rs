@@ -12,9 +12,11 @@ use super::{
     frame::MESSAGE_BYTES_MAX,
     hello::to_address,
     holds, jobs,
+    labels::to_labels,
     parts::{Part, to_part},
     v1,
 };
+use crate::label::Label;
 use bytes::Bytes;
 use change::to_change;
 pub(crate) use change::to_record;
@@ -34,6 +36,8 @@ use std::iter;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decoded {
     Message(Message),
+    /// A message of the total order, and the labels of the ordered messages that it contains.
+    Labeled(Message, Vec<Label>),
     /// A part of a large message, whose other parts are still missing.
     Incomplete,
     /// The names of the senders in the next message.
@@ -69,7 +73,16 @@ pub(crate) fn decode(
         _ => message,
     };
 
-    Ok(from_generated(message, cache)?.map_or(Decoded::Unknown, Decoded::Message))
+    let labels = match &message.kind {
+        Some(Kind::Order(order)) => to_labels(&order.labels)?,
+        _ => Vec::new(),
+    };
+
+    Ok(match from_generated(message, cache)? {
+        Some(message) if labels.is_empty() => Decoded::Message(message),
+        Some(message) => Decoded::Labeled(message, labels),
+        None => Decoded::Unknown,
+    })
 }
 
 /// Runs the generated decoder, unless the message has too many elements.

@@ -59,6 +59,7 @@ const ORDER: Content = Items(&[
     (3, Items(&[(3, Numbers)])),
     (10, Items(&[(1, LEAF)])),
     (13, Items(&[(2, Numbers), (3, Numbers)])),
+    (14, LEAF),
 ]);
 const GOSSIP: Content = Items(&[
     (7, Items(&[(1, Items(&[(3, Numbers)]))])),

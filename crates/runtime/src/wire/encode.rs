@@ -6,8 +6,11 @@ use super::{
     fast_path,
     fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
     frame::{MESSAGE_BYTES_MAX, append, messages},
-    holds, jobs, parts, v1,
+    holds, jobs,
+    labels::from_labels,
+    parts, v1,
 };
+use crate::label::Label;
 use bytes::{Bytes, BytesMut};
 use change::from_change;
 pub(crate) use change::from_record;
@@ -43,8 +46,24 @@ impl Encoded {
 
 /// Appends a message to a buffer, as one entry of a frame, or as several parts if it is large.
 pub(crate) fn encode_in_parts(message: &Message, buffer: &mut BytesMut) -> Encoded {
+    encode_labeled(message, &[], buffer)
+}
+
+/// Like [`encode_in_parts`], with the labels of the ordered messages that the message contains.
+pub(crate) fn encode_labeled(
+    message: &Message,
+    labels: &[Label],
+    buffer: &mut BytesMut,
+) -> Encoded {
     let start = buffer.len();
-    encode(message, buffer);
+    match message {
+        Message::Order(message) if !labels.is_empty() => {
+            let order = v1::Order { labels: from_labels(labels), ..from_order(message) };
+            append(v1::message::Kind::Order(order), buffer);
+        }
+        _ => encode(message, buffer),
+    }
+
     if buffer.len() - start <= MESSAGE_BYTES_MAX {
         return Encoded::Whole(start..buffer.len());
     }
@@ -254,7 +273,7 @@ fn from_order(message: &multicast::Message) -> v1::Order {
         }
     };
 
-    v1::Order { view: message.view, body: Some(body) }
+    v1::Order { view: message.view, body: Some(body), labels: Vec::new() }
 }
 
 fn from_delivery(delivery: &multicast::Delivery) -> v1::Delivery {

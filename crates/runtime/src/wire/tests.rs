@@ -4,6 +4,7 @@ mod arbitrary;
 mod change;
 mod fuzz;
 mod holds;
+mod labels;
 mod lists;
 pub(crate) mod random;
 
@@ -25,7 +26,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 /// Decodes an entry of a frame, and adds it to `parts` if it is one.
 fn decode_into(bytes: Bytes, parts: &mut Parts) -> Result<Option<Message>, WireError> {
     Ok(match super::decode(bytes, &mut DecodeCache::default(), |part| parts.add(part))? {
-        Decoded::Message(message) => Some(message),
+        Decoded::Message(message) | Decoded::Labeled(message, _) => Some(message),
         Decoded::Incomplete | Decoded::Names(_) | Decoded::Unknown => None,
     })
 }
@@ -171,7 +172,7 @@ fn unknown_messages_are_skipped() {
         v1::message::Kind::Change(v1::Change { cluster: 1, view: 1, body: None }),
         v1::message::Kind::Lock(v1::Lock { view: 1, body: None }),
         v1::message::Kind::Holds(v1::Holds { view: 1, body: None }),
-        v1::message::Kind::Order(v1::Order { view: 1, body: None }),
+        v1::message::Kind::Order(v1::Order { view: 1, body: None, labels: Vec::new() }),
         v1::message::Kind::Gossip(v1::Gossip { body: None }),
     ] {
         assert_eq!(decode_kind(kind), Ok(None));
@@ -182,7 +183,7 @@ fn unknown_messages_are_skipped() {
 fn impossible_fields_are_errors() {
     use v1::{lock::Body as Lock, message::Kind, order::Body as Order};
 
-    let order = |body| Kind::Order(v1::Order { view: 1, body: Some(body) });
+    let order = |body| Kind::Order(v1::Order { view: 1, body: Some(body), labels: Vec::new() });
     let lock = |body| Kind::Lock(v1::Lock { view: 1, body: Some(body) });
     let have = |up_to, beyond: &[u64]| {
         let have = vec![v1::Have { origin: Some(origin()), up_to, beyond: beyond.to_vec() }];

@@ -14,6 +14,7 @@ mod links;
 mod locks;
 mod network;
 mod order;
+mod origins;
 mod own_reader;
 mod ports;
 mod proxy;

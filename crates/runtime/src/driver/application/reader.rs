@@ -1,7 +1,8 @@
 //! The driver's side of the stream of deliveries.
 
 use crate::{
-    delivered::{Delivered, Items, SnapshotRequest, Unread},
+    delivered::{Delivered, Item, Items, SnapshotRequest, Unread},
+    driver::labels::Labels,
     event::Installed,
 };
 use bytes::Bytes;
@@ -31,12 +32,17 @@ impl Reader {
         Self { is_active: uses_snapshots, batch: Items::new(), unclaimed: 0, snapshot: None }
     }
 
-    /// Adds an item to the batch. Without a reader, it counts as read.
+    /// Like [`Reader::push`], for an item without an origin.
     pub(super) fn deliver(&mut self, delivered: Delivered, bytes: usize) {
+        self.push(Item { delivered, bytes, origin: None });
+    }
+
+    /// Adds an item to the batch. Without a reader, it counts as read.
+    pub(super) fn push(&mut self, item: Item) {
         if self.is_active {
-            self.batch.push_back((delivered, bytes));
+            self.batch.push_back(item);
         } else {
-            self.unclaimed += bytes;
+            self.unclaimed += item.bytes;
         }
     }
 
@@ -62,6 +68,7 @@ impl Reader {
         &mut self,
         unread: &Unread,
         order: Option<&Multicast>,
+        labels: &Labels,
         installed: Option<&Arc<Installed>>,
     ) -> usize {
         let was_active = self.is_active;
@@ -77,7 +84,7 @@ impl Reader {
         {
             let unread_view =
                 installed.filter(|installed| installed.view.number > unread.last_view());
-            self.replay(order, unread.next(), unread_view.cloned());
+            self.replay(order, labels, unread.next(), unread_view.cloned());
         }
         0
     }
@@ -100,14 +107,21 @@ impl Reader {
 
     /// Drops all unread items, and returns how many bytes to report to the core as read.
     fn discard(&mut self, unread: &Unread) -> usize {
-        let in_batch: usize = self.batch.drain(..).map(|(_, bytes)| bytes).sum();
+        let in_batch: usize = self.batch.drain(..).map(|item| item.bytes).sum();
         in_batch + unread.clear()
     }
 
     /// Gives a new reader the retained messages from position `next` on, and the view at the right place.
-    fn replay(&mut self, order: &Multicast, next: u64, mut view: Option<Arc<Installed>>) {
+    fn replay(
+        &mut self,
+        order: &Multicast,
+        labels: &Labels,
+        next: u64,
+        mut view: Option<Arc<Installed>>,
+    ) {
         // The size is 0, because all of this has already counted as read.
-        let mut push = |item| self.batch.push_back((item, 0));
+        let mut push =
+            |delivered, origin| self.batch.push_back(Item { delivered, bytes: 0, origin });
 
         let oldest = order.history(next).next();
         let first_retained = oldest.map_or(order.position() + 1, |delivery| delivery.position);
@@ -117,23 +131,23 @@ impl Reader {
             let mut from = next;
             if let Some(view) = take_view_before(&mut view, last_missed) {
                 if from <= view.position {
-                    push(Delivered::Missed { from, to: view.position });
+                    push(Delivered::Missed { from, to: view.position }, None);
                     from = view.position + 1;
                 }
-                push(Delivered::View(view));
+                push(Delivered::View(view), None);
             }
-            push(Delivered::Missed { from, to: last_missed });
+            push(Delivered::Missed { from, to: last_missed }, None);
         }
 
         for delivery in order.history(next) {
             if let Some(view) = take_view_before(&mut view, delivery.position) {
-                push(Delivered::View(view));
+                push(Delivered::View(view), None);
             }
-            push(Delivered::Message(delivery.clone()));
+            push(Delivered::Message(delivery.clone()), labels.origin_of(delivery).cloned());
         }
 
         if let Some(view) = view {
-            push(Delivered::View(view));
+            push(Delivered::View(view), None);
         }
     }
 }

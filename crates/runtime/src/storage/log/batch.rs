@@ -1,7 +1,11 @@
 //! Entries that are written together.
 
 use super::format::{GUARD, HEADER, STRIDE, header, unguarded};
-use crate::storage::backend::{decode_entry, encode_entry};
+use crate::{
+    label::Label,
+    storage::backend::{decode_entry, encode_entry},
+    wire,
+};
 use roundelay_core::multicast::LogEntry;
 
 #[derive(Default)]
@@ -22,6 +26,11 @@ pub(crate) struct Batch {
 
 impl Batch {
     pub(crate) fn push(&mut self, entry: &LogEntry) {
+        self.push_labeled(entry, &[]);
+    }
+
+    /// Adds an entry with the labels of its message. Earlier versions skip them like padding.
+    pub(crate) fn push_labeled(&mut self, entry: &LogEntry, labels: &[Label]) {
         if self.bytes.is_empty() {
             self.first = entry.number;
         }
@@ -31,6 +40,7 @@ impl Batch {
         // Leaves room for the length, which `pad` fills in.
         self.bytes.extend_from_slice(&[0; 4]);
         self.bytes = encode_entry(entry, std::mem::take(&mut self.bytes));
+        wire::append_labels(labels, &mut self.bytes);
         self.pad(0);
     }
 
@@ -83,7 +93,8 @@ impl Batch {
     }
 }
 
-pub(super) fn decode(entries: &[u8]) -> Option<Vec<LogEntry>> {
+/// Returns the entries of a batch, each with its labels.
+pub(super) fn decode(entries: &[u8]) -> Option<Vec<(LogEntry, Vec<Label>)>> {
     let bytes = unguarded(entries)?;
     let mut bytes = &bytes[..];
 
@@ -91,7 +102,8 @@ pub(super) fn decode(entries: &[u8]) -> Option<Vec<LogEntry>> {
     while !bytes.is_empty() {
         let (length, rest) = bytes.split_first_chunk::<4>()?;
         let (entry, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        entries.push(decode_entry(entry)?);
+        let (entry, labels) = decode_entry(entry)?;
+        entries.push((entry, wire::read_labels(labels)));
         bytes = rest;
     }
 

@@ -1,0 +1,49 @@
+//! Encodes the labels of ordered messages, for peers and for the durable log.
+
+use super::{
+    fields::{Checked, to_name},
+    v1,
+};
+use crate::label::{Label, MessageKey};
+use prost::Message as _;
+use roundelay_core::NodeId;
+
+/// Appends labels to an entry of the durable log. An entry without labels stays as it is.
+pub(crate) fn append_labels(labels: &[Label], entry: &mut Vec<u8>) {
+    if !labels.is_empty() {
+        let stored = v1::Labels { labels: from_labels(labels) };
+        stored.encode_length_delimited(entry).expect("a vector grows as needed");
+    }
+}
+
+/// Reads the labels from the bytes after an entry of the durable log. Padding is zero, so it reads
+/// as an empty list. Unreadable labels are skipped, because the message is valid without them.
+pub(crate) fn read_labels(rest: &[u8]) -> Vec<Label> {
+    if rest.is_empty() {
+        return Vec::new();
+    }
+
+    let stored = v1::Labels::decode_length_delimited(rest).unwrap_or_default();
+    to_labels(&stored.labels).unwrap_or_default()
+}
+
+pub(super) fn from_labels(labels: &[Label]) -> Vec<v1::Label> {
+    labels.iter().map(from_label).collect()
+}
+
+/// Skips labels without an origin, which a later version may send for other facts.
+pub(super) fn to_labels(labels: &[v1::Label]) -> Checked<Vec<Label>> {
+    labels.iter().filter(|label| !label.origin.is_empty()).map(to_label).collect()
+}
+
+fn from_label(label: &Label) -> v1::Label {
+    let MessageKey { time, sequence, sender, incarnation } = label.message;
+    let origin = label.origin.to_string();
+    v1::Label { time, sender: sender.raw(), incarnation, sequence, origin }
+}
+
+fn to_label(label: &v1::Label) -> Checked<Label> {
+    let v1::Label { time, sender, incarnation, sequence, ref origin } = *label;
+    let message = MessageKey { time, sequence, sender: NodeId::from_raw(sender), incarnation };
+    Ok(Label { message, origin: to_name(origin)? })
+}
