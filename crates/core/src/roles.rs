@@ -23,6 +23,8 @@ mod places;
 mod plan;
 mod spreading;
 mod storage;
+#[cfg(test)]
+mod tests;
 
 pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};

@@ -174,7 +174,7 @@ pub(crate) fn tree() -> Config {
 }
 
 /// The settings of a node in a joined network.
-fn joined(name: Name) -> Config {
+pub(crate) fn joined(name: Name) -> Config {
     let neighbors = Neighbors::Joined { address: name.to_string(), in_group: false, known: vec![] };
     Config { name, neighbors, ..tree() }
 }

@@ -10,6 +10,7 @@ mod invariants;
 mod joiners;
 mod joining;
 mod order;
+mod roles;
 mod slow;
 
 use super::*;

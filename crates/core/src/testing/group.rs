@@ -17,7 +17,7 @@ use alloc::{
 };
 use core::time::Duration;
 
-const NODES_MAX: usize = 8;
+const NODES_MAX: usize = 12;
 
 /// The share of messages that are lost and duplicated, in percent.
 #[derive(Clone, Copy)]
