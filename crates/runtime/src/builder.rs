@@ -99,8 +99,8 @@ impl Builder {
         self
     }
 
-    /// Enables gossip. [`Group::create`] and [`Group::join`] enable it, too, and always choose the neighbors as
-    /// [`Gossip::join`] does.
+    /// Enables gossip. [`Group::create`], [`Group::join`] and [`Group::automatic`] enable it, too, and always choose
+    /// the neighbors as [`Gossip::join`] does.
     pub fn gossip(mut self, gossip: Gossip) -> Self {
         self.gossip = Some(gossip);
         self
@@ -245,7 +245,7 @@ impl Builder {
     }
 
     /// Creates a node without sockets, threads and clock, for applications with a network of their own. Only the name,
-    /// the group, the gossip and the limits apply.
+    /// the group, the gossip and the limits apply. An engine is never [automatic](Group::automatic).
     ///
     /// # Errors
     ///

@@ -63,7 +63,7 @@ use bytes::Bytes;
 use executor::Executor;
 use peers::Peers;
 use requests::RequestHandler;
-use roundelay_core::{Input, holds, multicast, stack::Command};
+use roundelay_core::{Input, holds, multicast, roles, stack::Command};
 use sockets::Sockets;
 use std::{
     future::poll_fn,
@@ -147,8 +147,8 @@ impl Driver {
         Self { peers, requests, executor, clock, alarm, first_source: 0, shared }
     }
 
-    async fn run(mut self, sockets: Sockets) {
-        self.executor.start();
+    async fn run(mut self, sockets: Sockets, role_settings: Option<roles::Command>) {
+        self.executor.start(role_settings);
         let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
 
         while !self.executor.has_stopped() {

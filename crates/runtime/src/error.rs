@@ -206,8 +206,8 @@ pub enum LockError {
     /// [`Node::try_lock`](crate::Node::try_lock) and [`Node::try_lock_as`](crate::Node::try_lock_as) return this.
     #[error("another client holds the lock")]
     NotAvailable,
-    /// This node is leaving the group.
-    #[error("this node is leaving the ring")]
+    /// This node is leaving the group, or [observes](crate::Node::observes).
+    #[error("this node is leaving the group, or only observes it")]
     Leaving,
     /// [`Limits::waiters_max`] or [`Limits::locks_max`] is reached.
     #[error("this node has reached its limit of locks or waiting clients")]
@@ -330,8 +330,8 @@ pub enum SendError {
         "the message does not fit into the send window of this node: it is too large, or too many deliveries are unread"
     )]
     WindowFull,
-    /// This node is leaving the group.
-    #[error("this node is leaving the group")]
+    /// This node is leaving the group, or [observes](crate::Node::observes).
+    #[error("this node is leaving the group, or only observes it")]
     Leaving,
     /// The message may have been delivered. The group removed this node, and no longer retains the messages of
     /// that time. Or the sending task has to read its [deliveries](crate::Node::deliveries) first.

@@ -10,7 +10,7 @@
 //!   ([`Node::deliveries`]).
 //!
 //! Locks and the total order need a [`Group`]. It continues while a majority of its members is running, removes
-//! members that die, and admits them again when they return.
+//! members that die, and admits them again when they return. In a large fleet, most nodes only observe: see [`roles`].
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -80,6 +80,7 @@ mod plan;
 mod readiness;
 mod ready_flag;
 mod request;
+pub mod roles;
 mod rumor;
 #[cfg_attr(not(feature = "tls"), path = "disabled/security.rs")]
 mod security;
@@ -108,6 +109,7 @@ pub use lock::Guard;
 pub use multicast::{Deliveries, Multicast};
 pub use node::Node;
 pub use readiness::NotReady;
+pub use roles::ResizeError;
 /// The former name of [`InstanceId`].
 #[doc(hidden)]
 pub use roundelay_core::InstanceId as Life;

@@ -86,7 +86,7 @@ impl Node {
     /// # Errors
     ///
     /// This attempt has failed, but another member may have created the group. If the node stops first, or only
-    /// [joins](crate::Group::join), the error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
+    /// [joins](crate::Group::join) or [observes](Node::observes), the error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
     pub async fn start_group(&self) -> Result<View, bootstrap::StartError> {
         self.create_group(None).await
     }
@@ -247,7 +247,7 @@ impl Node {
     }
 
     async fn create_group(&self, absent: Option<Vec<Name>>) -> Result<View, bootstrap::StartError> {
-        if self.shared().joins.is_some() {
+        if self.shared().joins.is_some() || self.observes() {
             return Err(bootstrap::StartError::NoGroup);
         }
 

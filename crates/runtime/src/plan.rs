@@ -9,7 +9,9 @@ use roundelay_core::{
     bootstrap::{self, Trigger},
     change, detector,
     gossip::{self, Strategy},
-    multicast, stack,
+    multicast,
+    roles::{self, Storage},
+    stack,
     tokenring::{self, Mode},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
@@ -55,6 +57,7 @@ pub(crate) struct GroupPlan {
     pub(crate) joins: Option<Vec<String>>,
     pub(crate) next: Option<Name>,
     pub(crate) first_view: u64,
+    pub(crate) zone: Option<Name>,
     pub(crate) options: GroupOptions,
 }
 
@@ -68,6 +71,8 @@ pub(crate) struct GroupOptions {
     pub(crate) lock: bool,
     pub(crate) order: bool,
     pub(crate) open: bool,
+    pub(crate) automatic: bool,
+    pub(crate) expected: usize,
 }
 
 /// The neighbors for gossip.
@@ -101,6 +106,29 @@ impl Plan {
         let members = self.group.iter().flat_map(|group| &group.members);
         let names = book.chain(members).chain([&self.name]);
         names.map(|name| (name.id(), name.clone())).collect()
+    }
+
+    /// Marks the id of an instance as automatic, if this node is.
+    pub(crate) fn mark(&self, instance: InstanceId) -> InstanceId {
+        if !self.group.as_ref().is_some_and(|group| group.options.automatic) {
+            return instance;
+        }
+
+        let storage = match self.options.data_dir {
+            None => Storage::Memory,
+            Some(_) if self.options.durable => Storage::Durable,
+            Some(_) => Storage::DataDir,
+        };
+        roles::automatic(instance, storage)
+    }
+
+    /// Returns the settings for the role of this node, unless they are the defaults.
+    pub(crate) fn role_settings(&self) -> Option<roles::Command> {
+        let group = self.group.as_ref()?;
+        let zone = group.zone.clone();
+        let expected = group.options.expected;
+
+        (zone.is_some() || expected > 0).then_some(roles::Command::Configure { zone, expected })
     }
 
     /// Returns the configuration of the core. Other nodes dial this one at `address`. `known` lists

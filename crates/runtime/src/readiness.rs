@@ -25,6 +25,9 @@ pub enum NotReady {
         "all members are connected, but have not agreed on a group; check that they list the same names in the same order"
     )]
     NotAgreed,
+    /// The node [observes](Node::observes), because the group has no place for it.
+    #[error("this node observes the group, and becomes a member when the group needs one")]
+    Observing,
     /// The node is configured without a group.
     #[error("this node has no group; configure one with Builder::group")]
     NoGroup,
@@ -55,6 +58,9 @@ impl Node {
     async fn why_not_ready(&self) -> NotReady {
         let status = self.brief_status().await;
         let Some(bootstrap) = status.founding else { return NotReady::NoGroup };
+        if self.observes() {
+            return NotReady::Observing;
+        }
         if let Some(link) = self.failed_links().into_iter().next() {
             return NotReady::Link(link);
         }

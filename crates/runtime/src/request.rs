@@ -14,7 +14,7 @@ use roundelay_core::{
     gossip::{FOLLOWED_MAX, Topic},
     holders,
     holds::{self, HoldId},
-    jobs, stack,
+    jobs, roles, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
 };
@@ -39,6 +39,8 @@ pub(crate) enum Request {
     AllowAbsent,
     /// Recovers the group without a quorum.
     Force { dead: Vec<Name>, reply: Reply<View, change::ForceError> },
+    /// Changes the size of the group, or chooses the group to observe.
+    Roles(roles::Command),
     /// Acquires a lock. The ticket identifies the request, and later its guard.
     Lock { lock: LockName, ticket: u64, access: Access, wait: Wait, reply: Reply<Grant, Refusal> },
     /// Releases a lock, or cancels the request for it.

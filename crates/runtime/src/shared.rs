@@ -17,7 +17,7 @@ use crate::{
     traffic::Counters,
     transport::{failed::FailedLinks, refusals::Refusals},
 };
-use roundelay_core::{Name, NodeId, View, gossip::MEMBERS_MAX};
+use roundelay_core::{Name, NodeId, View, gossip::MEMBERS_MAX, roles};
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -51,6 +51,10 @@ pub(crate) struct Shared {
     pub(crate) lease: Lease,
     /// The current view, while this node is a member of it.
     pub(crate) installed: watch::Sender<Option<View>>,
+    /// Whether this node refuses locks and ordered messages, because the members are other nodes.
+    pub(crate) observes: watch::Sender<bool>,
+    /// The newest plan of the group.
+    pub(crate) plan: watch::Sender<Option<Arc<roles::Plan>>>,
     /// The first group in the history of the current one, or 0.
     pub(crate) origin: AtomicU64,
     pub(crate) stopped: watch::Sender<bool>,
@@ -103,6 +107,8 @@ impl Shared {
             driver,
             lease: Lease::new(clock),
             installed: watch::Sender::new(None),
+            observes: watch::Sender::new(plan.group.is_none()),
+            plan: watch::Sender::new(None),
             origin: AtomicU64::new(0),
             stopped: watch::Sender::new(false),
             failure: OnceLock::new(),

@@ -5,6 +5,7 @@ use crate::{node::Node, request::Request, storage::addresses::AddressFile, sync:
 use roundelay_core::{
     Name, View,
     bootstrap::GroupId,
+    roles,
     stray::{Contact, JoinCheck, Stance, Standing},
 };
 use std::{
@@ -156,8 +157,13 @@ impl Node {
     }
 
     /// Names the group that the application uses although this node is not a member of it, with its
-    /// [origin](Node::origin). Members of other groups can then not join the network through this node.
+    /// [origin](Node::origin). Members of other groups can then not join the network through this node, and
+    /// [`Node::plan`] follows this group.
     pub fn observe_group(&self, group: Option<(GroupId, u64)>) {
         *lock(&self.shared().strays.observed) = group;
+
+        if let Some((_, origin)) = group {
+            self.requests().send_now(Request::Roles(roles::Command::Observe { origin }));
+        }
     }
 }

@@ -25,7 +25,7 @@ pub struct Traffic {
     pub order_control: u64,
     /// Copies of rumors.
     pub rumors: u64,
-    /// All other messages of gossip.
+    /// All other messages of gossip, and the plans of the group.
     pub gossip_control: u64,
 }
 
@@ -103,7 +103,7 @@ impl Counters {
                 _ => &self.order_control,
             },
             Message::Gossip(message) if carries_rumors(message) => &self.rumors,
-            Message::Gossip(_) => &self.gossip_control,
+            Message::Gossip(_) | Message::Roles(_) => &self.gossip_control,
             _ => unreachable!("the core has the same version, so all its messages are listed"),
         }
     }

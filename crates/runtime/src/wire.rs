@@ -15,6 +15,7 @@ mod holds;
 pub(crate) mod jobs;
 mod labels;
 mod parts;
+mod roles;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod v1;

@@ -11,7 +11,8 @@ use crate::{
     wire::{LEASE_MAX, MESSAGE_BYTES_MAX},
 };
 use roundelay_core::{
-    Name, NodeId, bootstrap::Trigger, tokenring::first_view_above, view::MEMBERS_MAX,
+    Name, NodeId, bootstrap::Trigger, gossip::MEMBERS_MAX as NETWORK_MAX,
+    tokenring::first_view_above, view::MEMBERS_MAX,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,7 +125,10 @@ impl Group {
                         given.join(", ")
                     );
                 }
-                return gossip;
+                if !self.options.automatic {
+                    return gossip;
+                }
+                Gossip::join(given)
             }
         };
 
@@ -135,7 +139,7 @@ impl Group {
     }
 
     fn check(self, me: &Name) -> Result<GroupPlan, StartError> {
-        let Self { entry, next, fences_above, mut options } = self;
+        let Self { entry, next, fences_above, zone, mut options } = self;
         let (members, joins) = match entry {
             Entry::Create => (vec![me.clone()], None),
             Entry::Join(addresses) => {
@@ -168,7 +172,18 @@ impl Group {
             return Err(StartError::FencesOfSeveral);
         }
 
-        Ok(GroupPlan { members, joins, next, first_view, options })
+        if options.expected > NETWORK_MAX {
+            let value = options.expected;
+            return Err(StartError::Limit { name: "expect", value, max: NETWORK_MAX });
+        }
+        let zone = zone.as_deref().map(parse_name).transpose()?;
+
+        options.open |= options.automatic;
+        if options.open && options.expected > 0 && members.len() > 1 {
+            options.trigger = Trigger::Command;
+        }
+
+        Ok(GroupPlan { members, joins, next, first_view, zone, options })
     }
 }
 

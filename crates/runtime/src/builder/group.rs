@@ -22,6 +22,7 @@ pub struct Group {
     pub(super) entry: Entry,
     pub(super) next: Option<String>,
     pub(super) fences_above: u64,
+    pub(super) zone: Option<String>,
     pub(super) options: GroupOptions,
 }
 
@@ -74,9 +75,37 @@ impl Group {
             lock: true,
             order: true,
             open: false,
+            automatic: false,
+            expected: 0,
         };
 
-        Self { entry, next: None, fences_above: 0, options }
+        Self { entry, next: None, fences_above: 0, zone: None, options }
+    }
+
+    /// Lets the group decide whether this node is a member or an observer: see [`roles`](crate::roles). Default: no,
+    /// the node is always a member.
+    ///
+    /// This makes the group [open](Self::open), and enables gossip as [`Gossip::join`](crate::Gossip::join) does. An
+    /// observer is only promoted if it stores as much as the members: see [`Storage`](crate::roles::Storage).
+    pub fn automatic(mut self, automatic: bool) -> Self {
+        self.options.automatic = automatic;
+        self
+    }
+
+    /// Sets the failure domain of this node, such as a rack. The group spreads its [automatic](Self::automatic) members
+    /// over the zones. The name follows the rules for names of nodes.
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.zone = Some(zone.into());
+        self
+    }
+
+    /// Lets the [listed](Self::of) nodes of an [open](Self::open) group create it only when this many nodes are
+    /// running, and none of them knows a group. Default: 0, the [trigger](Self::trigger) decides.
+    ///
+    /// All other nodes [join](Self::join) the listed ones. This has no effect on a node that lists only itself.
+    pub fn expect(mut self, nodes: usize) -> Self {
+        self.options.expected = nodes;
+        self
     }
 
     /// Sets the node after this one on the ring of the lock's token. Default: the next one on the list.

@@ -15,6 +15,7 @@ use crate::{
 };
 use roundelay_core::{
     Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, jobs, multicast,
+    roles,
     stack::{self, Command, Message, Stack, Timer},
     view::Record,
 };
@@ -92,13 +93,17 @@ impl Executor {
     }
 
     /// Starts the core, with the state that an earlier instance has saved.
-    pub(super) fn start(&mut self) {
+    pub(super) fn start(&mut self, role_settings: Option<roles::Command>) {
         let saved = self.data_dir.take_saved();
         if let Some(saved) = &saved {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
         }
         self.labels.extend(self.data_dir.take_labels());
         self.input(Input::Start(saved.map(Box::new)));
+
+        if let Some(settings) = role_settings {
+            self.command(Command::Roles(settings));
+        }
 
         if let Some(saved) = self.data_dir.take_holds() {
             self.command(Command::Holds(holds::Command::Load(Box::new(saved))));
@@ -345,6 +350,7 @@ impl Executor {
             }
             stack::Event::Order(event) => self.application.on_order(event, &mut self.labels),
             stack::Event::Gossip(event) => self.on_gossip(event),
+            stack::Event::Roles(event) => self.on_roles(event),
             stack::Event::LeaveDone => self.stop(),
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
@@ -424,6 +430,26 @@ impl Executor {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_roles(&mut self, event: roles::Event) {
+        match event {
+            roles::Event::Plan(plan) => {
+                for voter in &plan.voters {
+                    self.shared.learn(&voter.name);
+                }
+                self.shared.plan.send_replace(Some(plan));
+
+                self.links.admission().note_plan();
+                self.save_members(Vec::new());
+            }
+            roles::Event::Role { observes } => {
+                self.shared.observes.send_replace(observes);
+                self.save_members(Vec::new());
+            }
+            _ => unreachable!("the core has the same version, so all its events are listed"),
+        }
+    }
+
     fn on_gossip(&mut self, event: gossip::Event) {
         let application = &mut self.application;
         match event {
@@ -455,11 +481,12 @@ impl Executor {
     }
 
     fn on_member(&mut self, member: gossip::Member) {
-        let gossip::Member { name, address, state, in_group, .. } = member;
-        if in_group {
+        let is_contact = |roster| members::concerns_contacts(&member, self.machine.stack(), roster);
+        if member.in_group || self.data_dir.roster().is_some_and(is_contact) {
             self.save_members(Vec::new());
         }
 
+        let gossip::Member { name, address, state, .. } = member;
         self.shared.learn(&name);
         self.application.emit(&Event::Member { name: name.to_string(), address, state });
     }

@@ -3,11 +3,15 @@
 //! A delivery contains only a hash of its sender's name, and the sender may have left the group. So
 //! this node saves the names, and sends them ahead of each catch-up chunk.
 
-use crate::{shared::Shared, storage::members::Roster};
+use crate::{
+    shared::Shared,
+    storage::members::{Contact, Roster},
+};
 use roundelay_core::{
     Name, NodeId, View,
     gossip::{self, Gossip, MemberState},
     multicast::{self, Body},
+    roles::Plan,
     stack::{Message, Stack},
     stray::JoinCheck,
     view::Saved,
@@ -16,6 +20,9 @@ use std::collections::BTreeSet;
 
 /// Beyond this number, only the senders of retained messages are saved.
 const NAMES_MAX: usize = 256;
+/// The number of other observers that an observer saves. They lead it to the group if all members are replaced while it
+/// is switched off.
+const SPARES: usize = 4;
 
 /// Learns the names that an earlier instance knew.
 pub(super) fn learn_saved(saved: &Saved, roster: Option<&Roster>, shared: &Shared) {
@@ -32,10 +39,13 @@ pub(super) fn learn_saved(saved: &Saved, roster: Option<&Roster>, shared: &Share
 
 /// Returns the roster to save next: the names that are `known`, the current members, and these other senders.
 pub(super) fn roster(stack: &Stack, known: &Roster, other_senders: Vec<Name>) -> Roster {
-    let contacts = group_members(stack)
-        .filter(|member| is_worth_dialing(member, stack.view()))
-        .map(|member| (member.name.clone(), member.address.clone()))
-        .collect();
+    let contacts = match stack.plan() {
+        Some(plan) if stack.observes() => contacts_of_observer(stack, plan, known),
+        _ => {
+            let members = group_members(stack);
+            members.filter(|member| is_worth_dialing(member, stack.view())).map(contact).collect()
+        }
+    };
 
     let mut names = known.names.clone();
     if names.len() > NAMES_MAX {
@@ -47,6 +57,14 @@ pub(super) fn roster(stack: &Stack, known: &Roster, other_senders: Vec<Name>) ->
     names.extend(other_senders);
 
     Roster { contacts, names }
+}
+
+/// Returns whether the news about this node can change the contacts that an observer saves.
+pub(super) fn concerns_contacts(member: &gossip::Member, stack: &Stack, known: &Roster) -> bool {
+    let Some(plan) = stack.plan().filter(|_| stack.observes()) else { return false };
+
+    let has_room = known.contacts.len() < plan.voters.len() + SPARES;
+    has_room || known.contacts.iter().any(|(name, _)| *name == member.name)
 }
 
 /// Tells the join check which machines the group contains.
@@ -78,6 +96,33 @@ fn names_in(view: &View) -> impl Iterator<Item = &Name> {
 /// Returns the members of the group that gossip knows, with their addresses.
 fn group_members(stack: &Stack) -> impl Iterator<Item = &gossip::Member> {
     stack.gossip().into_iter().flat_map(Gossip::group_members)
+}
+
+/// Returns the members in the plan, and a few observers. The saved observers stay, so that the file rarely changes.
+fn contacts_of_observer(stack: &Stack, plan: &Plan, known: &Roster) -> Vec<Contact> {
+    let Some(gossip) = stack.gossip() else { return Vec::new() };
+    let me = gossip.own_id();
+    let voters = plan.voters.iter().filter_map(|voter| gossip.member(voter.name.id()));
+
+    // Each observer takes those after it in the order of the ids, so that all save different ones.
+    let saved = known.contacts.iter().filter_map(|(name, _)| gossip.member(name.id()));
+    let following = gossip.members().skip_while(|member| member.name.id() <= me);
+    let mut spares: Vec<&gossip::Member> = Vec::new();
+    for member in saved.chain(following).chain(gossip.members()) {
+        let is_observer = member.name.id() != me && plan.voter(&member.name).is_none();
+        if is_observer && member.state == MemberState::Alive && !spares.contains(&member) {
+            spares.push(member);
+        }
+        if spares.len() == SPARES {
+            break;
+        }
+    }
+
+    voters.filter(|voter| voter.name.id() != me).chain(spares).map(contact).collect()
+}
+
+fn contact(member: &gossip::Member) -> Contact {
+    (member.name.clone(), member.address.clone())
 }
 
 /// Returns whether the next instance should look for the group at the address of this member.

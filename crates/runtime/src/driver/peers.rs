@@ -9,7 +9,10 @@ use crate::{
     wire::{self, DecodeCache, Decoded, WireError},
 };
 use bytes::Bytes;
-use roundelay_core::{Input, Name, NodeId, gossip, stack::Command};
+use roundelay_core::{
+    Input, Name, NodeId, gossip,
+    stack::{Command, Message},
+};
 use std::{io, sync::Arc, task::Poll};
 use tokio::sync::mpsc;
 
@@ -118,7 +121,10 @@ impl Peers {
         for bytes in wire::messages(frame) {
             let join = |part| executor.links().add_part(from, link, part);
             match wire::decode(bytes?, &mut self.cache, join)? {
-                Decoded::Message(message) => executor.input(Input::Message { from, message }),
+                Decoded::Message(message) => {
+                    self.learn_departed(&message);
+                    executor.input(Input::Message { from, message });
+                }
                 Decoded::Labeled(message, labels) => {
                     executor.labels().extend(labels);
                     executor.input(Input::Message { from, message });
@@ -133,6 +139,15 @@ impl Peers {
             }
         }
         Ok(())
+    }
+
+    /// Learns the names of nodes that were gone before this one joined. Gossip emits no event for them.
+    fn learn_departed(&self, message: &Message) {
+        let Message::Gossip(gossip::Message::Members { members, .. }) = message else { return };
+
+        for member in members.iter().filter(|member| member.state != gossip::MemberState::Alive) {
+            self.shared.learn(&member.name);
+        }
     }
 
     /// Learns the names of the senders in the next catch-up chunk.

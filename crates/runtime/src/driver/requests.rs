@@ -41,7 +41,8 @@ impl RequestHandler {
     pub(super) fn next_send(&mut self, executor: &Executor) -> Option<Submit> {
         // A node that can send no more messages takes them in order to refuse them.
         let is_too_late = executor.has_stopped() || self.departure.is_handing_over();
-        if is_too_late || (executor.is_member() && executor.stack().accepts_sends()) {
+        let refuses = is_too_late || executor.stack().observes();
+        if refuses || (executor.is_member() && executor.stack().accepts_sends()) {
             self.incoming.sends.next()
         } else {
             None
@@ -63,7 +64,7 @@ impl RequestHandler {
                 (
                     Request::Unlock { lock, ticket, done: None },
                     Some(Request::Lock { lock: wanted, ticket: next, access, wait, reply }),
-                ) if lock == wanted && wait == Wait::Queue && !self.departure.has_begun() => {
+                ) if lock == wanted && wait == Wait::Queue && self.takes_locks(executor) => {
                     executor.application().replies().await_grant(next, reply);
                     self.shared.lease.forget(ticket);
 
@@ -109,6 +110,10 @@ impl RequestHandler {
         self.departure.deadline()
     }
 
+    fn takes_locks(&self, executor: &Executor) -> bool {
+        !self.departure.has_begun() && !executor.stack().observes()
+    }
+
     fn next_request(&mut self, executor: &mut Executor) -> Option<Request> {
         if executor.is_batch_full() {
             return None;
@@ -127,6 +132,7 @@ impl RequestHandler {
             Request::AllowAbsent => executor.command(Command::AllowAbsent),
             Request::Force { dead, reply } => force(dead, reply, executor),
             Request::FindOtherGroup(reply) => find_other_group(reply, executor),
+            Request::Roles(command) => executor.command(Command::Roles(command)),
 
             // Locks and jobs.
             Request::Lock { reply, .. } | Request::ReturnHold { reply, .. }
@@ -197,7 +203,7 @@ impl RequestHandler {
             }
             executor.command(Command::Order(multicast::Command::Send { ticket, payload }));
         } else {
-            // Only a node that is leaving takes messages without being a member.
+            // Only a node that is leaving or observes takes messages without being a member.
             executor.application().refuse_send(ticket, multicast::Refusal::Leaving);
         }
     }
@@ -222,11 +228,16 @@ impl RequestHandler {
         }
 
         let has_group = self.shared.services.lock || self.shared.services.order;
-        match executor.stack().view() {
-            Some(view) if view.position(id).is_some() => return Err(ForgetError::Needed),
-            // Without a view, this node does not know which members the group needs.
-            None if has_group => return Err(ForgetError::Outside),
-            _ => {}
+        let stack = executor.stack();
+        let is_needed = match (stack.view(), stack.plan()) {
+            (Some(view), _) => view.position(id).is_some(),
+            (None, Some(plan)) if stack.observes() => plan.voter(name).is_some(),
+            // This node does not know which members the group needs.
+            (None, _) if has_group => return Err(ForgetError::Outside),
+            (None, _) => false,
+        };
+        if is_needed {
+            return Err(ForgetError::Needed);
         }
 
         executor.command(Command::Gossip(gossip::Command::Forget(id)));

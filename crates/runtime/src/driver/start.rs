@@ -24,7 +24,7 @@ use crate::{
     stray::Strays,
     transport::{Identity, admission::Admission},
 };
-use roundelay_core::{InstanceId, rules, stack, stray::JoinCheck};
+use roundelay_core::{InstanceId, roles, rules, stack, stray::JoinCheck};
 use std::{io, sync::Arc, thread, time::SystemTime};
 use tokio::{runtime, sync::oneshot};
 
@@ -77,12 +77,13 @@ fn run_thread(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
 pub(super) struct Task {
     pub(super) driver: Driver,
     sockets: Sockets,
+    role_settings: Option<roles::Command>,
     stop_guard: StopGuard,
 }
 
 impl Task {
     pub(super) async fn run(self) {
-        Box::pin(self.driver.run(self.sockets)).await;
+        Box::pin(self.driver.run(self.sockets, self.role_settings)).await;
         drop(self.stop_guard);
     }
 }
@@ -101,7 +102,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let options = &plan.options;
     // Only the core may draw from this seed, because a replay needs it.
     let seed = random()?;
-    let instance = new_instance()?;
+    let instance = plan.mark(new_instance()?);
     let waker = DriverWaker::default();
 
     let data_dir = DataDir::open(&plan, &waker)?;
@@ -135,7 +136,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let driver = Driver::new(peers, handler, executor, clock, Arc::clone(&shared));
 
     let node = Node::new(Arc::clone(&shared), requests);
-    Ok((node, Task { driver, sockets, stop_guard: StopGuard(shared) }))
+    let role_settings = plan.role_settings();
+    Ok((node, Task { driver, sockets, role_settings, stop_guard: StopGuard(shared) }))
 }
 
 /// Creates an instance id from the time in milliseconds, the version of the protocol rules, and 40

@@ -114,7 +114,10 @@ pub struct Frame {
 /// A message of one protocol.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Message {
-    #[prost(oneof = "message::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14, 15")]
+    #[prost(
+        oneof = "message::Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14, 15, 16"
+    )]
     pub kind: ::core::option::Option<message::Kind>,
 }
 /// Nested message and enum types in `Message`.
@@ -145,6 +148,8 @@ pub mod message {
         Clients(super::Clients),
         #[prost(message, tag = "15")]
         Holds(super::Holds),
+        #[prost(message, tag = "16")]
+        Roles(super::Roles),
     }
 }
 /// The names of the senders of the deliveries in the next message.
@@ -237,6 +242,51 @@ pub struct Holder {
     pub fence: u64,
     #[prost(uint64, tag = "2")]
     pub held_ms: u64,
+}
+/// A message about who votes, and who observes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Roles {
+    #[prost(oneof = "roles::Body", tags = "1, 2")]
+    pub body: ::core::option::Option<roles::Body>,
+}
+/// Nested message and enum types in `Roles`.
+pub mod roles {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Body {
+        /// The newest plan that the sender knows.
+        #[prost(message, tag = "1")]
+        Plan(super::Plan),
+        /// The failure domain of the sender.
+        #[prost(string, tag = "2")]
+        Zone(::prost::alloc::string::String),
+    }
+}
+/// The members of a view, and how many the group wants.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Plan {
+    #[prost(fixed64, tag = "1")]
+    pub group_id: u64,
+    /// The first group in the history of this one, or 0 if that is unknown.
+    #[prost(fixed64, tag = "2")]
+    pub origin: u64,
+    #[prost(uint64, tag = "3")]
+    pub view: u64,
+    /// The number of members that the group keeps, or 0 if it has no size.
+    #[prost(uint32, tag = "4")]
+    pub size: u32,
+    #[prost(message, repeated, tag = "5")]
+    pub voters: ::prost::alloc::vec::Vec<Voter>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Voter {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The instance of the member: 16 bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub instance: ::prost::bytes::Bytes,
+    /// Empty if the member has no failure domain.
+    #[prost(string, tag = "3")]
+    pub zone: ::prost::alloc::string::String,
 }
 /// A message about the locks that all members store. Only members of the same view handle it.
 #[derive(Clone, PartialEq, ::prost::Message)]

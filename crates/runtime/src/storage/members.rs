@@ -1,6 +1,7 @@
 //! Remembers the members of the group, in two text files of the data directory.
 //!
-//! `members.txt` has a line `name host:port` for each other member, which operators may edit.
+//! `members.txt` has a line `name host:port` for each other member, which operators may edit. An
+//! observer also lists a few other observers.
 //! `names.txt` has the names of current and recent members, because a delivery contains only a hash
 //! of its sender's name. Both files are only hints for the next start, so invalid lines are
 //! skipped.

@@ -6,11 +6,13 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
 };
+use tokio::sync::Notify;
 
 /// The driver updates this, and the tasks that dial and accept read it.
 #[derive(Default)]
 pub(crate) struct Admission {
     state: Mutex<State>,
+    group_changed: Notify,
     pub(crate) strays: Arc<Strays>,
 }
 
@@ -22,6 +24,8 @@ struct State {
     origin: u64,
     /// Whether this node is configured for a group that others can join.
     wants_group: bool,
+    /// Whether this node has heard the plan of a group. An observer may never get a group of its own.
+    has_plan: bool,
     /// The peers that this node has dialed successfully.
     reached: BTreeMap<NodeId, Reached>,
 }
@@ -35,13 +39,26 @@ struct Reached {
 
 impl Admission {
     pub(crate) fn new(wants_group: bool, strays: Arc<Strays>) -> Self {
-        Self { state: Mutex::new(State { wants_group, ..State::default() }), strays }
+        let state = Mutex::new(State { wants_group, ..State::default() });
+        Self { state, group_changed: Notify::new(), strays }
     }
 
     /// Returns whether this node still has to find its group.
     pub(crate) fn needs_group(&self) -> bool {
         let state = lock(&self.state);
-        state.wants_group && state.group.is_none()
+        state.wants_group && state.group.is_none() && !state.has_plan
+    }
+
+    /// Notes that this node has heard the plan of a group, so that it needs no further contacts.
+    pub(crate) fn note_plan(&self) {
+        lock(&self.state).has_plan = true;
+    }
+
+    /// Waits until this node has a group. Only one task may wait.
+    pub(crate) async fn wait_group(&self) {
+        while self.group().0.is_none() {
+            self.group_changed.notified().await;
+        }
     }
 
     /// Returns the group of this node, and its origin.
@@ -55,6 +72,7 @@ impl Admission {
         let mut state = lock(&self.state);
         state.group = group;
         state.origin = origin;
+        self.group_changed.notify_one();
     }
 
     pub(crate) fn reached(&self, peer: NodeId, instance: InstanceId, address: String) {

@@ -13,7 +13,7 @@ use roundelay_core::{
     View,
     stray::{Answer, Contact, JoinCheck, Memory, Stance, Standing},
 };
-use std::{sync::Mutex, time::Duration};
+use std::{cell::Cell, sync::Mutex, time::Duration};
 use tokio::{
     net::lookup_host,
     sync::watch,
@@ -21,8 +21,10 @@ use tokio::{
 };
 
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
-/// The pause between two looks at whether the node has a group yet.
-const GROUP_POLL: Duration = Duration::from_millis(20);
+/// The number of addresses that are asked at once. Twice as many follow after each [`WAVE_PAUSE`], unless an answer has
+/// settled the check.
+const FIRST_WAVE: usize = 8;
+const WAVE_PAUSE: Duration = Duration::from_millis(250);
 /// The maximum number of machines that are asked for one DNS name.
 const MACHINES_MAX: usize = 64;
 
@@ -59,20 +61,19 @@ impl Connector {
         let admission = &self.me.admission;
         while !admission.strays.is_settled() {
             // Nobody refuses a caller without a group.
-            if admission.group().0.is_none() {
-                sleep(GROUP_POLL).await;
-                continue;
-            }
-
+            admission.wait_group().await;
             self.ask_round(&|change| admission.strays.update(change)).await;
-            sleep(ROUND_PAUSE).await;
+
+            // A long list of machines that are all gone must not keep this node busy.
+            let waves = admission.strays.joins().len().div_ceil(FIRST_WAVE);
+            sleep(ROUND_PAUSE * waves as u32).await;
         }
     }
 
-    /// Asks all machines of all join addresses. One that does not answer in time is unreachable.
+    /// Asks the machines of all join addresses, until the check is settled. One that does not answer in time is unreachable.
     async fn ask_round(&self, update: &Update<'_>) {
         let joins = self.me.admission.strays.joins();
-        let round = join_all(joins.iter().map(|join| self.ask_all(join, update)));
+        let round = in_waves(&joins, update, |join| self.ask_all(join, update));
         let _ = timeout(HANDSHAKE_TIMEOUT, round).await;
 
         update(&JoinCheck::end_round);
@@ -81,17 +82,18 @@ impl Connector {
     /// Asks all machines of one join address.
     async fn ask_all(&self, join: &str, update: &Update<'_>) {
         let Ok(addresses) = lookup_host(join).await else { return };
-        let addresses: Vec<String> = addresses.map(|address| address.to_string()).collect();
+        let mut addresses: Vec<String> = addresses.map(|address| address.to_string()).collect();
         for address in &addresses {
             update(&|check| check.on_resolved(join, address));
         }
 
-        join_all(addresses.iter().take(MACHINES_MAX).map(async |address| {
+        addresses.truncate(MACHINES_MAX);
+        let ask = |address| async move {
             if let Some(answer) = self.ask(address).await {
                 update(&|check| check.on_answer(join, answer.clone()));
             }
-        }))
-        .await;
+        };
+        in_waves(&addresses, update, ask).await;
     }
 
     /// Asks one machine. A refusal is only a text, which differs between versions. So this calls
@@ -121,4 +123,32 @@ impl Connector {
             _ => None,
         }
     }
+}
+
+/// Asks at these addresses in growing waves. The first answers usually settle the check, and the rest is skipped.
+async fn in_waves<'a, F: Future<Output = ()>>(
+    addresses: &'a [String],
+    update: &Update<'_>,
+    ask: impl Fn(&'a str) -> F,
+) {
+    let asking = addresses.iter().enumerate().map(|(index, address)| {
+        let wave = (index / FIRST_WAVE + 1).ilog2();
+        let ask = ask(address);
+
+        async move {
+            sleep(WAVE_PAUSE * wave).await;
+            if !is_settled(update) {
+                ask.await;
+            }
+        }
+    });
+
+    let asking: Vec<_> = asking.collect();
+    join_all(asking).await;
+}
+
+fn is_settled(update: &Update<'_>) -> bool {
+    let is_settled = Cell::new(false);
+    update(&|check| is_settled.set(check.is_settled()));
+    is_settled.get()
 }

@@ -7,11 +7,28 @@ use super::{
     framing::Reader,
 };
 use crate::wire::Welcome;
-use std::{collections::BTreeSet, time::Duration};
+use roundelay_core::roles::SIZE_DEFAULT;
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher as _, RandomState},
+    time::Duration,
+};
 use tokio::{sync::watch, time::sleep};
 
 /// How long to wait for a contact to lead this node to a group, before the next address is tried.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
+/// With a long list of addresses, that time doubles up to this one.
+const CONTACT_TIMEOUT_MAX: Duration = Duration::from_secs(16);
+/// A list of up to this many addresses is tried in order, and each failure is logged.
+const SHORT_LIST: usize = 8;
+
+/// The result of dialing a join address.
+enum Attempt {
+    Found,
+    Failed,
+    /// The address is that of this node.
+    Myself,
+}
 
 impl Connector {
     /// Dials these addresses in turn until another node answers. A newer instance with the name of
@@ -35,51 +52,68 @@ impl Connector {
         stop
     }
 
-    /// Returns whether the search has to continue, because the node that was found may be waiting to join, too.
-    async fn stays_without_group(&self) -> bool {
-        if self.me.admission.needs_group() {
-            sleep(CONTACT_TIMEOUT).await;
-        }
-        self.me.admission.needs_group()
-    }
-
     async fn search(&self, mut addresses: Vec<String>) {
+        let is_long = addresses.len() > SHORT_LIST && self.me.admission.needs_group();
         let mut pause = PAUSE_FIRST;
+        let mut patience = CONTACT_TIMEOUT;
         let mut reported = BTreeSet::new();
 
         // Without any other address, this node is the first one of the network.
+        let mut pass = 0;
         while !addresses.is_empty() {
-            let mut own = None;
-            for address in &addresses {
-                let event = match self.introduce(address, None, false).await {
-                    Ok((welcome, ..)) if self.is_newer_namesake(&welcome) => continue,
-                    Ok((welcome, io, answers)) => self.found(address, welcome, io, answers),
-                    Err(DialError::Myself) => {
-                        own = Some(address.clone());
+            let order = if is_long { shuffled(&addresses, pass) } else { addresses.clone() };
+            pass += 1;
+
+            for address in &order {
+                match self.try_contact(address, &mut reported).await {
+                    Attempt::Failed => continue,
+                    Attempt::Myself => {
+                        addresses.retain(|other| other != address);
                         continue;
                     }
-                    Err(reason) => {
-                        self.note_failure(None, address, &reason);
-                        if !reported.insert(address.clone()) {
-                            continue;
-                        }
-                        LinkEvent::Log(self.explain_failure(address, &reason))
-                    }
-                };
+                    Attempt::Found => {}
+                }
 
-                let is_found = matches!(event, LinkEvent::Found { .. });
-                if self.events.send(event).await.is_err() {
+                if order.len() == 1 || !self.stays_without_group(patience).await {
                     return;
                 }
-                if is_found && (addresses.len() == 1 || !self.stays_without_group().await) {
-                    return;
+                if is_long {
+                    // Hundreds of nodes may be waiting for the same group.
+                    patience = (patience * 2).min(CONTACT_TIMEOUT_MAX);
+                    break;
                 }
             }
 
-            addresses.retain(|address| Some(address) != own.as_ref());
             sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
+    }
+
+    /// Dials one address, and tells the driver the result. `reported` has the addresses whose failure was logged.
+    async fn try_contact(&self, address: &str, reported: &mut BTreeSet<String>) -> Attempt {
+        match self.introduce(address, None, false).await {
+            Ok((welcome, ..)) if self.is_newer_namesake(&welcome) => Attempt::Failed,
+            Ok((welcome, io, answers)) => {
+                self.report(self.found(address, welcome, io, answers)).await;
+                Attempt::Found
+            }
+            Err(DialError::Myself) => Attempt::Myself,
+            Err(reason) => {
+                self.note_failure(None, address, &reason);
+                if reported.len() < SHORT_LIST && reported.insert(address.to_owned()) {
+                    self.report(LinkEvent::Log(self.explain_failure(address, &reason))).await;
+                }
+                Attempt::Failed
+            }
+        }
+    }
+
+    /// Returns whether the search has to continue, because the node that was found may be waiting to join, too.
+    async fn stays_without_group(&self, patience: Duration) -> bool {
+        if self.me.admission.needs_group() {
+            sleep(patience).await;
+        }
+        self.me.admission.needs_group()
     }
 
     /// Returns whether a newer instance with the name of this node has answered.
@@ -108,5 +142,44 @@ impl Connector {
         } else {
             format!("waiting to join through {address}: {reason}")
         }
+    }
+}
+
+/// Returns the addresses of a long list in a random order, so that a fleet does not join through one machine.
+///
+/// Every other pass begins with one of the first addresses. Those machines create the group and have links to each other,
+/// so the nodes that join them form one network at once.
+fn shuffled(addresses: &[String], pass: usize) -> Vec<String> {
+    let random = RandomState::new();
+    let mut order = addresses.to_vec();
+    order.sort_by_cached_key(|address| random.hash_one(address));
+
+    let founders = &addresses[..SIZE_DEFAULT.min(addresses.len())];
+    if pass.is_multiple_of(2)
+        && let Some(position) = order.iter().position(|address| founders.contains(address))
+    {
+        order.swap(0, position);
+    }
+
+    order
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_list_is_tried_completely_from_different_starts() {
+        let addresses: Vec<String> = (100..200).map(|port| format!("h:{port}")).collect();
+        let starts = |pass| -> BTreeSet<String> {
+            (0..200).map(|_| shuffled(&addresses, pass).swap_remove(0)).collect()
+        };
+
+        assert!(starts(0).iter().eq(&addresses[..SIZE_DEFAULT]));
+        assert!(starts(1).len() > 2 * SIZE_DEFAULT);
+
+        let mut order = shuffled(&addresses, 0);
+        order.sort();
+        assert_eq!(order, addresses);
     }
 }

@@ -14,7 +14,7 @@ use super::{
     holds, jobs,
     labels::to_labels,
     parts::{Part, to_part},
-    v1,
+    roles, v1,
 };
 use crate::label::Label;
 use bytes::Bytes;
@@ -104,6 +104,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
         Kind::WhoHolds(message) => Some(Message::Holders(jobs::to_question(message)?)),
         Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
         Kind::Holds(message) => holds::to_holds(message)?.map(Message::Holds),
+        Kind::Roles(message) => roles::to_roles(message)?.map(Message::Roles),
         Kind::Order(message) => to_order(message, cache)?.map(Message::Order),
         Kind::Gossip(message) => to_gossip(message, cache)?.map(Message::Gossip),
         // These are never split into parts.

@@ -80,6 +80,7 @@ const NAMES: Content = Items(&[(1, LEAF)]);
 const JOBS: Content = Items(&[(4, LEAF)]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
+const ROLES: Content = Items(&[(1, Items(&[(5, LEAF)]))]);
 
 /// The field of `Message` for view changes.
 const CHANGE_FIELD: u32 = 6;
@@ -95,6 +96,7 @@ pub(super) const MESSAGE: Lists = &[
     (12, JOBS),
     (14, CLIENTS),
     (15, HOLDS),
+    (16, ROLES),
 ];
 
 /// Rejects an encoded message with too many elements.

@@ -8,7 +8,7 @@ use super::{
     frame::{MESSAGE_BYTES_MAX, append, messages},
     holds, jobs,
     labels::from_labels,
-    parts, v1,
+    parts, roles, v1,
 };
 use crate::label::Label;
 use bytes::{Bytes, BytesMut};
@@ -98,6 +98,7 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
         Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(message)),
         Message::Holders(message) => jobs::from_holders(message),
         Message::Holds(message) => Kind::Holds(holds::from_holds(message)),
+        Message::Roles(message) => Kind::Roles(roles::from_roles(message)),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
         _ => unreachable!("the core has the same version, so all its messages are listed"),

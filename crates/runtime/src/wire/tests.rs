@@ -7,6 +7,7 @@ mod holds;
 mod labels;
 mod lists;
 pub(crate) mod random;
+mod roles;
 
 use super::{decode::parse, parts::split, *};
 use bytes::{Bytes, BytesMut};

@@ -18,6 +18,7 @@ mod origins;
 mod own_reader;
 mod ports;
 mod proxy;
+mod roles;
 mod slow;
 mod snapshots;
 #[path = "../../src/testing.rs"]

@@ -1,4 +1,4 @@
-//! Random messages of all protocols, except view changes and holds.
+//! Random messages of all protocols, except view changes, holds and roles.
 
 use super::*;
 use roundelay_core::{
@@ -9,7 +9,7 @@ use roundelay_core::{
 impl Random {
     pub(super) fn message(&mut self) -> Message {
         let view = self.number();
-        match self.below(9) {
+        match self.below(10) {
             0 => Message::Detector(self.detector()),
             1 => Message::Bootstrap(self.bootstrap()),
             2 => Message::Change(self.change()),
@@ -18,6 +18,7 @@ impl Random {
             5 => Message::Jobs(self.jobs()),
             6 => Message::Holders(self.holders()),
             7 => Message::Holds(self.holds()),
+            8 => Message::Roles(self.roles()),
             _ => Message::Gossip(self.gossip()),
         }
     }

@@ -1,0 +1,123 @@
+//! Roles: a group of [automatic](crate::Group::automatic) nodes keeps a few members by itself, and all other nodes
+//! observe.
+//!
+//! An observer takes part in gossip, and knows the members from the [`Plan`] of the group. It refuses locks and ordered
+//! messages until it takes the place of a member that has died or left.
+//!
+//! ```no_run
+//! # async fn f() -> Result<(), Box<dyn std::error::Error>> {
+//! use roundelay::{Group, Node};
+//!
+//! let group = Group::join(["127.0.0.1:7464"]).automatic(true).zone("rack-4");
+//! let node = Node::builder("p8").listen("127.0.0.1:0").group(group).start().await?;
+//!
+//! let plan = node.wait_plan(|plan| plan.vacancies() == 0).await;
+//! println!("{} members; this node observes: {}", plan.voters.len(), node.observes());
+//! # Ok(())
+//! # }
+//! ```
+
+pub use roundelay_core::roles::{Plan, SIZE_DEFAULT, SIZE_MIN, Storage, Voter, storage_of};
+
+use crate::{node::Node, request::Request};
+use roundelay_core::{Name, roles::Command, rules, view::MEMBERS_MAX};
+use std::{sync::Arc, time::Duration};
+
+/// How long a caller waits for the new size. The core gives up a little earlier.
+const RESIZE_TIMEOUT: Duration = Duration::from_secs(13);
+
+/// The reason why [`Node::resize`] did not change the size of the group.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ResizeError {
+    /// The size is too small or too large.
+    #[error("a group can keep {SIZE_MIN} to {MEMBERS_MAX} members, but not {0}")]
+    Size(usize),
+    /// This node is in no view. Ask a member.
+    #[error("this node is not a member of a group now; ask a member")]
+    Outside,
+    /// The group is not [open](crate::Group::open).
+    #[error("this group has a fixed list of members, so its size cannot change")]
+    Closed,
+    /// This member runs a version without roles.
+    #[error("{0} runs an earlier version that cannot store the size; upgrade it first")]
+    OldMember(Name),
+    /// This node does not reach a majority of the members.
+    #[error("no majority of the group is reachable; try again when it is")]
+    NoQuorum,
+    /// The members have not agreed in time. The size may still change.
+    #[error("the members have not agreed on the size in time; look at the size, and try again")]
+    TimedOut,
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+impl Node {
+    /// Returns whether this node observes, and so refuses locks and ordered messages. A node without a group always
+    /// observes. An automatic node that has just started does not, until it knows that the group has no place for it.
+    pub fn observes(&self) -> bool {
+        *self.shared().observes.borrow()
+    }
+
+    /// Waits until [`Node::observes`] has this value. Does not return if that never happens.
+    pub async fn wait_role(&self, observes: bool) {
+        let mut role = self.shared().observes.subscribe();
+        role.wait_for(|now| *now == observes).await.expect("this handle keeps the sender");
+    }
+
+    /// Returns the newest plan that this node has heard of. On an observer, it may be out of date. A group that is not
+    /// [open](crate::Group::open) has none, nor has one whose members all run an earlier version.
+    pub fn plan(&self) -> Option<Arc<Plan>> {
+        self.shared().plan.borrow().clone()
+    }
+
+    /// Waits until the [plan](Node::plan) meets a condition, and returns it. Does not return if that never happens.
+    pub async fn wait_plan(&self, mut condition: impl FnMut(&Plan) -> bool) -> Arc<Plan> {
+        let mut plans = self.shared().plan.subscribe();
+        let plan = plans.wait_for(|plan| plan.as_deref().is_some_and(&mut condition)).await;
+        plan.expect("this handle keeps the sender").clone().expect("it waited for one")
+    }
+
+    /// Sets the number of members that the group keeps, and returns when the members have agreed on it. Observers are
+    /// promoted, or members retire, in the seconds after that. Only [automatic](crate::Group::automatic) members retire.
+    ///
+    /// # Errors
+    ///
+    /// The size is not valid, this node is not a member, or the group cannot decide. See [`ResizeError`].
+    pub async fn resize(&self, size: usize) -> Result<(), ResizeError> {
+        if !(SIZE_MIN..=MEMBERS_MAX).contains(&size) {
+            return Err(ResizeError::Size(size));
+        }
+        self.check_resizable().await?;
+
+        let request = Request::Roles(Command::Resize(size));
+        self.requests().send(request).await.map_err(|_| ResizeError::Stopped)?;
+
+        let mut stopped = self.shared().stopped.subscribe();
+        tokio::select! {
+            biased;
+            _ = self.wait_plan(|plan| plan.size == Some(size)) => Ok(()),
+            _ = stopped.wait_for(|stopped| *stopped) => Err(ResizeError::Stopped),
+            () = self.shared().sleep(RESIZE_TIMEOUT) => Err(ResizeError::TimedOut),
+        }
+    }
+
+    async fn check_resizable(&self) -> Result<(), ResizeError> {
+        let status = self.inspect(|core| Some(core.brief_status())).await;
+        let status = status.ok_or(ResizeError::Stopped)?;
+        let view = self.view().ok_or(ResizeError::Outside)?;
+        if self.plan().is_none() {
+            return Err(ResizeError::Closed);
+        }
+
+        let old = view.members.iter().find(|member| rules::known_to(member.life) < rules::ROLES);
+        if let Some(member) = old {
+            return Err(ResizeError::OldMember(member.name.clone()));
+        }
+
+        // Without a majority, the size in the plan of this node may be out of date.
+        let has_quorum = status.change.is_some_and(|change| change.quorum);
+        if has_quorum { Ok(()) } else { Err(ResizeError::NoQuorum) }
+    }
+}

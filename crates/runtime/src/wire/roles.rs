@@ -1,0 +1,71 @@
+//! Encodes and validates plans and zones.
+
+use super::{
+    fields::{Checked, IfKnown, check, from_instance, to_instance, to_name},
+    v1::{self, roles::Body},
+};
+use roundelay_core::{
+    Name, NodeId,
+    roles::{Message, Plan, SIZE_MIN, Voter},
+    view::MEMBERS_MAX,
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+#[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of message needs an arm")]
+pub(super) fn from_roles(message: &Message) -> v1::Roles {
+    let body = match message {
+        Message::Plan(plan) => Body::Plan(from_plan(plan)),
+        Message::Zone(zone) => Body::Zone(zone.to_string()),
+        _ => unreachable!("the core has the same version, so all its messages are listed"),
+    };
+
+    v1::Roles { body: Some(body) }
+}
+
+pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
+    let Some(body) = message.body else { return Ok(None) };
+
+    Ok(Some(match body {
+        Body::Plan(plan) => Message::Plan(Arc::new(to_plan(&plan)?)),
+        Body::Zone(zone) => Message::Zone(to_name(&zone)?),
+    }))
+}
+
+fn from_plan(plan: &Plan) -> v1::Plan {
+    v1::Plan {
+        group_id: plan.group_id,
+        origin: plan.origin,
+        view: plan.view,
+        size: plan.size.map_or(0, |size| size as u32),
+        voters: plan.voters.iter().map(from_voter).collect(),
+    }
+}
+
+fn to_plan(plan: &v1::Plan) -> Checked<Plan> {
+    let size = (plan.size != 0).then_some(plan.size as usize);
+    check(size.is_none_or(|size| (SIZE_MIN..=MEMBERS_MAX).contains(&size)), "size")?;
+    check((1..=MEMBERS_MAX).contains(&plan.voters.len()), "number of members")?;
+
+    let voters = plan.voters.iter().map(to_voter).collect::<Checked<Vec<_>>>()?;
+    let ids: BTreeSet<NodeId> = voters.iter().map(|voter| voter.name.id()).collect();
+    check(ids.len() == voters.len(), "list of members")?;
+
+    Ok(Plan::new(plan.group_id, plan.origin, plan.view, size, voters))
+}
+
+fn from_voter(voter: &Voter) -> v1::Voter {
+    v1::Voter {
+        name: voter.name.to_string(),
+        instance: from_instance(voter.instance),
+        zone: voter.zone.as_ref().map(Name::to_string).unwrap_or_default(),
+    }
+}
+
+fn to_voter(voter: &v1::Voter) -> Checked<Voter> {
+    let zone = match voter.zone.as_str() {
+        "" => None,
+        zone => Some(to_name(zone)?),
+    };
+
+    Ok(Voter::new(to_name(&voter.name)?, to_instance(&voter.instance)?, zone))
+}
