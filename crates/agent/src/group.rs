@@ -1,9 +1,11 @@
 //! Tracks whether the agent has a quorum, and until when unknown clients may still hold locks.
 
 pub(crate) mod observer;
+pub(crate) mod route;
 pub(crate) mod stray;
 
-use crate::options::Options;
+use crate::{messages::message_log::MessageLog, options::Options};
+use observer::Upstream;
 use roundelay::{
     FailedLink, Name, Node, NodeId, PeerState, Standing, View,
     core::{node::Status, time::longest_elsewhere},
@@ -13,6 +15,7 @@ use roundelay_client::{
     api::v1,
     connection::{Agent, MemberTarget, Misconfigured},
 };
+use route::Route;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -39,8 +42,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 pub(crate) struct GroupState {
     node: Node,
     pub(crate) stray: StrayGate,
-    /// An observer has no view of its own.
-    is_observer: bool,
+    pub(crate) route: Route,
     /// Whether too few members are reachable to know who holds a lock.
     lacks_majority: AtomicBool,
     /// Set if this agent has created its group alone. Until then, a previous group may find it.
@@ -63,12 +65,14 @@ struct LeasesEnd {
 }
 
 impl GroupState {
-    pub(crate) fn new(node: Node, options: &Options) -> Self {
-        let Options { creates_alone, is_stateless, is_observer, .. } = *options;
+    pub(crate) fn new(node: Node, options: &Options, log: Arc<MessageLog>) -> Self {
+        let Options { creates_alone, is_stateless, .. } = *options;
+        let upstream = Upstream::new(node.clone(), options.joins.clone(), log);
+
         Self {
             stray: StrayGate::new(node.clone()),
+            route: Route::new(node.clone(), upstream),
             node,
-            is_observer,
             lacks_majority: AtomicBool::new(false),
             alone_until: creates_alone.then(|| Instant::now() + DISCOVERY_TIME),
             is_stateless,
@@ -95,6 +99,14 @@ impl GroupState {
     /// Whether this agent cannot know who holds a lock, because it reaches no majority.
     pub(crate) fn is_cut_off(&self) -> bool {
         self.lacks_majority.load(Ordering::Relaxed) || self.node.view().is_none()
+    }
+
+    /// Whether calls reach a majority now, through the own node or through a member.
+    pub(crate) fn reaches_majority(&self) -> bool {
+        match self.route.upstream() {
+            Some(upstream) => upstream.current().is_some_and(|member| member.status.quorum),
+            None => !self.is_cut_off(),
+        }
     }
 
     /// Waits for the first view.
@@ -163,6 +175,13 @@ impl GroupState {
     /// long as the earlier members, which is usually not at all.
     fn await_forgotten(self: &Arc<Self>, view: &View) {
         let until = Instant::now() + longest_elsewhere(default_ttl(view.lease));
+
+        // A promoted observer has heard the answer from its member, which may have left since.
+        let plan = self.node.plan().filter(|plan| plan.view == view.number);
+        if let Some(heard) = plan.and_then(|plan| self.route.standby().embargo_of(plan.group_id)) {
+            self.forgotten_until.send_replace(Some(until.min(heard)));
+            return;
+        }
         self.forgotten_until.send_replace(Some(until));
 
         let own = view.position(self.node.name().id()).map_or(0, |at| view.members[at].incarnation);
@@ -215,7 +234,7 @@ impl GroupState {
 
     /// The members that refuse this agent's connections, while it is alone and tries to join them.
     pub(crate) fn refusing_members(&self) -> impl Iterator<Item = FailedLink> {
-        let is_alone = !self.is_observer && self.node.view().is_none_or(|view| view.len() == 1);
+        let is_alone = !self.node.observes() && self.node.view().is_none_or(|view| view.len() == 1);
         let failed = self.node.failed_links().into_iter();
         failed.filter(move |link| is_alone && link.peer.is_none() && link.is_refused)
     }

@@ -220,7 +220,8 @@ struct SendRequest {
 }
 
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    sent(&front, front.messages.send(request.text.into())).await
+    let send = front.messages.send(request.text.into());
+    sent(&front, async { send.await.map_err(|error| error.message().to_owned()) }).await
 }
 
 async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {

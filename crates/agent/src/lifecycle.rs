@@ -7,12 +7,12 @@ pub(crate) mod reload;
 
 use crate::{
     args::Agent,
+    group::GroupState,
     server::{self, entrance::Entrance},
     state::AgentState,
     systemd,
 };
 use bootstrap_plan::Plan;
-use futures_util::future::OptionFuture;
 use reload::{ReadSettings, Reload};
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
@@ -23,7 +23,7 @@ use roundelay_program::{
     Usage,
     log::Level,
     node::{Context, Monitor, Program, Timer, member_names},
-    output::Report,
+    output::{Output, Report},
 };
 use sd_notify::NotifyState;
 use std::{ops::ControlFlow, path::Path, pin::pin, sync::Arc, time::Duration};
@@ -73,11 +73,9 @@ pub async fn run(
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
     let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
-    // An observer copies the ordered messages from a member for as long as it runs.
-    let upstream = state.calls.upstream.clone();
-    let following =
-        OptionFuture::from(upstream.as_ref().map(|upstream| upstream.follow(&context.output)));
     let group = Arc::clone(&state.group);
+    // Clients need the member of an observer until they have released their locks.
+    let following = tokio::spawn(follow(Arc::clone(&group), context.output.clone()));
     let mut daemon = Daemon {
         context: &context,
         node,
@@ -91,11 +89,11 @@ pub async fn run(
     };
     let ran = tokio::select! {
         ran = daemon.run(events, context.shutdown.clone()) => ran,
-        Some(()) = following => Ok(()),
         () = group.stray.report(&context.output) => Ok(()),
     };
 
     let exit = daemon.leave(ran).await;
+    following.abort();
     watchdog.abort();
     let _ = serving.await;
     // A restart replaces the process, and would leave the socket behind.
@@ -109,6 +107,11 @@ pub async fn run(
         Some(addresses) => rejoin::restart(&addresses),
         None => Ok(()),
     }
+}
+
+/// Connects the agent to a member whenever it observes. Never returns.
+async fn follow(group: Arc<GroupState>, output: Output) {
+    match group.route.standby().follow(&output).await {}
 }
 
 /// The addresses of the other branch, if the node has given way to it (V12).
@@ -213,6 +216,8 @@ enum Step {
     Delivered(Delivered),
     Reload,
     Join(String),
+    /// The agent observes a group whose fencing tokens are too low.
+    FencesTooLow,
 }
 
 impl Program for Daemon<'_> {
@@ -227,7 +232,14 @@ impl Program for Daemon<'_> {
     }
 
     async fn next(&mut self) -> Option<Step> {
+        let first = first_view_above(self.fence_above);
+        let observes_low_fences = async {
+            self.node.wait_role(true).await;
+            self.node.wait_plan(|plan| plan.view < first).await
+        };
+
         tokio::select! {
+            _ = observes_low_fences, if self.fence_above > 0 => Some(Step::FencesTooLow),
             delivered = self.deliveries.next() => delivered.map(Step::Delivered),
             Some(()) = self.reload.requested() => Some(Step::Reload),
             address = self.state.group.stray.join_requested() => address.map(Step::Join),
@@ -242,6 +254,7 @@ impl Program for Daemon<'_> {
                 }
             }
             Step::Join(address) => self.exit = Some(Exit::Join(address)),
+            Step::FencesTooLow => self.refuse_low_fences(),
             Step::Reload => match self.reload.run() {
                 Ok(text) => self.context.output.line(text).await,
                 Err(text) => self.context.output.error(text).await,
@@ -278,8 +291,9 @@ impl Program for Daemon<'_> {
 
     /// Reports absent members, or the probable problem if all are running.
     async fn on_absence(&mut self) {
+        // An observer reports by itself if it finds no member.
         let status = self.node.brief_status().await;
-        let Some(bootstrap) = status.founding else { return };
+        let Some(bootstrap) = status.founding.filter(|_| !self.node.observes()) else { return };
 
         // The monitor does not know the peers from the data directory.
         let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
@@ -300,8 +314,8 @@ impl Program for Daemon<'_> {
                         the same names in the same order on every machine, then restart the agents";
             self.context.output.error(text).await;
         } else if is_any_up {
-            let text = "other agents answer, but none of them is in a group yet; --join must name a member, \
-                        not an observer. Only if there is no group at all, start one agent without --join";
+            let text = "other agents answer, but none of them knows a group yet. Only if there is no group at all, \
+                        start one agent without --join";
             self.context.output.error(text).await;
         } else if self.state.group.refusing_members().next().is_none() {
             let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
@@ -345,15 +359,20 @@ impl Daemon<'_> {
     /// Fencing tokens can start above a number only when a group is created.
     async fn check_fences(&mut self, installed: &Installed) {
         let number = installed.view.number;
-        let above = self.fence_above;
-        if number < first_view_above(above) {
-            let text = "the group already exists and its fencing tokens are lower; omit the flag to join it";
-            self.exit = Some(Exit::FencesTooLow(Usage(format!("--fence-above {above}: {text}"))));
+        if number < first_view_above(self.fence_above) {
+            self.refuse_low_fences();
         } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
             let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
                         point round them";
             self.context.output.stderr_line(text).await;
         }
+    }
+
+    fn refuse_low_fences(&mut self) {
+        let above = self.fence_above;
+        let text =
+            "the group already exists and its fencing tokens are lower; omit the flag to join it";
+        self.exit = Some(Exit::FencesTooLow(Usage(format!("--fence-above {above}: {text}"))));
     }
 
     /// Makes clients release their locks, and leaves the group. `ran` is the result of the event

@@ -3,10 +3,11 @@
 pub(crate) mod message_log;
 mod payloads;
 pub(crate) mod rumor_log;
+mod sending;
 pub(crate) mod streaming;
 pub(crate) mod subscription;
 
-use crate::group::{GroupState, observer::Upstream, stray::StrayGate};
+use crate::group::{GroupState, stray::StrayGate};
 use bytes::Bytes;
 use futures_util::TryFutureExt as _;
 use payloads::Payloads;
@@ -36,7 +37,6 @@ const POLL: Duration = Duration::from_millis(20);
 pub(crate) struct Messages {
     node: Node,
     group: Arc<GroupState>,
-    upstream: Option<Arc<Upstream>>,
     shutdown: Shutdown,
     /// Set when the agent gives up the group that it has created, to rejoin its previous one.
     is_given_up: watch::Sender<bool>,
@@ -47,16 +47,10 @@ pub(crate) struct Messages {
 }
 
 impl Messages {
-    pub(crate) fn new(
-        node: Node,
-        group: Arc<GroupState>,
-        upstream: Option<Arc<Upstream>>,
-        shutdown: Shutdown,
-    ) -> Self {
+    pub(crate) fn new(node: Node, group: Arc<GroupState>, shutdown: Shutdown) -> Self {
         Self {
             node,
             group,
-            upstream,
             shutdown,
             is_given_up: watch::Sender::new(false),
             published: AtomicU64::new(0),
@@ -99,18 +93,18 @@ impl Messages {
         Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
     }
 
-    /// Sends an ordered message. Returns its position.
-    pub(crate) async fn send(self: &Arc<Self>, payload: Bytes) -> Result<u64, SendError> {
-        self.enqueue(payload).await?.await
-    }
-
     /// Hands an ordered message to the node. The returned future waits for its position.
-    pub(crate) async fn enqueue(
+    async fn enqueue(
         self: &Arc<Self>,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
         let payload = self.ordered_payloads.detach(payload);
-        let receipt = self.send_counted(self.node.multicast().enqueue(payload)).await?;
+        let receipt = match self.send_counted(self.node.multicast().enqueue(payload)).await {
+            // The message has not reached the node, so an observer may send it through another member.
+            Err(SendError::Stopped) => return Err(SendError::Leaving),
+            receipt => receipt?,
+        };
+
         let this = Arc::clone(self);
         Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
     }
@@ -187,12 +181,15 @@ impl Messages {
 
     /// Waits until this agent knows all members of its group, and all nodes that they know.
     async fn wait_members_known(&self) {
-        if let Some(upstream) = &self.upstream {
-            upstream.connected().await;
-            return;
+        let observing = async {
+            self.node.wait_role(true).await;
+            self.group.route.standby().connected().await
+        };
+        tokio::select! {
+            _ = observing => return,
+            () = self.group.joined() => {}
         }
 
-        self.group.joined().await;
         loop {
             let gossip = self.node.brief_status().await.gossip.unwrap_or_default();
             let known: BTreeSet<NodeId> =
@@ -230,7 +227,7 @@ pub(crate) fn publish_error(error: PublishError) -> Status {
     }
 }
 
-pub(crate) fn send_error(error: SendError) -> Status {
+fn send_error(error: SendError) -> Status {
     match error {
         SendError::Unknown | SendError::Stopped => unknown(error),
         SendError::TooLarge { .. } => invalid(error),

@@ -16,5 +16,4 @@ pub struct Options {
     pub creates_alone: bool,
     /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
     pub is_stateless: bool,
-    pub is_observer: bool,
 }

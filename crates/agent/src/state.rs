@@ -2,13 +2,17 @@
 
 use crate::{
     admission::Admission,
-    group::{GroupState, observer::Upstream},
+    group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
         acquire::Acquirer, drain::Drain, grants::Grants, holds::MemberHolds,
         sessions::LockSessions, table::LockTable,
     },
-    messages::{Messages, message_log::MessageLog, rumor_log::RumorLog},
+    messages::{
+        Messages,
+        message_log::{GroupOfLog, MessageLog},
+        rumor_log::RumorLog,
+    },
     options::Options,
     server::{
         Server, discovery,
@@ -50,11 +54,8 @@ impl AgentState {
         shutdown: &Shutdown,
         rumors: Rumors,
     ) -> Self {
-        let group = Arc::new(GroupState::new(node.clone(), &options));
         let log = Arc::<MessageLog>::default();
-        let upstream = options
-            .is_observer
-            .then(|| Arc::new(Upstream::new(node.clone(), options.joins.clone(), log.clone())));
+        let group = Arc::new(GroupState::new(node.clone(), &options, log.clone()));
 
         let grants = Arc::new(Grants::new());
         let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
@@ -74,14 +75,12 @@ impl AgentState {
             group: group.clone(),
             table: table.clone(),
             holds: holds.clone(),
-            upstream: upstream.clone(),
         };
 
         let status = Arc::new(StatusSource {
             node: node.clone(),
             listed: options.listed.iter().map(|peer| peer.name.id()).collect(),
             group: group.clone(),
-            upstream: upstream.clone(),
             drain: drain.clone(),
             holds: holds.clone(),
             log: log.clone(),
@@ -95,10 +94,10 @@ impl AgentState {
             keys: options.security.keys.clone(),
         };
 
-        let messages =
-            Messages::new(node.clone(), group.clone(), upstream.clone(), shutdown.clone());
+        let messages = Messages::new(node.clone(), group.clone(), shutdown.clone());
         let calls = Calls {
             node: node.clone(),
+            group: group.clone(),
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
             messages: Arc::new(messages),
             rumors: RumorLog::new(node.clone(), rumors),
@@ -110,7 +109,6 @@ impl AgentState {
             table,
             log,
             status,
-            upstream,
         };
         Self { group, calls: Arc::new(calls), feed, options }
     }
@@ -168,7 +166,15 @@ impl AgentState {
 
     /// Stores a delivery for clients. If messages may be lost, returns the position before them.
     pub fn note_delivered(&self, delivered: Delivered) -> Option<u64> {
-        self.calls.log.add(delivered)
+        let Calls { log, node, .. } = &*self.calls;
+        // A promoted agent may catch up with a new group, although it has observed the former one.
+        if log.group().is_some()
+            && let Some(plan) = node.plan()
+        {
+            log.enter_group(GroupOfLog::of_plan(&plan));
+        }
+
+        log.add(delivered)
     }
 
     /// Tells all clients to stop their work. Returns whether all locks were released in time.

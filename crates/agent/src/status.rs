@@ -3,10 +3,7 @@
 pub(crate) mod examine;
 
 use crate::{
-    group::{
-        GroupState, missing_nodes,
-        observer::{Upstream, holds_status},
-    },
+    group::{GroupState, missing_nodes, observer::holds_status},
     locks::{drain::Drain, holds::MemberHolds},
     messages::message_log::MessageLog,
 };
@@ -28,7 +25,6 @@ pub(crate) struct StatusSource {
     /// The members that a file lists.
     pub(crate) listed: Vec<NodeId>,
     pub(crate) group: Arc<GroupState>,
-    pub(crate) upstream: Option<Arc<Upstream>>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
     pub(crate) log: Arc<MessageLog>,
@@ -90,6 +86,7 @@ impl StatusSource {
     /// The state of this agent.
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
         let node = &self.node;
+        let member = self.group.route.standby().refreshed().await;
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = missing(node, &status);
@@ -120,7 +117,7 @@ impl StatusSource {
         };
 
         // An observer reports the state of the group as its member sees it.
-        let Some(member) = self.upstream.as_ref().and_then(|upstream| upstream.current()) else {
+        let Some(member) = member else {
             return own;
         };
         let member = member.status;
@@ -141,7 +138,7 @@ impl StatusSource {
 
     /// The view number, and whether there is a quorum. An observer reports those of its member.
     pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
-        if let Some(upstream) = &self.upstream {
+        if let Some(upstream) = self.group.route.upstream() {
             return upstream
                 .current()
                 .map_or((0, false), |member| (member.status.view, member.status.quorum));
@@ -174,8 +171,12 @@ impl StatusSource {
             return Err("the node does not respond".into());
         };
 
-        if let Some(upstream) = &self.upstream {
-            let member = upstream.current().ok_or("cannot reach any member of the group")?;
+        if let Some(upstream) = self.group.route.upstream() {
+            let member =
+                upstream.refreshed().await.ok_or("cannot reach any member of the group")?;
+            if !member.status.quorum {
+                return Err("cannot reach a majority of the group".into());
+            }
             let Some(other) = member.status.joins_other else { return Ok(()) };
             return Err(OtherGroup::from(other).stops(&member.status.node));
         }

@@ -121,7 +121,6 @@ impl Plan {
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,
             is_stateless: args.data_dir.is_none(),
-            is_observer: args.observer,
         }
     }
 

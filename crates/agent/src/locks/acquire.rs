@@ -6,10 +6,10 @@ use super::{
     grants::slot,
     holds::{self, MemberHolds, check_available, check_versions},
     jobs,
-    relayed::RelayedLock,
+    relayed::{self, RelayedLock},
     table::{LockTable, Usage},
 };
-use crate::group::{GroupState, observer::Upstream};
+use crate::group::{GroupState, observer::holds_status};
 use roundelay::{
     Guard, LockError, LockName, Node,
     jobs::{Running, Turn},
@@ -26,9 +26,11 @@ use tonic::{Code, Status};
 /// A refusal within this time comes from the holder of the lock, and not from a timeout.
 const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
 /// How long a call that does not wait for the lock still waits for a quorum.
-const QUORUM_WAIT: Duration = Duration::from_secs(2);
+pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// The pause between attempts while the state of a lock is unknown.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+const OBSERVING: &str = "the agent is an observer now";
 
 /// A lock that was granted to a client of this agent.
 pub(crate) enum Grant {
@@ -97,7 +99,6 @@ pub(crate) struct Acquirer {
     pub(crate) group: Arc<GroupState>,
     pub(crate) table: Arc<LockTable>,
     pub(crate) holds: Arc<MemberHolds>,
-    pub(crate) upstream: Option<Arc<Upstream>>,
 }
 
 impl Acquirer {
@@ -119,25 +120,29 @@ impl Acquirer {
 
     /// Whether the group can store holds. An observer asks its member, and assumes so while it has none.
     pub(crate) async fn holds_status(&self) -> v1::HoldsStatus {
-        match &self.upstream {
-            Some(upstream) => upstream.holds_status().await.unwrap_or_default(),
-            None => self.holds.status().await,
-        }
+        let Some(upstream) = self.group.route.upstream() else { return self.holds.status().await };
+
+        upstream.check().await;
+        upstream.current().map(|member| holds_status(&member.status)).unwrap_or_default()
     }
 
     /// Acquires the lock of a call within its time limit. Thousands of calls may wait, so the
     /// futures of rare cases are boxed.
     pub(crate) async fn acquire(&self, call: &LockCall) -> Result<Grant, NotGranted> {
-        match (&self.upstream, &call.request.job) {
-            (Some(upstream), _) => {
-                let lock = Box::pin(RelayedLock::acquire(upstream, call)).await?;
-                Ok(Grant::Relayed(Box::new(lock)))
+        loop {
+            if !self.node.observes() {
+                match self.acquire_own(call).await {
+                    Err(NotGranted::Failed(error)) if self.group.route.has_moved(&error) => {}
+                    acquired => return acquired,
+                }
             }
-            (None, _) if !call.request.replaces.is_empty() => {
-                Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
+
+            if call.request.relayed {
+                return Err(call.turn_away(OBSERVING).into());
             }
-            (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,
-            (None, None) => Ok(Grant::Own(self.lock(call).await?.into(), None)),
+            if let Some(lock) = Box::pin(relayed::acquire(&self.group, call)).await? {
+                return Ok(Grant::Relayed(Box::new(lock)));
+            }
         }
     }
 
@@ -148,7 +153,7 @@ impl Acquirer {
         hold: &str,
         first: FirstGrant,
     ) -> Option<Grant> {
-        match &self.upstream {
+        match self.group.route.upstream() {
             Some(upstream) => {
                 let lock = RelayedLock::replace(upstream, call, hold, first).await.ok()?;
                 Some(Grant::Relayed(Box::new(lock)))
@@ -200,7 +205,7 @@ impl Acquirer {
 
     /// Removes the record of a job, unless its lock is held.
     pub(crate) async fn forget_job(&self, lock: String) -> Result<(), Status> {
-        let request = v1::LockRequest { lock, ..Default::default() };
+        let request = v1::LockRequest { lock, wait_ms: Some(0), ..Default::default() };
         let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
 
         if jobs::record(&call.lock, &self.node).await.is_none() {
@@ -208,19 +213,37 @@ impl Acquirer {
             return Err(refused(Code::NotFound, reason));
         }
 
-        self.try_lock(&call).await?.forget_job().await.map_err(unknown)
+        self.lock(&call).await?.forget_job().await.map_err(unknown)
     }
 
-    /// Skips a job if this member knows of a recent success, which needs no lock to confirm it.
+    /// Skips a job if this agent knows of a recent success, which needs no lock to confirm it.
     pub(crate) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
         let Some(job) = &call.request.job else { return Ok(()) };
         let Ok(job_call) = jobs::call(job, &self.node) else { return Ok(()) };
 
-        match jobs::record(&call.lock, &self.node).await.and_then(|record| record.success) {
-            Some(success) if !job_call.is_due_after(success.call.time_ms) => {
-                Err(NotGranted::Skipped(jobs::skipped(success, job).into()))
+        let success = match self.group.route.upstream() {
+            Some(upstream) => Box::pin(jobs::success_at(upstream, &call.lock)).await,
+            None => jobs::record(&call.lock, &self.node)
+                .await
+                .and_then(|it| it.success)
+                .as_ref()
+                .map(jobs::to_api),
+        };
+        match success {
+            Some(success) if !job_call.is_due_after(success.called_ms) => {
+                Err(NotGranted::Skipped(jobs::skipped(success, job_call).into()))
             }
             _ => Ok(()),
+        }
+    }
+
+    async fn acquire_own(&self, call: &LockCall) -> Result<Grant, NotGranted> {
+        match &call.request.job {
+            _ if !call.request.replaces.is_empty() => {
+                Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
+            }
+            Some(job) => Box::pin(self.begin_job(call, job)).await,
+            None => Ok(Grant::Own(self.lock(call).await?.into(), None)),
         }
     }
 
@@ -229,9 +252,11 @@ impl Acquirer {
         self.check_due(call).await?;
 
         let guard = self.lock(call).await?;
-        match guard.begin_job(job_call).await.map_err(jobs::explain)? {
+        match guard.begin_job(job_call.clone()).await.map_err(jobs::explain)? {
             Turn::Due(job) => Ok(Grant::Own(guard.into(), Some(job))),
-            Turn::Skipped(success) => Err(NotGranted::Skipped(jobs::skipped(success, job).into())),
+            Turn::Skipped(success) => {
+                Err(NotGranted::Skipped(jobs::skipped(jobs::to_api(&success), job_call).into()))
+            }
             _ => Err(unavailable("the job cannot start now").into()),
         }
     }
@@ -244,8 +269,16 @@ impl Acquirer {
         }
     }
 
-    /// Requests the lock from the node.
+    /// Requests the lock from the node, until that observes. It would wait for its first view in vain.
     async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
+        tokio::select! {
+            biased;
+            granted = self.lock_as_member(call) => granted,
+            () = self.node.wait_role(true) => Err(unavailable(OBSERVING)),
+        }
+    }
+
+    async fn lock_as_member(&self, call: &LockCall) -> Result<Guard, Status> {
         let request = async {
             self.group.embargo_ended().await;
             self.node.lock_as(call.lock.clone(), call.access).await

@@ -1,9 +1,8 @@
 //! Reaches the group for the holder of a hold. Any member will do, so the holder depends on none.
 
 use super::holds::{GROUP_TIMEOUT, MemberHolds};
-use crate::group::observer::Upstream;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use roundelay::{MemberState, Node};
+use roundelay::Node;
 use roundelay_client::{
     api::{OUTCOME, v1},
     boot,
@@ -21,7 +20,6 @@ const RETRY_STEP: Duration = Duration::from_millis(50);
 pub(crate) struct AnyMember {
     pub(crate) node: Node,
     pub(crate) own: Arc<MemberHolds>,
-    pub(crate) upstream: Option<Arc<Upstream>>,
 }
 
 /// The member of one attempt.
@@ -145,38 +143,21 @@ impl AnyMember {
             return self.usual_member();
         }
 
-        let mut others = self.other_addresses().await;
+        let mut others = self.own.group.route.standby().other_members().await;
         let Some(place) = (turn as usize % (others.len() + 1)).checked_sub(1) else {
             return self.usual_member();
         };
 
-        // Agents begin at different members.
-        let start = self.node.name().id().raw() as usize % others.len();
-        let address = others.swap_remove((start + place) % others.len());
+        let address = others.swap_remove(place);
         let agent = Agent::reach_member(&MemberTarget::new(&self.node, address)).await.ok()?;
         Some(Member::Other(agent.calls))
     }
 
     fn usual_member(&self) -> Option<Member> {
-        match &self.upstream {
-            Some(upstream) => upstream.member().ok().map(Member::Other),
+        match self.own.group.route.upstream() {
+            Some(upstream) => upstream.current().map(|member| Member::Other(member.calls)),
             None => self.own.is_ready().then(|| Member::Own(self.own.clone())),
         }
-    }
-
-    async fn other_addresses(&self) -> Vec<String> {
-        let usual = self.upstream.as_ref().and_then(|upstream| upstream.current());
-        let usual = usual.map(|member| member.target.address);
-
-        let known =
-            self.node.brief_status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
-        let alive = known.filter(|member| {
-            member.state == MemberState::Alive && member.name != *self.node.name()
-        });
-        alive
-            .map(|member| member.address)
-            .filter(|address| Some(address) != usual.as_ref())
-            .collect()
     }
 }
 

@@ -7,7 +7,7 @@ use roundelay::{
     holds::{HoldError, HoldId, TTLS},
 };
 use roundelay_client::api::{
-    grace, invalid, lock_name, refused,
+    grace, invalid, lock_name, refused, unavailable,
     v1::{self, lock_event::Kind},
 };
 use std::{
@@ -136,6 +136,11 @@ impl LockCall {
             return Ok(());
         }
         grace::check(grace, lease).map_err(|reason| refused(Code::FailedPrecondition, reason))
+    }
+
+    /// The error for a call that only another agent can serve. Without an outcome, it makes an observer ask another member.
+    pub(crate) fn turn_away(&self, reason: &str) -> Status {
+        if self.request.relayed { Status::unavailable(reason) } else { unavailable(reason) }
     }
 
     /// Sends an event. Returns false if the client is gone or has too many unread events.

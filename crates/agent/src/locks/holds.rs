@@ -172,8 +172,11 @@ impl MemberHolds {
         request: impl Future<Output = Result<T, HoldError>>,
     ) -> Result<T, Status> {
         let ready = async {
-            self.group.joined().await;
-            self.group.confirmed().await;
+            tokio::select! {
+                biased;
+                () = self.group.joined() => self.group.confirmed().await,
+                () = self.node.wait_role(true) => {}
+            }
         };
         if timeout(GROUP_TIMEOUT, ready).await.is_err() {
             return Err(unavailable("the agent is not in its group yet"));

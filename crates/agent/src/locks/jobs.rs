@@ -1,6 +1,7 @@
 //! Jobs for clients and for Prometheus: their calls, their records and their errors.
 
 use super::table::LockTable;
+use crate::group::observer::{ANSWER_TIMEOUT, Upstream};
 use futures_util::future::join_all;
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
@@ -13,6 +14,7 @@ use roundelay::{
 };
 use roundelay_client::api::{PERIODS, invalid, refused, v1};
 use std::{sync::atomic::AtomicU64, time::Duration};
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 /// Checks the job of a request, fills in its machine and time, and limits its wait (J4).
@@ -52,6 +54,13 @@ pub(crate) async fn record(lock: &LockName, node: &Node) -> Option<Record> {
     node.jobs().await.into_iter().find(|record| record.lock == *lock)
 }
 
+/// Asks the member of an observer for the last run of a job that has succeeded.
+pub(crate) async fn success_at(upstream: &Upstream, lock: &LockName) -> Option<v1::Run> {
+    let mut calls = upstream.current()?.calls;
+    let listed = timeout(ANSWER_TIMEOUT, calls.jobs(v1::JobsRequest {})).await.ok()?.ok()?;
+    listed.into_inner().jobs.into_iter().find(|job| job.lock == lock.as_str())?.success
+}
+
 /// The error for a client whose job has not started.
 pub(crate) fn explain(error: JobError) -> Status {
     let code = match error {
@@ -63,9 +72,9 @@ pub(crate) fn explain(error: JobError) -> Status {
 }
 
 /// The answer to a skipped call. Its due time uses the period of that call, which may be new.
-pub(crate) fn skipped(mut success: Run, job: &v1::Job) -> v1::Run {
-    success.call.period_ms = job.period_ms;
-    to_api(&success)
+pub(crate) fn skipped(success: v1::Run, call: Call) -> v1::Run {
+    let call = Call { time_ms: success.called_ms, ..call };
+    v1::Run { period_ms: call.period_ms, next_due_ms: Some(call.next_due_ms()), ..success }
 }
 
 pub(crate) async fn list(table: &LockTable) -> v1::JobsResponse {

@@ -4,8 +4,15 @@
 //! lock before its own deadline only on request: if it loses the observer, the client may still
 //! run (H11).
 
-use super::call::{FirstGrant, LockCall, NotGranted};
-use crate::group::observer::{ANSWER_TIMEOUT, Upstream, relay_error};
+use super::{
+    acquire::QUORUM_WAIT,
+    call::{FirstGrant, LockCall, NotGranted},
+};
+use crate::group::{
+    GroupState,
+    observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error},
+    route::{Hop, RETRY_DELAY, is_temporary},
+};
 use roundelay::core::time::shortest_elsewhere;
 use roundelay_client::{
     api::{
@@ -19,14 +26,14 @@ use roundelay_program::log::TARGET;
 use std::time::Duration;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, sleep, timeout},
 };
 use tonic::{Code, Response, Status, Streaming};
 
-/// The pause before another member is asked.
-const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time limit for calls that may have to wait until the group notices a dead member.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
+
+const SILENT: &str = "no member of the group responds";
 
 /// A lock that a member holds for a client of this machine.
 pub(crate) struct RelayedLock {
@@ -45,45 +52,58 @@ struct Validity {
     lost: Option<String>,
 }
 
-impl RelayedLock {
-    /// Asks one member after the other, for as long as the client waits.
-    pub(super) async fn acquire(upstream: &Upstream, call: &LockCall) -> Result<Self, NotGranted> {
-        let started = Instant::now();
-        let wait = call.wait();
-        if wait.is_some() {
-            call.announce_delay(SLOW_TIMEOUT);
-        }
-        let end =
-            wait.and_then(|wait| started.checked_add((wait + ANSWER_TIMEOUT).max(SLOW_TIMEOUT)));
-
-        let attempts = async {
-            let mut turn = 0;
-            loop {
-                turn += 1;
-                let left = wait.map(|wait| wait.saturating_sub(started.elapsed()));
-                let wait_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-                let request = v1::LockRequest { wait_ms, ..relayed_request(call) };
-
-                match Self::attempt(upstream.member_for_locks(turn).await, request).await {
-                    // The member has granted nothing, and another one may be available.
-                    Err(NotGranted::Failed(error)) if !error.metadata().contains_key(OUTCOME) => {
-                        tracing::debug!(target: TARGET, %error, "the member that should grant the lock is gone");
-                    }
-                    answered => return answered,
-                }
-                sleep(RETRY_DELAY).await;
-            }
-        };
-
-        let lock = match end {
-            Some(end) => timeout_at(end, attempts)
-                .await
-                .unwrap_or_else(|_| Err(unavailable("no member of the group responds").into())),
-            None => attempts.await,
-        };
-        Ok(Self { waited: started.elapsed(), ..lock? })
+/// Asks one member after the other, for as long as the client waits. Returns None if this agent is a member now.
+pub(super) async fn acquire(
+    group: &GroupState,
+    call: &LockCall,
+) -> Result<Option<RelayedLock>, NotGranted> {
+    let upstream = group.route.standby();
+    let started = Instant::now();
+    if call.wait().is_some() {
+        call.announce_delay(SLOW_TIMEOUT);
     }
 
+    // A call that does not wait for the lock still waits for the group, as on a member.
+    let is_try = call.request.wait_ms == Some(0);
+    let time_left = |of_try: Duration| match call.wait() {
+        Some(_) if is_try => of_try.saturating_sub(started.elapsed()),
+        wait => wait.unwrap_or(Duration::MAX),
+    };
+
+    let mut turn = 0;
+    loop {
+        let patience = if is_try { QUORUM_WAIT } else { time_left(Duration::ZERO) };
+        let hop = timeout(patience, group.route.next_hop()).await.map_err(|_| no_member())?;
+        let Hop::Member(member) = hop else { return Ok(None) };
+
+        // A member takes a limit of zero for a try, which can last much longer.
+        let wait_ms = call.wait().map(|left| (left.as_millis() as u64).max((!is_try).into()));
+        let request = v1::LockRequest { wait_ms, ..relayed_request(call) };
+        let limit = time_left(Duration::MAX).saturating_add(ANSWER_TIMEOUT);
+
+        let target = member_for_locks(upstream, &member, turn).await;
+        let attempt = RelayedLock::attempt(&target, request, call, || group.reaches_majority());
+        let error = match timeout(limit, attempt).await.map_err(|_| unavailable(SILENT))? {
+            Ok(lock) => return Ok(Some(RelayedLock { waited: started.elapsed(), ..lock })),
+            Err(NotGranted::Failed(error)) if !error.metadata().contains_key(OUTCOME) => {
+                tracing::debug!(target: TARGET, %error, "the member that should grant the lock is gone");
+                unavailable(SILENT)
+            }
+            // A leaving member of an earlier version refuses the call like that of its own client.
+            Err(NotGranted::Failed(error)) if is_temporary(&error) && !is_try => error,
+            Err(error) => return Err(error),
+        };
+
+        if time_left(SLOW_TIMEOUT).is_zero() {
+            return Err(error.into());
+        }
+        upstream.check().await;
+        drop(timeout(RETRY_DELAY, upstream.replaced(&member)).await);
+        turn += 1;
+    }
+}
+
+impl RelayedLock {
     /// Asks a member for an ordinary lock in place of a hold.
     pub(super) async fn replace(
         upstream: &Upstream,
@@ -102,7 +122,9 @@ impl RelayedLock {
         };
         // A repeated attempt asks another member, if the usual one drains.
         let turn = boot::now().as_secs() as usize;
-        Self::attempt(upstream.member_for_locks(turn).await, request).await
+        let member = upstream.refreshed().await.ok_or_else(no_member)?;
+        let target = member_for_locks(upstream, &member, turn).await;
+        Self::attempt(&target, request, call, || false).await
     }
 
     /// Asks the member to store the lock as a hold.
@@ -122,14 +144,16 @@ impl RelayedLock {
         }
     }
 
-    /// An error without an outcome means that the member is gone, or drains.
+    /// An error without an outcome means that another member may grant the lock.
     async fn attempt(
-        member: Option<MemberTarget>,
+        member: &MemberTarget,
         request: v1::LockRequest,
+        call: &LockCall,
+        has_majority_elsewhere: impl Fn() -> bool,
     ) -> Result<Self, NotGranted> {
-        let member = member.ok_or_else(|| Status::unavailable("no member is reachable"))?;
         // Each lock has its own connection, because a shared one would run out of streams.
-        let reached = Agent::reach_member(&member).await;
+        let reached = timeout(ANSWER_TIMEOUT, Agent::reach_member(member)).await;
+        let reached = reached.map_err(|_| Status::unavailable("no answer"))?;
         let Agent { mut calls, .. } =
             reached.map_err(|error| Status::unavailable(error.to_string()))?;
 
@@ -141,7 +165,10 @@ impl RelayedLock {
                 event = events.message() => event?,
                 () = sleep(ANSWER_TIMEOUT) => {
                     // Fails if the member is suspended, or its machine is off.
-                    to_local_time(&mut calls, 0).await?;
+                    let status = answer(calls.status(v1::StatusRequest {})).await?;
+                    if !status.quorum && has_majority_elsewhere() {
+                        return Err(Status::unavailable("it has no majority").into());
+                    }
                     continue;
                 }
             };
@@ -149,6 +176,9 @@ impl RelayedLock {
                 Some(Kind::Granted(granted)) => break granted,
                 Some(Kind::Due(job)) => due = Some(job),
                 Some(Kind::Skipped(success)) => return Err(NotGranted::Skipped(success.into())),
+                Some(Kind::Waiting(waiting)) if waiting.within_ms > 0 => {
+                    call.announce_delay(Duration::from_millis(waiting.within_ms).max(SLOW_TIMEOUT));
+                }
                 _ => {}
             }
         };
@@ -189,6 +219,24 @@ impl RelayedLock {
 
         tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
         if exit_code.is_some() { Err(error) } else { Ok(()) }
+    }
+}
+
+/// The member to ask for a lock: the current one, or the others in turn while that drains.
+async fn member_for_locks(
+    upstream: &Upstream,
+    current: &UpstreamMember,
+    turn: usize,
+) -> MemberTarget {
+    let target = current.target.clone();
+    if current.status.draining.is_none() {
+        return target;
+    }
+
+    let mut others = upstream.other_members().await;
+    match turn.checked_rem(others.len()) {
+        Some(index) => MemberTarget { address: others.swap_remove(index), ..target },
+        None => target,
     }
 }
 

@@ -52,9 +52,8 @@ pub(crate) struct LockSessions {
 
 impl LockSessions {
     pub(crate) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
-        let Acquirer { node, holds, upstream, .. } = &acquirer;
-        let members =
-            AnyMember { node: node.clone(), own: holds.clone(), upstream: upstream.clone() };
+        let Acquirer { node, holds, .. } = &acquirer;
+        let members = AnyMember { node: node.clone(), own: holds.clone() };
         let renewer = Arc::new(Renewer::new(members));
 
         let is_sparing = AtomicBool::new(false);
@@ -198,7 +197,7 @@ impl LockSessions {
         let acquired = tokio::select! {
             biased;
             problem = self.acquirer.group.stray.closed() => return Err(stray::refusal(problem)),
-            () = self.leaving.requested() => return Err(unavailable(LEAVING)),
+            () = self.leaving.requested() => return Err(call.turn_away(LEAVING)),
             () = call.closed() => return Ok(None),
             acquired = self.acquire_unless_draining(call) => acquired,
         };
@@ -229,8 +228,7 @@ impl LockSessions {
     async fn postpone(&self, call: &LockCall) -> Result<(), NotGranted> {
         const POLL: Duration = Duration::from_secs(1);
         if call.request.relayed {
-            // An error without an outcome makes the observer ask another member.
-            return Err(Status::unavailable(DRAINING).into());
+            return Err(call.turn_away(DRAINING).into());
         }
 
         while self.drain.is_active() {
@@ -256,7 +254,7 @@ impl LockSessions {
             if let Form::Held(kept) = form {
                 self.abandon(&name_of(&kept.hold)).await;
             }
-            return Err(unavailable(LEAVING));
+            return Err(call.turn_away(LEAVING));
         }
 
         if let Some(due) = due {

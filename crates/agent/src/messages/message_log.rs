@@ -1,8 +1,14 @@
 //! The last ordered messages, which clients read at their own pace.
+//!
+//! The log has two sources: the node, and a member while the agent observes. Both deliver the same order, and they
+//! overlap when the role changes. So each position counts the first time that it arrives.
 
 use super::payloads::Payloads;
 use futures_util::{Stream, stream};
-use roundelay::{Delivered, Delivery, Node};
+use roundelay::{
+    Delivered, Delivery, Node,
+    core::{bootstrap::GroupId, roles::Plan, view::EPOCH_VIEWS},
+};
 use roundelay_client::api::{
     refused,
     v1::{self, delivery::Kind},
@@ -42,6 +48,16 @@ struct End {
     /// The last position from before this agent joined. None until it has joined.
     joined_at: Option<u64>,
     is_closed: bool,
+    /// The group of the positions. None until the agent has observed one.
+    group: Option<GroupOfLog>,
+}
+
+/// Identifies the group whose order a log has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GroupOfLog {
+    pub(crate) id: GroupId,
+    /// The first group in its history, or 0 if that is unknown.
+    pub(crate) origin: u64,
 }
 
 /// A position in the total order of one group.
@@ -70,6 +86,27 @@ enum Entry {
     Api(Kind),
 }
 
+impl GroupOfLog {
+    /// The group of a member, unless its version does not report that.
+    pub(crate) fn of_member(status: &v1::StatusResponse) -> Option<Self> {
+        (status.group != 0).then(|| Self::new(status.group, status.view, status.origin))
+    }
+
+    pub(crate) fn of_plan(plan: &Plan) -> Self {
+        Self::new(plan.group_id, plan.view, plan.origin)
+    }
+
+    fn new(run: u64, view: u64, origin: u64) -> Self {
+        Self { id: GroupId { run, lineage: view / EPOCH_VIEWS }, origin }
+    }
+
+    /// Whether this group continues the positions of the other one, as after a recovery without a quorum.
+    fn continues(self, before: Self) -> bool {
+        let is_unrelated = self.origin != before.origin && self.origin != 0 && before.origin != 0;
+        self.id.run == before.id.run || (self.id.lineage > before.id.lineage && !is_unrelated)
+    }
+}
+
 impl Entry {
     /// The first and the last position of the entry.
     fn positions(&self) -> (u64, u64) {
@@ -81,6 +118,23 @@ impl Entry {
 
     fn last(&self) -> u64 {
         self.positions().1
+    }
+
+    /// The part of the entry after this position, if there is one.
+    fn after(self, known: u64) -> Option<Self> {
+        let (first, last) = self.positions();
+        if last <= known || last < first {
+            return None;
+        }
+
+        let from = first.max(known + 1);
+        Some(match self {
+            Self::Api(Kind::Missed(_)) => Self::Api(Kind::Missed(v1::Missed { from, to: last })),
+            Self::Api(Kind::Loss(_)) => {
+                Self::Api(Kind::Loss(v1::Loss { after: from - 1, to: last }))
+            }
+            message => message,
+        })
     }
 
     /// The payload, if the entry is a message.
@@ -147,8 +201,26 @@ impl MessageLog {
         self.end.borrow().generation != cursor.generation
     }
 
+    /// The group of the positions, if the agent has observed one.
+    pub(crate) fn group(&self) -> Option<GroupOfLog> {
+        self.end.borrow().group
+    }
+
+    /// Whether the positions of this group are unrelated to those in the log.
+    pub(crate) fn is_replaced_by(&self, group: GroupOfLog) -> bool {
+        self.group().is_some_and(|before| !group.continues(before))
+    }
+
+    /// Notes that the next entries come from this group.
+    pub(crate) fn enter_group(&self, group: GroupOfLog) {
+        if self.is_replaced_by(group) {
+            self.start_over();
+        }
+        self.end.send_if_modified(|end| end.group.replace(group) != Some(group));
+    }
+
     /// Clears the log, because a new group has replaced the old one.
-    pub(crate) fn start_over(&self) {
+    fn start_over(&self) {
         let mut stored = self.stored();
         stored.entries = VecDeque::new();
         stored.bytes = 0;
@@ -171,15 +243,13 @@ impl MessageLog {
 
         let after = self.last();
         match delivered {
-            Delivered::Message(delivery) => self.push(Entry::Message(delivery)),
+            Delivered::Message(delivery) => _ = self.push(Entry::Message(delivery)),
             Delivered::Missed { from, to } => {
                 self.push(Entry::Api(Kind::Missed(v1::Missed { from, to })));
             }
             Delivered::View(view) if view.loss => {
-                if view.position > after {
-                    self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })));
-                }
-                return Some(after);
+                self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })));
+                return Some(after.min(view.position));
             }
             // An agent has no application state to save.
             Delivered::View(_) | Delivered::Restored { .. } | Delivered::Snapshot(_) => {}
@@ -194,21 +264,19 @@ impl MessageLog {
             *payload = self.relayed.detach(std::mem::take(payload));
         }
 
-        let entry = Entry::Api(kind);
-        let (first, last) = entry.positions();
-        // Ignores positions that the log already has.
-        if first <= self.last() || last < first {
-            return None;
-        }
-
-        self.push(entry);
-        loss
+        let is_new = self.push(Entry::Api(kind));
+        loss.filter(|_| is_new)
     }
 
-    fn push(&self, entry: Entry) {
+    /// Adds the positions of an entry that the log does not have yet. Returns whether there are any.
+    fn push(&self, entry: Entry) -> bool {
+        let mut stored = self.stored();
+        let Some(entry) = entry.after(self.last()) else { return false };
+
         let last = entry.last();
-        self.stored().push(entry);
+        stored.push(entry);
         self.end.send_modify(|end| end.last = last);
+        true
     }
 
     /// Ends all readers.
@@ -383,6 +451,44 @@ mod tests {
 
         log.close();
         assert_eq!(read(next + 1).await, None);
+    }
+
+    fn relayed(position: u64) -> Kind {
+        Kind::Message(v1::Message { position, ..v1::Message::default() })
+    }
+
+    fn positions(log: &MessageLog) -> Vec<(u64, u64)> {
+        log.stored().entries.iter().map(Entry::positions).collect()
+    }
+
+    #[test]
+    fn each_position_counts_once() {
+        let log = MessageLog::default();
+        (1..=3).for_each(|position| _ = log.add_relayed(relayed(position)));
+
+        // The node catches up from an earlier position, and overtakes the member.
+        log.add(Delivered::Missed { from: 1, to: 2 });
+        (3..=4).for_each(|position| _ = log.add(message(position)));
+        log.add_relayed(relayed(4));
+        assert_eq!(log.add_relayed(Kind::Loss(v1::Loss { after: 2, to: 4 })), None);
+        log.add_relayed(Kind::Missed(v1::Missed { from: 3, to: 6 }));
+
+        assert_eq!(positions(&log), [(1, 1), (2, 2), (3, 3), (4, 4), (5, 6)]);
+        assert_eq!(log.count(), 4);
+    }
+
+    #[test]
+    fn only_a_recovered_group_continues_the_positions() {
+        let log = MessageLog::default();
+        log.enter_group(GroupOfLog::new(7, 3, 7));
+        log.add_relayed(relayed(1));
+
+        log.enter_group(GroupOfLog::new(8, EPOCH_VIEWS + 1, 7));
+        assert_eq!(log.last(), 1);
+
+        // A new group has high view numbers if its fencing tokens start high.
+        log.enter_group(GroupOfLog::new(9, 5 * EPOCH_VIEWS, 9));
+        assert_eq!(log.last(), 0);
     }
 
     #[tokio::test]

@@ -1,7 +1,11 @@
 //! The gRPC service. Each method passes its call to the responsible part of the agent.
 
 use crate::{
-    group::observer::{Upstream, relay_error, relayed_in_time},
+    group::{
+        GroupState,
+        observer::ANSWER_TIMEOUT,
+        route::{Effect, Route},
+    },
     locks::{
         breaking,
         call::{ClosedByAgent, LockCall, LockEvents},
@@ -13,8 +17,8 @@ use crate::{
         table::LockTable,
     },
     messages::{
-        Messages, message_log::MessageLog, publish_error, rumor_log::RumorLog, send_error,
-        streaming, subscription, to_topic,
+        Messages, message_log::MessageLog, publish_error, rumor_log::RumorLog, streaming,
+        subscription, to_topic,
     },
     status::{StatusSource, examine::Examiner},
 };
@@ -23,15 +27,22 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay::{FailedLink, ForgetError, Name, Node};
-use roundelay_client::api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1};
+use roundelay_client::{
+    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
+    connection::Client,
+};
 use roundelay_program::{Shutdown, node::refusing_link};
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::oneshot, time::timeout};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// The parts of the agent that calls use.
 pub(crate) struct Calls {
     pub(crate) node: Node,
+    pub(crate) group: Arc<GroupState>,
     pub(crate) sessions: LockSessions,
     pub(crate) grants: Arc<Grants>,
     pub(crate) drain: Arc<Drain>,
@@ -42,8 +53,6 @@ pub(crate) struct Calls {
     pub(crate) rumors: RumorLog,
     pub(crate) status: Arc<StatusSource>,
     pub(crate) examiner: Examiner,
-    /// The member that an observer passes calls on to.
-    pub(crate) upstream: Option<Arc<Upstream>>,
     /// Signals that the agent has left its group.
     pub(crate) left: Shutdown,
 }
@@ -56,14 +65,57 @@ pub(crate) struct Service {
 }
 
 impl Service {
+    fn route(&self) -> &Route {
+        &self.calls.group.route
+    }
+
     /// The holds of this agent, if it is a member of the group that its operator wants.
     async fn member(&self) -> Result<&MemberHolds, Status> {
-        if self.calls.upstream.is_some() {
+        if self.calls.node.observes() {
             return Err(unavailable("this agent is an observer"));
         }
+        self.granter().await
+    }
 
-        self.calls.messages.stray().pass().await?;
+    /// Like [`Self::member`], but also while the agent retires. It still answers for the locks that it has granted.
+    async fn granter(&self) -> Result<&MemberHolds, Status> {
+        self.calls.group.stray.pass().await?;
         Ok(&self.calls.holds)
+    }
+
+    /// Renews a hold for the client of an observer. A silent member must not use up its time to live.
+    async fn renew_at_any_member(&self, request: &v1::HoldRequest) -> Reply<v1::Hold> {
+        let sessions = &self.calls.sessions;
+        check_in_use(&sessions.acquirer.holds_status().await)?;
+
+        let renewed = timeout(GROUP_TIMEOUT, sessions.renewer.members.renew(request));
+        let cut_off = async {
+            // The observer may find a member with a majority meanwhile.
+            sleep(ANSWER_TIMEOUT).await;
+            while self.calls.group.reaches_majority() {
+                sleep(ANSWER_TIMEOUT).await;
+            }
+        };
+        let renewed = tokio::select! {
+            renewed = renewed => renewed,
+            () = cut_off => return Err(unavailable("the agent cannot reach a majority of the group")),
+        };
+
+        let renewed =
+            renewed.map_err(|_| unavailable("no member of the group has answered in time"))?;
+        Ok(Response::new(renewed?.into_hold()))
+    }
+
+    async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
+        let Calls { node, group, table, .. } = &*self.calls;
+
+        // An agent outside of its group knows no holds, so all locks would look free. A stray answers for its own group.
+        if !request.own && node.view().is_none() && group.stray.problem().is_none() {
+            return Err(unavailable(
+                "the agent is not in a group yet, so it does not know who holds locks",
+            ));
+        }
+        Ok(if request.own { table.own(&request).await } else { table.of_group(&request).await })
     }
 }
 
@@ -121,58 +173,55 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn renew(&self, request: Request<v1::HoldRequest>) -> Reply<v1::Hold> {
-        if self.calls.upstream.is_none() {
-            return self.member().await?.renew(request.into_inner()).await.map(Response::new);
-        }
+        let request = request.into_inner();
+        let renewed = async { self.member().await?.renew(request.clone()).await };
 
-        check_in_use(&self.calls.sessions.acquirer.holds_status().await)?;
-        let renewed =
-            timeout(GROUP_TIMEOUT, self.calls.sessions.renewer.members.renew(request.get_ref()))
-                .await;
-        let renewed =
-            renewed.map_err(|_| unavailable("no member of the group has answered in time"))?;
-        Ok(Response::new(renewed?.into_hold()))
+        match renewed.await {
+            Err(error) if self.route().has_moved(&error) => {
+                self.renew_at_any_member(&request).await
+            }
+            renewed => renewed.map(Response::new),
+        }
     }
 
     async fn release(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return upstream
-                .relay_for_holds(|mut calls| async move { calls.release(request).await })
-                .await;
-        }
-
-        self.member().await?.release(request.into_inner()).await?;
-        Ok(Response::new(v1::ReleaseResponse {}))
+        let own = |request| async {
+            self.member().await?.release(request).await.map(|()| v1::ReleaseResponse {})
+        };
+        let relayed = |mut member: Client, request| async move { member.release(request).await };
+        self.route().call(Effect::ChangeOfHolds, request.into_inner(), own, relayed).await
     }
 
     async fn r#break(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
         let request = breaking::complete(request.into_inner(), &self.calls.node)?;
-        if let Some(upstream) = &self.calls.upstream {
-            return upstream
-                .relay_for_holds(|mut calls| async move { calls.r#break(request).await })
-                .await;
+        let table = &self.calls.table;
+        if !request.fences.is_empty() {
+            // A member asks for the clients of this agent, which may be retiring.
+            return breaking::break_lock(request, table, self.granter().await?)
+                .await
+                .map(Response::new);
         }
 
-        breaking::break_lock(request, &self.calls.table, self.member().await?)
-            .await
-            .map(Response::new)
+        let own =
+            |request| async { breaking::break_lock(request, table, self.member().await?).await };
+        let relayed = |mut member: Client, request| async move { member.r#break(request).await };
+        self.route().call(Effect::ChangeOfHolds, request, own, relayed).await
     }
 
     async fn switch_holds(
         &self,
         request: Request<v1::SwitchHoldsRequest>,
     ) -> Reply<v1::SwitchHoldsResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return upstream
-                .relay_for_holds(|mut calls| async move { calls.switch_holds(request).await })
-                .await;
-        }
-
-        self.member().await?.switch(request.get_ref().on).await.map(Response::new)
+        let own = |request: v1::SwitchHoldsRequest| async move {
+            self.member().await?.switch(request.on).await
+        };
+        let relayed =
+            |mut member: Client, request| async move { member.switch_holds(request).await };
+        self.route().call(Effect::ChangeOfHolds, request.into_inner(), own, relayed).await
     }
 
     async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {
-        self.member().await?.take_for_observer(request.into_inner()).await.map(Response::new)
+        self.granter().await?.take_for_observer(request.into_inner()).await.map(Response::new)
     }
 
     async fn renew_holds(
@@ -196,52 +245,42 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn locks(&self, request: Request<v1::LocksRequest>) -> Reply<v1::LocksResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return relayed_in_time(upstream.member()?.locks(request)).await;
+        let request = request.into_inner();
+        if request.own && self.calls.node.view().is_some() {
+            // A member asks for the locks that this agent has granted, which may be retiring.
+            return self.locks_here(request).await.map(Response::new);
         }
 
-        // An agent outside of its group knows no holds, so all locks would look free. A stray answers for its own group.
-        let request = request.get_ref();
-        let is_outside = !request.own && self.calls.node.view().is_none();
-        if is_outside && self.calls.messages.stray().problem().is_none() {
-            return Err(unavailable(
-                "the agent is not in a group yet, so it does not know who holds locks",
-            ));
-        }
-
-        let table = &self.calls.table;
-        let locks =
-            if request.own { table.own(request).await } else { table.of_group(request).await };
-        Ok(Response::new(locks))
+        let own = |request| self.locks_here(request);
+        let relayed = |mut member: Client, request| async move { member.locks(request).await };
+        self.route().call(Effect::Read, request, own, relayed).await
     }
 
     async fn holders(&self, request: Request<v1::HoldersRequest>) -> Reply<v1::HoldersResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return relayed_in_time(upstream.member()?.holders(request)).await;
-        }
+        let lock = &lock_name(&request.get_ref().lock).map_err(invalid)?;
 
-        let lock = lock_name(&request.get_ref().lock).map_err(invalid)?;
-        self.calls.table.holders(&lock).await.map(Response::new).map_err(unavailable)
+        let own = |_| async { self.calls.table.holders(lock).await.map_err(unavailable) };
+        let relayed = |mut member: Client, request| async move { member.holders(request).await };
+        self.route().call(Effect::Read, request.into_inner(), own, relayed).await
     }
 
     async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return relayed_in_time(upstream.member()?.jobs(request)).await;
-        }
-        Ok(Response::new(jobs::list(&self.calls.table).await))
+        let own = |_| async { Ok(jobs::list(&self.calls.table).await) };
+        let relayed = |mut member: Client, request| async move { member.jobs(request).await };
+        self.route().call(Effect::Read, request.into_inner(), own, relayed).await
     }
 
     async fn forget_job(
         &self,
         request: Request<v1::ForgetJobRequest>,
     ) -> Reply<v1::ForgetJobResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return upstream.member()?.forget_job(request).await.map_err(relay_error);
-        }
-
-        self.calls.messages.stray().pass().await?;
-        self.calls.sessions.acquirer.forget_job(request.into_inner().lock).await?;
-        Ok(Response::new(v1::ForgetJobResponse {}))
+        let own = |request: v1::ForgetJobRequest| async {
+            self.calls.group.stray.pass().await?;
+            self.calls.sessions.acquirer.forget_job(request.lock).await?;
+            Ok(v1::ForgetJobResponse {})
+        };
+        let relayed = |mut member: Client, request| async move { member.forget_job(request).await };
+        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
@@ -262,10 +301,15 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return relayed_in_time(upstream.member()?.members(request)).await;
+        let status = &self.calls.status;
+        let own = |_| async { Ok(status.members().await) };
+        let relayed = |mut member: Client, request| async move { member.members(request).await };
+
+        match self.route().call(Effect::Read, request.into_inner(), own, relayed).await {
+            // Like any agent outside of its group, an observer without a member lists the nodes that it knows.
+            Err(_) => Ok(Response::new(status.members().await)),
+            listed => listed,
         }
-        Ok(Response::new(self.calls.status.members().await))
     }
 
     async fn status(&self, _: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {
@@ -311,24 +355,15 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return upstream.member_for_messages()?.send(request).await.map_err(relay_error);
-        }
-
-        self.calls.messages.stray().pass().await?;
-        let sent = self.calls.messages.send(request.into_inner().payload).await;
-        Ok(Response::new(v1::SendResponse { position: sent.map_err(send_error)? }))
+        let position = self.calls.messages.send(request.into_inner().payload).await?;
+        Ok(Response::new(v1::SendResponse { position }))
     }
 
     async fn send_stream(
         &self,
         request: Request<Streaming<v1::SendBatch>>,
     ) -> Reply<Self::SendStreamStream> {
-        let batches = request.into_inner();
-        let answers = match &self.calls.upstream {
-            Some(upstream) => streaming::relay(Arc::clone(upstream), batches).boxed(),
-            None => streaming::send(Arc::clone(&self.calls.messages), batches).boxed(),
-        };
+        let answers = streaming::send(Arc::clone(&self.calls.messages), request.into_inner());
         Ok(Response::new(answers.map_ok(|positions| v1::SentBatch { positions }).boxed()))
     }
 
@@ -365,17 +400,17 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn forget(&self, request: Request<v1::ForgetRequest>) -> Reply<v1::ForgetResponse> {
-        if let Some(upstream) = &self.calls.upstream {
-            return relayed_in_time(upstream.member()?.forget(request)).await;
-        }
-
-        let member = Name::new(&request.into_inner().member).map_err(invalid)?;
-        match self.calls.node.forget(member).await {
-            Ok(()) => Ok(Response::new(v1::ForgetResponse {})),
-            Err(error @ ForgetError::Unknown) => Err(refused(Code::NotFound, error)),
-            Err(error @ ForgetError::Stopped) => Err(unknown(error)),
-            Err(error) => Err(refused(Code::FailedPrecondition, error)),
-        }
+        let own = |request: v1::ForgetRequest| async move {
+            let member = Name::new(&request.member).map_err(invalid)?;
+            match self.calls.node.forget(member).await {
+                Ok(()) => Ok(v1::ForgetResponse {}),
+                Err(error @ ForgetError::Unknown) => Err(refused(Code::NotFound, error)),
+                Err(error @ ForgetError::Stopped) => Err(unknown(error)),
+                Err(error) => Err(refused(Code::FailedPrecondition, error)),
+            }
+        };
+        let relayed = |mut member: Client, request| async move { member.forget(request).await };
+        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
     }
 
     async fn join(&self, _: Request<v1::JoinRequest>) -> Reply<v1::JoinResponse> {

@@ -1,0 +1,95 @@
+//! Ranks the members for an observer, by rendezvous hashing.
+//!
+//! Each observer has its own order of all names. So observers spread evenly without any coordination, and a change of
+//! the members moves only the share of one member.
+
+use roundelay::{MemberState, Name, Node, core::gossip::Member};
+use std::time::Duration;
+
+/// A fleet spreads its optional connections over this time per node. A member needs a fraction of it for the handshakes.
+const SPREAD_PER_NODE: Duration = Duration::from_millis(2);
+
+/// The nodes that may be members, each list with the best first.
+pub(super) struct Candidates {
+    /// The members that stay in the view, according to the plan.
+    voters: Vec<Member>,
+    /// The other nodes that take part in a group. Members of earlier versions send no plan, and a plan can be out of date.
+    others: Vec<Member>,
+    /// How long this observer waits before a connection that is not urgent.
+    pub(super) delay: Duration,
+}
+
+impl Candidates {
+    pub(super) async fn of(node: &Node) -> Self {
+        let gossip = node.brief_status().await.gossip.unwrap_or_default();
+        let plan = node.plan().map(|plan| plan.without_surplus());
+        let own = node.name();
+
+        let mut alive = gossip.group;
+        alive.retain(|member| member.state == MemberState::Alive && member.name != *own);
+        alive.sort_by_key(|member| rank(own, &member.name));
+
+        let is_voter =
+            |it: &Member| plan.as_ref().is_none_or(|plan| plan.voter(&it.name).is_some());
+        let (voters, others) = alive.into_iter().partition(is_voter);
+
+        let place = rank(own, own) % gossip.members.max(1) as u64;
+        Self { voters, others, delay: SPREAD_PER_NODE * place as u32 }
+    }
+
+    pub(super) fn is_voter(&self, name: &Name) -> bool {
+        self.voters.iter().any(|member| member.name == *name)
+    }
+
+    /// All candidates, the best first.
+    pub(super) fn into_all(self) -> Vec<Member> {
+        [self.voters, self.others].concat()
+    }
+
+    /// The voters, or the others if the plan names no node that is alive.
+    pub(super) fn into_members(self) -> Vec<Member> {
+        if self.voters.is_empty() { self.others } else { self.voters }
+    }
+}
+
+/// The place of a member in the order of an observer. Smaller is better.
+fn rank(observer: &Name, member: &Name) -> u64 {
+    mix(mix(observer.id().raw()) ^ member.id().raw())
+}
+
+/// The finalizer of `SplitMix64`: each bit of the input changes half of the output.
+fn mix(value: u64) -> u64 {
+    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    value ^ (value >> 31)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(index: usize) -> Name {
+        Name::new(&format!("web{index}")).unwrap()
+    }
+
+    /// The member that each of 7,000 observers chooses.
+    fn choices(members: [usize; 7]) -> Vec<usize> {
+        let best = |it| members.into_iter().min_by_key(|member| rank(&name(it), &name(*member)));
+        (100..7100).filter_map(best).collect()
+    }
+
+    #[test]
+    fn observers_spread_evenly_after_a_replacement() {
+        let members = [1, 2, 3, 4, 5, 6, 8];
+        let before = choices([1, 2, 3, 4, 5, 6, 7]);
+        let after = choices(members);
+
+        for member in members {
+            let share = after.iter().filter(|choice| **choice == member).count();
+            assert!((900..1100).contains(&share), "web{member} has {share} observers");
+        }
+        for (old, new) in before.into_iter().zip(after) {
+            assert!(old == new || old == 7 || new == 8, "a move from web{old} to web{new}");
+        }
+    }
+}

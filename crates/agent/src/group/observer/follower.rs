@@ -1,0 +1,315 @@
+//! Keeps an observer connected to a member, and copies the ordered messages from there.
+//!
+//! The observer opens the connection to a better member before it gives up the current one. A call in progress keeps
+//! its own handle of the old connection, so a move does not end it.
+
+use super::{ANSWER_TIMEOUT, Upstream, UpstreamMember, choice::Candidates};
+use crate::{messages::message_log::GroupOfLog, systemd};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use roundelay::{
+    Name, Standing,
+    core::{gossip::Member, time::longest_elsewhere},
+    roles::Plan,
+};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, Client, MemberTarget},
+};
+use roundelay_program::{
+    log::TARGET,
+    output::{Output, Report},
+};
+use std::{
+    convert::Infallible,
+    time::{Duration, Instant},
+};
+use tokio::time::{sleep, timeout};
+use tonic::Streaming;
+
+/// The interval between checks of an idle observer. A closed connection or a new plan shows most failures earlier.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The same beside members of an earlier version, which send no plans.
+const CHECK_INTERVAL_WITHOUT_PLAN: Duration = Duration::from_secs(1);
+/// The first pause between two searches. It doubles until the members change.
+const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(100);
+/// The longest pause of an observer without a member.
+const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The longest pause of an observer that has a member.
+const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(20);
+/// The observer reports that it has no member after this time.
+const REPORT_DELAY: Duration = Duration::from_secs(3);
+/// How long a node of `--join` may take to name its group. It may be gone for good.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The head start of each node of `--join` before the next one. The first answer is usually enough.
+const JOIN_STAGGER: Duration = Duration::from_millis(100);
+/// The most nodes of `--join` that the observer asks. A file may list the whole fleet.
+const JOINS_MAX: usize = 16;
+
+const NO_MEMBER: &str =
+    "cannot reach any member of the group; locks and ordered messages wait for one";
+
+/// A member, and the stream of its ordered messages.
+struct Session {
+    member: UpstreamMember,
+    order: Streaming<v1::Delivery>,
+}
+
+impl Upstream {
+    /// Keeps a connection to a member whenever the node observes.
+    pub(crate) async fn follow(&self, output: &Output) -> Infallible {
+        loop {
+            self.node.wait_role(true).await;
+            tokio::select! {
+                biased;
+                () = self.node.wait_role(false) => self.disconnect(),
+                never = Box::pin(self.follow_members(output)) => match never {},
+            }
+        }
+    }
+
+    async fn follow_members(&self, output: &Output) -> Infallible {
+        let mut session = self.find_any(None, output).await;
+
+        loop {
+            let Session { member, order } = session;
+            self.publish(member.clone());
+            let text = format!("observing the group through {}", member.status.node);
+            systemd::set_status(&text);
+
+            let error = tokio::select! {
+                Err(error) = async { output.line(text).await; self.copy(order, output).await } => error,
+                Err(error) = self.keep_checking(member.clone()) => error,
+                better = self.find_better(&member.name) => {
+                    session = better;
+                    continue;
+                }
+            };
+
+            tracing::debug!(target: TARGET, %error, member = %member.name, "cannot use this member any more");
+            self.disconnect();
+            session = self.find_any(Some(&member.name), output).await;
+        }
+    }
+
+    /// Copies the ordered messages of a member, until it fails.
+    async fn copy(
+        &self,
+        mut order: Streaming<v1::Delivery>,
+        output: &Output,
+    ) -> anyhow::Result<Infallible> {
+        while let Some(delivery) = order.message().await? {
+            if let Some(after) = delivery.kind.and_then(|kind| self.log.add_relayed(kind)) {
+                output.report(Report::Loss { after }).await;
+            }
+        }
+        anyhow::bail!("it has stopped")
+    }
+
+    /// Reads the status of a member from time to time and on request, until it fails.
+    async fn keep_checking(&self, mut member: UpstreamMember) -> anyhow::Result<Infallible> {
+        loop {
+            let has_plan = self.node.plan().is_some_and(|plan| plan.view >= member.status.view);
+            let interval = if has_plan { CHECK_INTERVAL } else { CHECK_INTERVAL_WITHOUT_PLAN };
+            drop(timeout(interval, self.check_wanted.notified()).await);
+
+            let status = usable_status(&mut member.calls).await?;
+            anyhow::ensure!(status.group == member.status.group, "it is in another group now");
+            if member.status.quorum && !status.quorum {
+                self.majority_lost.notify_one();
+            }
+
+            member.status = status;
+            member.checked = Instant::now();
+            self.publish(member.clone());
+        }
+    }
+
+    /// Connects to the best member that answers. The one that has `failed` comes last, because it may be suspended.
+    async fn find_any(&self, failed: Option<&Name>, output: &Output) -> Session {
+        let mut report_at = Some(Instant::now() + REPORT_DELAY);
+        let mut pause = SEARCH_PAUSE_MIN;
+
+        loop {
+            let plan = self.node.plan();
+            let candidates = Candidates::of(&self.node).await;
+            let delay = candidates.delay;
+            let mut members = candidates.into_all();
+            members.sort_by_key(|member| Some(&member.name) == failed);
+
+            if let Some(session) = self.open_first(members, false).await {
+                return session;
+            }
+            if report_at.take_if(|at| *at <= Instant::now()).is_some() {
+                systemd::set_status(NO_MEMBER);
+                output.line(NO_MEMBER).await;
+            }
+
+            drop(timeout(pause, self.news(plan.as_deref())).await);
+            pause = (2 * pause).min(URGENT_PAUSE_MAX + delay);
+        }
+    }
+
+    /// Connects to a member that ranks before the current one, or to any with a majority if the current one has none.
+    async fn find_better(&self, current: &Name) -> Session {
+        let mut pause = SEARCH_PAUSE_MIN;
+        let mut plan = self.node.plan();
+
+        loop {
+            let has_news = timeout(pause, self.news(plan.as_deref())).await.is_ok();
+            pause = if has_news { SEARCH_PAUSE_MIN } else { SEARCH_PAUSE_MAX.min(2 * pause) };
+
+            plan = self.node.plan();
+            let candidates = Candidates::of(&self.node).await;
+            let delay =
+                if candidates.is_voter(current) { candidates.delay } else { Duration::ZERO };
+            let has_majority = self.current.borrow().as_ref().is_some_and(|it| it.status.quorum);
+
+            let mut better = candidates.into_all();
+            match better.iter().position(|member| member.name == *current) {
+                Some(place) if has_majority => better.truncate(place),
+                Some(place) => _ = better.remove(place),
+                None => {}
+            }
+            if better.is_empty() {
+                continue;
+            }
+
+            // All observers of a fleet would call the same member at once.
+            sleep(delay).await;
+            if let Some(session) = self.open_first(better, true).await {
+                return session;
+            }
+        }
+    }
+
+    /// Waits for a reason to search at once.
+    async fn news(&self, known: Option<&Plan>) {
+        tokio::select! {
+            _ = self.node.wait_plan(|plan| Some(plan) != known) => {}
+            () = self.majority_lost.notified() => {}
+        }
+    }
+
+    async fn open_first(&self, members: Vec<Member>, needs_majority: bool) -> Option<Session> {
+        for member in members {
+            let name = member.name.clone();
+            match Box::pin(self.open(member, needs_majority)).await {
+                Ok(session) => return Some(session),
+                Err(error) => {
+                    tracing::debug!(target: TARGET, %error, member = %name, "cannot use this member");
+                }
+            }
+        }
+        None
+    }
+
+    /// Connects to a member, and asks for its ordered messages from the last known position on.
+    async fn open(&self, member: Member, needs_majority: bool) -> anyhow::Result<Session> {
+        let target = MemberTarget::new(&self.node, member.address);
+        let mut calls = timeout(ANSWER_TIMEOUT, Agent::reach_member(&target)).await??.calls;
+        let status = usable_status(&mut calls).await?;
+        let checked = Instant::now();
+
+        anyhow::ensure!(status.quorum || !needs_majority, "it has no majority");
+        self.check_group(&status, &target).await?;
+
+        // The log starts over only when this member replaces the current one, which may still add to it.
+        let is_new = GroupOfLog::of_member(&status).is_some_and(|it| self.log.is_replaced_by(it));
+        let from = if is_new { 1 } else { self.log.last() + 1 };
+
+        let mut messages = timeout(ANSWER_TIMEOUT, Agent::reach_member(&target)).await??.calls;
+        let order = messages.deliveries(v1::DeliveriesRequest { from });
+        let order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
+
+        let name = member.name;
+        let opened = Instant::now();
+        let member = UpstreamMember { name, target, calls, messages, status, checked, opened };
+        Ok(Session { member, order })
+    }
+
+    /// Lets clients use this member with its latest status.
+    fn publish(&self, member: UpstreamMember) {
+        let status = &member.status;
+        if !self.uses(&member) {
+            if let Some(group) = GroupOfLog::of_member(status) {
+                self.node.observe_group(Some((group.id, group.origin)));
+                self.log.enter_group(group);
+            }
+            self.log.note_joined(status.position);
+        }
+
+        if let Some(wait_ms) = status.holds.as_ref().and_then(|holds| holds.wait_ms) {
+            let until = member.checked + longest_elsewhere(Duration::from_millis(wait_ms));
+            self.embargo.send_replace(Some((status.group, until)));
+        }
+        self.current.send_replace(Some(member));
+    }
+
+    fn disconnect(&self) {
+        self.node.observe_group(None);
+        self.current.send_replace(None);
+    }
+
+    /// Fails if this observer must not follow the group of a member.
+    async fn check_group(
+        &self,
+        member: &v1::StatusResponse,
+        target: &MemberTarget,
+    ) -> anyhow::Result<()> {
+        let known = self.log.group().map(|group| group.id.run);
+        // Members of an older version do not report their group.
+        if member.group == 0 || known == Some(member.group) {
+            return Ok(());
+        }
+
+        // The member may be left over from a group that was recovered without it.
+        anyhow::ensure!(member.quorum || known.is_none(), "it has no majority in another group");
+
+        let is_own = member.origin != 0 && member.origin == self.node.origin();
+        let is_checked = is_own && self.node.standing() == Standing::Clear;
+        let is_wrong = !is_checked
+            && !self.joins.contains(&target.address)
+            && self.joins_other_group(member).await;
+        anyhow::ensure!(!is_wrong, "it is in another group than the nodes of --join");
+        Ok(())
+    }
+
+    /// Whether `--join` leads only to other groups than that of this member. Gossip lists the members
+    /// of two groups if an observer connects them.
+    async fn joins_other_group(&self, member: &v1::StatusResponse) -> bool {
+        let mut answers = FuturesUnordered::new();
+        for (place, address) in (0..).zip(self.joins.iter().take(JOINS_MAX)) {
+            let target = MemberTarget::new(&self.node, address.clone());
+            answers.push(async move {
+                sleep(JOIN_STAGGER * place).await;
+                timeout(JOIN_TIMEOUT, status_at(&target)).await
+            });
+        }
+
+        let mut has_other = false;
+        while let Some(answer) = answers.next().await {
+            let Ok(Some(status)) = answer else { continue };
+            if status.group == member.group {
+                return false;
+            }
+            has_other |= status.origin != 0 && member.origin != 0 && status.origin != member.origin;
+        }
+        has_other
+    }
+}
+
+async fn status_at(target: &MemberTarget) -> Option<v1::StatusResponse> {
+    let mut calls = Agent::reach_member(target).await.ok()?.calls;
+    Some(calls.status(v1::StatusRequest {}).await.ok()?.into_inner())
+}
+
+/// Reads the status of a member. An error means that the observer should use another one. A member without a majority
+/// still knows the state of the group.
+async fn usable_status(calls: &mut Client) -> anyhow::Result<v1::StatusResponse> {
+    let status = timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await??.into_inner();
+    anyhow::ensure!(status.view > 0, "it is not in the group");
+    anyhow::ensure!(status.through.is_empty(), "it is an observer itself");
+    // An older member reports no clock, and would release a lock when it loses the observer.
+    anyhow::ensure!(status.clock_ns > 0, "its version does not support observers");
+    Ok(status)
+}

@@ -1,0 +1,156 @@
+//! Decides where a call goes: to the node of this agent, or to a member while the node observes.
+//!
+//! The role can change at any moment, so each attempt of a call reads it again.
+
+use super::observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error};
+use roundelay::Node;
+use roundelay_client::{
+    api::{OUTCOME, Reply, refused, unavailable, unknown},
+    connection::Client,
+};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tonic::{Code, Response, Status};
+
+/// The pause before a member gets a request again.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The time limit of a read. It is enough to replace a silent member, and shorter than the limit of commands.
+const READ_TIMEOUT: Duration = Duration::from_millis(4500);
+/// The time limit of a change, which may wait for all members. Their own limit is shorter.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(18);
+
+const SILENT: &str = "the member that this observer uses does not respond";
+
+/// The way from this agent to its group.
+pub(crate) struct Route {
+    node: Node,
+    upstream: Upstream,
+}
+
+/// The next hop of a call.
+pub(crate) enum Hop {
+    Own,
+    Member(Box<UpstreamMember>),
+}
+
+/// The effect of a call, which decides whether it can be repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// The call changes nothing.
+    Read,
+    /// The call may be repeated only after a refusal.
+    Change,
+    /// A change that members without holds do not know.
+    ChangeOfHolds,
+}
+
+impl Route {
+    pub(crate) fn new(node: Node, upstream: Upstream) -> Self {
+        Self { node, upstream }
+    }
+
+    /// The connection to a member, while this agent observes.
+    pub(crate) fn upstream(&self) -> Option<&Upstream> {
+        self.node.observes().then_some(&self.upstream)
+    }
+
+    /// The connection to a member in any role. It has no member unless this agent observes.
+    pub(crate) fn standby(&self) -> &Upstream {
+        &self.upstream
+    }
+
+    /// Waits until a call can go somewhere.
+    pub(crate) async fn next_hop(&self) -> Hop {
+        tokio::select! {
+            biased;
+            () = self.node.wait_role(false) => Hop::Own,
+            member = self.upstream.connected() => Hop::Member(Box::new(member)),
+        }
+    }
+
+    /// Whether the own node has refused a call that a member should get now.
+    pub(crate) fn has_moved(&self, error: &Status) -> bool {
+        self.node.observes() && is_temporary(error)
+    }
+
+    /// Makes a call with one answer: `own` in this agent, or `relayed` at a member.
+    pub(crate) async fn call<R: Clone, T, Own, Relayed>(
+        &self,
+        effect: Effect,
+        request: R,
+        own: impl Fn(R) -> Own,
+        relayed: impl Fn(Client, R) -> Relayed,
+    ) -> Reply<T>
+    where
+        Own: Future<Output = Result<T, Status>>,
+        Relayed: Future<Output = Reply<T>>,
+    {
+        let limit = if effect == Effect::Read { READ_TIMEOUT } else { CHANGE_TIMEOUT };
+        let deadline = Instant::now() + limit;
+
+        loop {
+            let patience = ANSWER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+            let hop = timeout(patience, self.next_hop()).await.map_err(|_| no_member())?;
+
+            let Hop::Member(member) = hop else {
+                match own(request.clone()).await {
+                    Err(error) if self.has_moved(&error) => continue,
+                    answer => return answer.map(Response::new),
+                }
+            };
+
+            let call = relayed(member.calls.clone(), request.clone());
+            if let Some(reply) = Box::pin(self.relay(effect, &member, call, deadline)).await {
+                return reply;
+            }
+        }
+    }
+
+    /// Waits for the answer of a member. Returns None if the call should be repeated elsewhere.
+    async fn relay<T>(
+        &self,
+        effect: Effect,
+        member: &UpstreamMember,
+        call: impl Future<Output = Reply<T>>,
+        deadline: Instant,
+    ) -> Option<Reply<T>> {
+        let is_read = effect == Effect::Read;
+        if effect == Effect::ChangeOfHolds && member.status.holds.is_none() {
+            let reason = format!("{} runs a version without holds; upgrade it first", member.name);
+            return Some(Err(refused(Code::FailedPrecondition, reason)));
+        }
+
+        let given_up = async {
+            // A suspended member does not answer, although its connection stays open.
+            sleep(RETRY_DELAY).await;
+            self.upstream.check().await;
+            self.upstream.replaced(member).await;
+        };
+        let error = tokio::select! {
+            biased;
+            reply = call => match reply {
+                Ok(answer) => return Some(Ok(answer)),
+                Err(error) => error,
+            },
+            () = sleep_until(deadline) => {
+                return Some(Err(if is_read { unavailable(SILENT) } else { unknown(SILENT) }));
+            }
+            () = given_up, if is_read => return None,
+        };
+
+        let is_cut = !error.metadata().contains_key(OUTCOME);
+        if is_temporary(&error) || (is_read && is_cut) {
+            self.upstream.check().await;
+            if !self.upstream.uses(member) && Instant::now() < deadline {
+                return None;
+            }
+        }
+        Some(Err(relay_error(error)))
+    }
+}
+
+/// Whether a request was not carried out, and may succeed later or elsewhere.
+pub(crate) fn is_temporary(error: &Status) -> bool {
+    error.code() == Code::Unavailable && error.metadata().contains_key(OUTCOME)
+}

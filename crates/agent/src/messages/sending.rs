@@ -1,0 +1,254 @@
+//! Sends the ordered messages of one call along the route, in their order and at most once.
+//!
+//! A message takes another way only after a refusal, and only when all earlier messages have their positions.
+
+use super::{Messages, send_error};
+use crate::group::{
+    observer::{UpstreamMember, relay_error},
+    route::{Hop, RETRY_DELAY, is_temporary},
+};
+use bytes::Bytes;
+use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
+use roundelay::SendError;
+use roundelay_client::api::{unknown, v1};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+use tokio::{sync::mpsc, time::sleep};
+use tonic::{Code, Status};
+
+/// The most messages of a call that were passed to the node and are not answered yet.
+pub(super) const WINDOW: usize = 4096;
+/// The size limit of a batch for a member, unless its first message is larger.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// Receives the position of each message.
+pub(super) type Positions = mpsc::Sender<Result<u64, Status>>;
+
+/// The messages of a call.
+pub(super) struct Pipe<S> {
+    messages: Arc<Messages>,
+    batches: S,
+    /// The messages that neither the node nor a member has accepted.
+    unsent: VecDeque<Bytes>,
+    /// The result of the call, once no message follows the unsent ones.
+    end: Option<Result<(), Status>>,
+}
+
+impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
+    pub(super) fn new(messages: Arc<Messages>, batches: S) -> Self {
+        Self { messages, batches, unsent: VecDeque::new(), end: None }
+    }
+
+    /// Sends all messages. An error applies to those without a position.
+    pub(super) async fn run(mut self, positions: &Positions) -> Result<(), Status> {
+        while self.fill().await {
+            let Hop::Member(member) = self.messages.hop_with_majority().await? else {
+                self.send_own(positions).await?;
+                continue;
+            };
+
+            match Box::pin(self.relay(&member, positions)).await {
+                Err(error) if is_temporary(&error) => self.messages.pause_after(&member).await,
+                relayed => relayed?,
+            }
+        }
+        self.end.unwrap_or(Ok(()))
+    }
+
+    /// Waits for an unsent message. Returns false at the end of the call. This is cancel safe.
+    async fn fill(&mut self) -> bool {
+        while self.unsent.is_empty() && self.end.is_none() {
+            match self.batches.next().await {
+                Some(Ok(payloads)) => self.unsent = payloads.into(),
+                Some(Err(error)) => self.end = Some(Err(error)),
+                None => self.end = Some(Ok(())),
+            }
+        }
+        !self.unsent.is_empty()
+    }
+
+    /// Passes messages to the own node until it observes, and waits for their results. Refused ones are unsent again.
+    async fn send_own(&mut self, positions: &Positions) -> Result<(), Status> {
+        let messages = Arc::clone(&self.messages);
+        let (receipts, mut pending) = mpsc::channel(WINDOW);
+        let mut refused = VecDeque::new();
+
+        let feed = async {
+            let receipts = receipts;
+            while self.fill().await {
+                let Ok(place) = receipts.reserve().await else { return };
+                match messages.enqueue(self.unsent[0].clone()).await {
+                    Ok(receipt) => place.send((self.unsent.pop_front(), receipt)),
+                    Err(error) => {
+                        self.unsent.clear();
+                        self.end = Some(Err(send_error(error)));
+                    }
+                }
+            }
+        };
+        let feed_as_member = async {
+            // After another promotion, later messages would overtake the refused ones.
+            tokio::select! {
+                biased;
+                () = messages.node.wait_role(true) => {}
+                () = feed => {}
+            }
+            Ok(())
+        };
+
+        let collect = async {
+            while let Some((payload, receipt)) = pending.recv().await {
+                match receipt.await {
+                    Ok(position) if refused.is_empty() => report(positions, position).await?,
+                    Err(SendError::Leaving) if !refused.is_empty() || messages.node.observes() => {
+                        refused.extend(payload);
+                    }
+                    Err(error) if refused.is_empty() => return Err(send_error(error)),
+                    _ => {
+                        return Err(unknown(
+                            "the agent has refused a message, but not a later one",
+                        ));
+                    }
+                }
+            }
+            Ok(())
+        };
+        tokio::try_join!(feed_as_member, collect)?;
+
+        refused.append(&mut self.unsent);
+        self.unsent = refused;
+        Ok(())
+    }
+
+    /// Sends one batch through a member. Each batch is a separate call, so the next one can take another way.
+    async fn relay(
+        &mut self,
+        member: &UpstreamMember,
+        positions: &Positions,
+    ) -> Result<(), Status> {
+        let payloads = self.next_batch();
+        let count = payloads.len();
+        let is_taken = Arc::new(AtomicBool::new(false));
+
+        let taken = Arc::clone(&is_taken);
+        let batch = stream::iter([v1::SendBatch { payloads }])
+            .inspect(move |_| taken.store(true, Ordering::Release));
+
+        let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
+            Ok(answers) => answers.into_inner(),
+            Err(error) if error.code() == Code::Unimplemented => {
+                return self.relay_singly(member, count, positions).await;
+            }
+            // The connection had ended before it read the batch.
+            Err(_) if !is_taken.load(Ordering::Acquire) => {
+                return Err(send_error(SendError::Leaving));
+            }
+            Err(error) => return Err(relay_error(error)),
+        };
+
+        let mut left = count;
+        while left > 0 {
+            let sent = answers.message().await.map_err(relay_error)?;
+            let sent = sent.ok_or_else(|| unknown("the member has not answered all messages"))?;
+
+            for position in sent.positions.into_iter().take(left) {
+                left -= 1;
+                self.unsent.pop_front();
+                report(positions, position).await?;
+            }
+        }
+
+        // A call that is dropped before its end is reset, and a member allows only few resets.
+        let _ = answers.message().await;
+        Ok(())
+    }
+
+    /// Sends messages through a member whose version has no streams.
+    async fn relay_singly(
+        &mut self,
+        member: &UpstreamMember,
+        count: usize,
+        positions: &Positions,
+    ) -> Result<(), Status> {
+        for _ in 0..count {
+            let request = v1::SendRequest { payload: self.unsent[0].clone() };
+            let sent = member.messages.clone().send(request).await.map_err(relay_error)?;
+
+            self.unsent.pop_front();
+            report(positions, sent.into_inner().position).await?;
+        }
+        Ok(())
+    }
+
+    /// The first unsent messages. There can be many after a retirement.
+    fn next_batch(&self) -> Vec<Bytes> {
+        let mut bytes = 0;
+        let fitting = self.unsent.iter().take_while(|payload| {
+            bytes += payload.len();
+            bytes <= BATCH_BYTES
+        });
+
+        let count = fitting.count().max(1);
+        self.unsent.iter().take(count).cloned().collect()
+    }
+}
+
+impl Messages {
+    /// Sends an ordered message. Returns its position.
+    pub(crate) async fn send(self: &Arc<Self>, payload: Bytes) -> Result<u64, Status> {
+        self.stray().pass().await?;
+
+        if !self.node.observes() {
+            match self.enqueue(payload.clone()).await.map_err(send_error)?.await {
+                Err(SendError::Leaving) if self.node.observes() => {}
+                sent => return sent.map_err(send_error),
+            }
+        }
+
+        let (positions, mut answers) = mpsc::channel(1);
+        let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(vec![payload])]));
+        Box::pin(pipe.run(&positions)).await?;
+        answers.try_recv().map_err(unknown)?
+    }
+
+    /// Waits for the own node, or for a member with a majority. A message would be stuck at any other member.
+    async fn hop_with_majority(&self) -> Result<Hop, Status> {
+        let hop = async {
+            loop {
+                match self.group.route.next_hop().await {
+                    Hop::Member(member) if !member.status.quorum => self.pause_after(&member).await,
+                    hop => return hop,
+                }
+            }
+        };
+
+        tokio::select! {
+            biased;
+            hop = hop => Ok(hop),
+            () = self.shutdown.requested() => Err(send_error(SendError::Leaving)),
+        }
+    }
+
+    /// Waits after a member could not take messages, unless another one is available.
+    async fn pause_after(&self, member: &UpstreamMember) {
+        let upstream = self.group.route.standby();
+        let pause = async {
+            upstream.refreshed().await;
+            sleep(RETRY_DELAY).await;
+        };
+
+        tokio::select! {
+            () = upstream.replaced(member) => {}
+            () = pause => {}
+        }
+    }
+}
+
+async fn report(positions: &Positions, position: u64) -> Result<(), Status> {
+    positions.send(Ok(position)).await.map_err(|_| unknown("the call has ended"))
+}
