@@ -88,6 +88,7 @@ impl Plan {
         let group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
             .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
             .open(true)
+            .automatic(self.can_observe(args))
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
 
@@ -122,6 +123,15 @@ impl Plan {
             creates_alone: self.creates_alone,
             is_stateless: args.data_dir.is_none(),
         }
+    }
+
+    /// Whether this agent can call members. Without a key, only those on its own machine accept that.
+    fn can_observe(&self, args: &Agent) -> bool {
+        let own = self.peers.list.iter().find(|peer| peer.name == self.name);
+        let reached = self.advertise.as_ref().or(own.map(|peer| &peer.address));
+
+        let is_local = reached.and_then(Address::ip).is_some_and(is_loopback);
+        is_local || args.security.keys.credentials().is_some()
     }
 
     /// The addresses that `--join` gives for other agents.
