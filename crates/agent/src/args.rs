@@ -1,7 +1,7 @@
 //! The command line of the agent.
 
 use clap::Args;
-use roundelay::{Group, core::view::MEMBERS_MAX};
+use roundelay::{Group, Name};
 use roundelay_client::address::Address;
 use roundelay_program::args::{Format, OutputArgs, SECURITY, Security, lease, time};
 use std::{
@@ -13,6 +13,9 @@ use std::{
 /// Marks a `--join` target as a DNS name that lists several agents.
 pub const DNS_PREFIX: &str = "dns:";
 
+/// The largest value of `--expect`.
+const EXPECTED_MAX: usize = 10_000;
+
 /// `roundelay agent`
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -20,44 +23,48 @@ The agent runs until Ctrl-C, SIGTERM or `roundelay leave`. Other commands on thi
 without a key, and http://127.0.0.1:7464/ shows the group in a browser.
 
 Try it on one machine:
-  roundelay agent --name web1
+  roundelay agent
   roundelay lock nightly -- ./backup.sh           in a second terminal
 
-On a network, the agents of a group share a key. The first agent creates the group, and the others \
-join through any member:
+On a network, the agents share a key, and every machine runs the same command. The group starts when \
+all of them are running:
   roundelay key generate
       then copy group.key to every machine
-  roundelay agent --name web1 --listen 10.0.0.4 --group-key group.key
-  roundelay agent --name web2 --listen 10.0.0.5 --group-key group.key \\
-      --join 10.0.0.4
-
-Machines that start at the same time can create the group together. It starts when all are running:
-  roundelay agent --name web1 --join machines.txt ...
+  roundelay agent --group-key group.key --join machines.txt
       the same file everywhere, with one `name host port` per line
-  roundelay agent --name web1 --join dns:web.internal --expect 3 ...
+  roundelay agent --group-key group.key --listen 0.0.0.0 \\
+      --join dns:web.internal --expect 500
       a DNS name that resolves to the addresses of all agents
 
-A group works best with up to 33 members. Beyond that, add agents with --observer.
+Or one agent creates the group, and the others join through any agent:
+  roundelay agent --group-key group.key --listen 10.0.0.4
+  roundelay agent --group-key group.key --listen 10.0.0.5 --join 10.0.0.4
+
+Seven agents of a new group are members, and the others observe. An observer replaces a member that \
+dies or leaves. Commands work in the same way on both. `roundelay resize` changes the number of members.
 
 Every flag can also be set in roundelay.toml or as an environment variable, such as \
 ROUNDELAY_DATA_DIR for --data-dir. `roundelay config show` prints the settings in use. `man roundelay-agent` \
 describes restarts, SIGHUP and the HTTP endpoints for monitoring.")]
 pub struct Agent {
-    /// Name of this agent, unique in its group
+    /// Name of this agent, unique in its group [default: the host name]
     #[arg(long)]
-    pub name: String,
+    pub name: Option<String>,
 
-    /// Join a group through this member, or the first of several that answers. With a FILE of all members, or
+    /// Join a group through this agent, or the first of several that answers. With a FILE of all machines, or
     /// dns:NAME and --expect, create a group together with them
     #[arg(long, value_name = "HOST[:PORT]|FILE", value_delimiter = ',', alias = "machines")]
     pub join: Vec<String>,
 
-    /// Join as an observer: publish and receive messages, and use locks through a member, without counting
-    /// towards the majority. A group can have thousands of observers
+    /// Never become a member: use locks and messages through one, without counting towards the majority
     #[arg(long, requires = "join", conflicts_with = "expect")]
     pub observer: bool,
 
-    /// With --join dns:NAME: number of agents that create the group
+    /// Failure domain of this machine, such as its rack or data center. The group spreads its members over the zones
+    #[arg(long, value_name = "NAME", value_parser = zone)]
+    pub zone: Option<Name>,
+
+    /// With --join dns:NAME: number of agents that must be running to create the group
     #[arg(long, value_name = "N", requires = "join", value_parser = expected)]
     pub expect: Option<usize>,
 
@@ -90,7 +97,7 @@ pub struct Agent {
 
     /// Keep messages from `roundelay send` in the data directory, too. With this flag on every agent, they
     /// survive a power failure of the whole group. Each message then waits for two disk writes
-    #[arg(long, requires = "data_dir", conflicts_with = "observer")]
+    #[arg(long, requires = "data_dir")]
     pub durable: bool,
 
     #[command(flatten)]
@@ -129,7 +136,7 @@ fn valid_address(text: &str) -> Result<String, String> {
     Address::parse(text).map(|_| text.to_owned())
 }
 
-/// Whether `--join` names a file that lists all members.
+/// Whether `--join` names a file that lists the machines.
 pub fn is_file(target: &str) -> bool {
     // No host name ends in one of these.
     let is_text = |ending: &OsStr| {
@@ -140,9 +147,13 @@ pub fn is_file(target: &str) -> bool {
 
 fn expected(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(count @ 1..=MEMBERS_MAX) => Ok(count),
-        _ => Err(format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}")),
+        Ok(count @ 1..=EXPECTED_MAX) => Ok(count),
+        _ => Err(format!("{text:?} is not a number of agents from 1 to {EXPECTED_MAX}")),
     }
+}
+
+fn zone(text: &str) -> Result<Name, String> {
+    Name::new(text).map_err(|error| format!("{error}; write the zone like eu-west-1a or rack7"))
 }
 
 fn mode(text: &str) -> Result<u32, String> {

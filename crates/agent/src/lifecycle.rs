@@ -2,6 +2,8 @@
 
 mod bootstrap_plan;
 mod dns_bootstrap;
+mod fleet;
+mod identity;
 mod rejoin;
 pub(crate) mod reload;
 
@@ -72,7 +74,11 @@ pub async fn run(
     let status = Arc::clone(&state.calls.status);
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
-    let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    let mut monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    if let Some(fleet) = plan.fleet.take() {
+        monitor.absence_timer.stop();
+        tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));
+    }
     let group = Arc::clone(&state.group);
     // Clients need the member of an observer until they have released their locks.
     let following = tokio::spawn(follow(Arc::clone(&group), context.output.clone()));

@@ -2,7 +2,8 @@
 
 use super::{
     dns_bootstrap::{self, DnsBootstrap, Found},
-    rejoin,
+    fleet::{FOUNDERS, Fleet, Machine},
+    identity, rejoin,
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
@@ -10,9 +11,10 @@ use crate::{
     server::entrance::Entrance,
 };
 use roundelay::{
-    Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, remembers_group,
+    Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, core::view::MEMBERS_MAX,
+    remembers_group,
 };
-use roundelay_client::address::{Address, is_loopback};
+use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
@@ -21,17 +23,30 @@ use roundelay_program::{
 use std::{net::TcpListener, path::Path};
 use tokio::sync::mpsc;
 
+/// A member of a fleet asks this number of machines whether they are in another group (V13).
+const CHECKED_BY_MEMBER: usize = 16;
+/// An observer asks fewer machines, because all observers do so at the start of a fleet.
+const CHECKED_BY_OBSERVER: usize = 2;
+
+const FLEET_NEEDS_KEY: &str = "more machines need a key, so add --group-key FILE";
+
 /// Everything that is decided before the node starts.
 pub(super) struct Plan {
     pub(super) name: Name,
     /// The agents that create the group, including this one.
     pub(super) peers: Peers,
-    /// Whether several agents create the group together.
+    /// Whether a list names all members that create the group together.
     pub(super) is_listed: bool,
+    /// The machines that this agent waits for, unless it remembers a group.
+    pub(super) fleet: Option<Fleet>,
     /// Whether this agent creates a group because it knows of none.
     creates_alone: bool,
     /// The addresses to join through.
     contacts: Vec<String>,
+    /// The addresses of `--join` that must not lead to another group.
+    joins: Vec<String>,
+    /// Further nodes whose addresses override those from gossip and from the data directory.
+    book: Vec<Peer>,
     /// The address for other nodes, if it differs from the listen address.
     advertise: Option<Address>,
     /// The port of the node, if the agent has opened it already.
@@ -53,19 +68,21 @@ impl Plan {
             return Err(Usage(text.into()).into());
         }
 
+        let name = identity::own_name(args.name.as_deref())?;
         let mut plan = if let Some(file) = file {
-            Self::from_file(args, file)?
+            Self::from_file(args, name, file, context).await?
         } else {
-            let name = Name::new(&args.name).map_err(|error| Usage(format!("--name: {error}")))?;
             let listen = args.listen.as_deref().unwrap_or("127.0.0.1");
             let own = Peer { name, address: address_of_flag("--listen", listen)? };
+            let joins = texts(&join_targets(args)?);
+
             if let Some(dns) = dns_bootstrap(args, &own)? {
                 let listener = dns_bootstrap::listen(&own.address).await?;
                 let found = dns.find(&own, args, context, entrance, &listener).await?;
                 let Some(found) = found else { return Ok(None) };
-                Self { listener: Some(listener), ..Self::from_dns(own, found, dns.names) }
+                Self { listener: Some(listener), joins, ..Self::from_dns(own, found, &dns) }
             } else {
-                Self::from_addresses(args, own)?
+                Self { joins, ..Self::from_addresses(args, own)? }
             }
         };
 
@@ -83,31 +100,26 @@ impl Plan {
         args: &Agent,
         guests: mpsc::Sender<Guest>,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
-        // An agent that is to join a group never creates one.
-        let joins = !self.contacts.is_empty() || rejoin::addresses().is_some();
-        let group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
-            .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
-            .open(true)
-            .automatic(self.can_observe(args))
-            .lease(args.lease)
-            .fences_above(args.fence_above.unwrap_or(0));
-
+        let group = self.group(args)?;
         let listener = self.listener.take();
-        let join_addresses = self.join_addresses(args);
+
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.listener(listener);
             }
             if !args.observer {
-                builder = builder.group(group);
+                builder = builder.group(group).durable(args.durable);
             }
             if let Some(address) = &self.advertise {
                 builder = builder.advertise(address.to_string());
             }
+            for peer in self.book.iter().filter(|peer| !self.peers.list.contains(peer)) {
+                builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+            }
 
-            let builder = builder.check_join(join_addresses);
+            let builder = builder.check_join(self.joins.clone());
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
-            with_data_dir(builder.durable(args.durable), args.data_dir.clone())
+            with_data_dir(builder, args.data_dir.clone())
         };
 
         launch(&self.peers, self.name.as_str(), args.listen.as_deref(), &args.security, configure)
@@ -115,9 +127,14 @@ impl Plan {
     }
 
     pub(super) fn options(&self, args: &Agent) -> Options {
+        // The founders of a fleet may be gone for good, and nobody should miss them then.
+        let is_shown = |peer: &&Peer| self.is_listed || peer.name == self.name;
+        let is_sampled = !self.is_listed && args.join.iter().any(|target| is_file(target));
+        let checked = if is_sampled { CHECKED_BY_OBSERVER } else { usize::MAX };
+
         Options {
-            listed: self.peers.list.clone(),
-            joins: self.join_addresses(args),
+            listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
+            joins: self.joins.iter().take(checked).cloned().collect(),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,
@@ -125,102 +142,225 @@ impl Plan {
         }
     }
 
-    /// Whether this agent can call members. Without a key, only those on its own machine accept that.
-    fn can_observe(&self, args: &Agent) -> bool {
-        let own = self.peers.list.iter().find(|peer| peer.name == self.name);
-        let reached = self.advertise.as_ref().or(own.map(|peer| &peer.address));
+    fn group(&self, args: &Agent) -> Result<Group, Usage> {
+        let own = self.peers.named(self.name.as_str())?;
+        let reached = self.advertise.as_ref().unwrap_or(&own.address);
+        // An agent that is to join a group never creates one by itself.
+        let joins = !self.contacts.is_empty() || rejoin::addresses().is_some();
 
-        let is_local = reached.and_then(Address::ip).is_some_and(is_loopback);
-        is_local || args.security.keys.credentials().is_some()
+        let mut group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
+            .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
+            .open(true)
+            .automatic(can_observe(args, reached))
+            .lease(args.lease)
+            .fences_above(args.fence_above.unwrap_or(0));
+
+        if let Some(zone) = &args.zone {
+            group = group.zone(zone.as_str());
+        }
+        if let Some(fleet) = self.fleet.as_ref().filter(|_| self.peers.list.len() > 1) {
+            group = group.expect(fleet.machines.len());
+        }
+        Ok(group)
     }
 
-    /// The addresses that `--join` gives for other agents.
-    fn join_addresses(&self, args: &Agent) -> Vec<String> {
-        if args.join.iter().any(|target| is_file(target)) {
-            let others = self.peers.list.iter().filter(|peer| peer.name != self.name);
-            return others.map(|peer| peer.address.to_string()).collect();
-        }
-        // The plan has already refused invalid addresses.
-        join_targets(args).iter().flatten().map(ToString::to_string).collect()
-    }
-
-    /// A file lists this agent with all others.
-    fn from_file(args: &Agent, file: &str) -> Result<Self, Usage> {
-        if args.observer {
-            return Err(Usage(format!(
-                "--join: {file} lists the members that create a group; an observer needs the address of a member"
-            )));
-        }
+    /// A file lists the machines: the members of a small group, or a fleet.
+    async fn from_file(
+        args: &Agent,
+        mut name: Name,
+        file: &str,
+        context: &Context,
+    ) -> Result<Self, Usage> {
         if args.join.len() > 1 {
             let text = format!("--join: {file} already lists all members; remove the other values");
             return Err(Usage(text));
         }
 
-        let peers = Peers::read(Path::new(file), Some(&args.name))?;
-        peers.check_group()?;
-        let Peer { name, address } = peers.named(&args.name)?.clone();
-        Ok(Self::together(name, peers, Some(address)))
+        let peers = Peers::read(Path::new(file), Some(name.as_str()))?;
+        if args.name.is_none()
+            && let Some(line) = identity::line_of_host(&peers, name.as_str())
+        {
+            name = line.name.clone();
+        }
+
+        let is_small = peers.list.len() <= FOUNDERS;
+        let own = match peers.named(name.as_str()) {
+            Ok(own) => own.clone(),
+            Err(unlisted) if is_small && !args.observer => {
+                return Err(with_name_hint(args, unlisted));
+            }
+            Err(_) => {
+                let text = format!("{name} is not in {file}, and joins the machines that it lists");
+                context.output.note(text).await;
+                Peer { name, address: unlisted_address(args, &peers).await? }
+            }
+        };
+
+        let is_fixed = !can_observe(args, &own.address);
+        if args.observer || !(is_small || is_fixed) {
+            return Self::from_fleet_file(args, own, peers);
+        }
+
+        peers.check_group().map_err(|_| {
+            let count = peers.list.len();
+            let limit = format!("a group without a key can have at most {MEMBERS_MAX}");
+            Usage(format!("{file} lists {count} machines, but {limit}; {FLEET_NEEDS_KEY}"))
+        })?;
+        peers.named(own.name.as_str()).map_err(|unlisted| with_name_hint(args, unlisted))?;
+
+        let others = peers.list.iter().filter(|peer| peer.name != own.name);
+        let joins = others.map(|peer| peer.address.to_string()).collect();
+        Ok(Self { joins, ..Self::together(own.name, peers, Some(own.address)) })
+    }
+
+    /// This agent joins the machines of a file. If it is a founder, it may also create their group.
+    fn from_fleet_file(args: &Agent, own: Peer, peers: Peers) -> Result<Self, Usage> {
+        check_observer(args, &own.address)?;
+        let knows_group = !args.observer && knows_group(args, &own.name)?;
+
+        let machine =
+            |peer: &Peer| Machine { name: Some(peer.name.clone()), address: peer.address.clone() };
+        let machines = peers.list.iter().map(machine).collect();
+        let fleet = Fleet { machines, own: peers.list.iter().position(|peer| *peer == own) };
+        let joins = fleet.contacts(&own.name).into_iter().rev().take(CHECKED_BY_MEMBER);
+        let joins = joins.map(|address| address.to_string()).collect();
+
+        let may_create = fleet.is_founder() && !knows_group && !args.observer;
+        let founders = may_create.then(|| peers.list[..FOUNDERS].to_vec());
+        let advertise = Some(own.address.clone());
+        let plan = Self::in_fleet(own, fleet, founders, knows_group);
+
+        // An earlier version made all these machines members, and the file may have their new addresses.
+        let book = if peers.list.len() <= MEMBERS_MAX { peers.list } else { Vec::new() };
+        Ok(Self { joins, book, advertise, ..plan })
     }
 
     /// This agent joins the agents that DNS lists, or creates a group together with them.
-    fn from_dns(own: Peer, found: Found, names: Vec<Address>) -> Self {
-        let Found { group_exists, mut others, own_address } = found;
-        if group_exists {
-            // The names may resolve to more agents later.
-            let contacts: Vec<_> =
-                others.into_iter().map(|peer| peer.address).chain(names).collect();
-            return Self { advertise: own_address, ..Self::single(own, &contacts, false) };
-        }
-
+    fn from_dns(own: Peer, found: Found, dns: &DnsBootstrap) -> Self {
+        let Found { group_exists, mut others, fleet, own_address } = found;
         let name = own.name.clone();
-        others.push(own);
-        // All agents need the same list.
-        others.sort_by(|a, b| a.name.cmp(&b.name));
-        Self::together(name, Peers::of(others), own_address)
+
+        let mut plan = if let Some(fleet) = fleet {
+            let founders =
+                fleet.own.filter(|_| fleet.is_founder() && !group_exists).map(|own_line| {
+                    others.insert(own_line, own.clone());
+                    others
+                });
+            Self::in_fleet(own, fleet, founders, group_exists)
+        } else if group_exists {
+            let contacts: Vec<Address> = others.into_iter().map(|peer| peer.address).collect();
+            Self::single(own, &contacts, false)
+        } else {
+            others.push(own);
+            // All agents need the same list.
+            others.sort_by(|a, b| a.name.cmp(&b.name));
+            return Self::together(name, Peers::of(others), own_address);
+        };
+
+        // The names may resolve to more agents later.
+        plan.contacts.extend(texts(&dns.names));
+        Self { advertise: own_address, ..plan }
     }
 
     /// This agent joins members at known addresses. Without any, it creates a group alone.
     fn from_addresses(args: &Agent, own: Peer) -> Result<Self, Usage> {
         let targets = join_targets(args)?;
         let reached = args.advertise.as_ref().unwrap_or(&own.address);
-        let is_local = reached.ip().is_some_and(is_loopback);
-        if args.observer && args.security.keys.credentials().is_none() && !is_local {
-            let text =
-                "--observer needs a key to use members on other machines; add --group-key FILE";
-            return Err(Usage(text.into()));
-        }
+        check_observer(args, reached)?;
 
         targets.iter().try_for_each(|target| check(target, reached))?;
         let creates_alone = targets.is_empty() && !knows_group(args, &own.name)?;
         Ok(Self::single(own, &targets, creates_alone))
     }
 
+    /// This agent joins a fleet. With `founders`, it is one of those that may create the group.
+    fn in_fleet(own: Peer, fleet: Fleet, founders: Option<Vec<Peer>>, knows_group: bool) -> Self {
+        let plan = if let Some(founders) = founders {
+            let contacts = fleet.contacts_of_founder(&own.name);
+            Self { peers: Peers::of(founders), ..Self::single(own, &contacts, false) }
+        } else {
+            let contacts = fleet.contacts(&own.name);
+            Self::single(own, &contacts, false)
+        };
+
+        Self { fleet: (!knows_group).then_some(fleet), ..plan }
+    }
+
     fn together(name: Name, peers: Peers, advertise: Option<Address>) -> Self {
-        Self {
-            name,
-            peers,
-            is_listed: true,
-            creates_alone: false,
-            contacts: Vec::new(),
-            advertise,
-            listener: None,
-        }
+        Self { is_listed: true, advertise, ..Self::new(name, peers) }
     }
 
     fn single(own: Peer, contacts: &[Address], creates_alone: bool) -> Self {
         let name = own.name.clone();
-        let peers = Peers::of(vec![own]);
-        let contacts = contacts.iter().map(ToString::to_string).collect();
+        Self { creates_alone, contacts: texts(contacts), ..Self::new(name, Peers::of(vec![own])) }
+    }
+
+    fn new(name: Name, peers: Peers) -> Self {
         Self {
             name,
             peers,
             is_listed: false,
-            creates_alone,
-            contacts,
+            fleet: None,
+            creates_alone: false,
+            contacts: Vec::new(),
+            joins: Vec::new(),
+            book: Vec::new(),
             advertise: None,
             listener: None,
         }
     }
+}
+
+/// Whether members would accept the calls of this agent, which has the address `own` unless it
+/// advertises another one. Otherwise it is a fixed member.
+fn can_observe(args: &Agent, own: &Address) -> bool {
+    let reached = args.advertise.as_ref().unwrap_or(own);
+    let is_local = match reached.ip() {
+        Some(ip) => is_loopback(ip),
+        // Without a key or --insecure, a node listens only on loopback.
+        None => !args.security.insecure || reached.host.to_string() == "localhost",
+    };
+
+    is_local || args.security.keys.credentials().is_some()
+}
+
+fn check_observer(args: &Agent, own: &Address) -> Result<(), Usage> {
+    if args.observer && !can_observe(args, own) {
+        let text = "--observer needs a key to use members on other machines; add --group-key FILE";
+        return Err(Usage(text.into()));
+    }
+    Ok(())
+}
+
+/// The address of an agent that its file does not list: that of its flags, or else the one on the
+/// route to the listed machines.
+async fn unlisted_address(args: &Agent, peers: &Peers) -> Result<Address, Usage> {
+    let listen =
+        args.listen.as_deref().map(|text| address_of_flag("--listen", text)).transpose()?;
+    let port = listen.as_ref().map_or(DEFAULT_PORT, |listen| listen.port);
+    let is_wildcard = |listen: &Address| listen.ip().is_some_and(|ip| ip.is_unspecified());
+    if let Some(listen) = listen.filter(|it| args.advertise.is_some() || !is_wildcard(it)) {
+        return Ok(listen);
+    }
+
+    let machines: Vec<Address> = peers.list.iter().map(|peer| peer.address.clone()).collect();
+    let ip = identity::ip_towards(&machines).await.ok_or_else(|| {
+        let file = &peers.file;
+        Usage(format!(
+            "this machine has no route to those in {file}; check the network, or add --listen with its address"
+        ))
+    })?;
+    Ok(Address { host: Host::Ip(ip), port })
+}
+
+/// Explains where a name that a file lacks has come from, if the user has not given it.
+fn with_name_hint(args: &Agent, Usage(unlisted): Usage) -> Usage {
+    let hint = "; the name of an agent is its host name, unless --name gives another one";
+    Usage(if args.name.is_none() { unlisted + hint } else { unlisted })
+}
+
+fn texts(addresses: &[Address]) -> Vec<String> {
+    addresses.iter().map(ToString::to_string).collect()
 }
 
 /// The search for other agents by DNS, if the arguments ask for one.
@@ -239,12 +379,18 @@ fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage
         }
     };
 
+    let is_automatic = can_observe(args, &own.address);
+    if !is_automatic && expected > MEMBERS_MAX {
+        let limit = format!("a group without a key can have at most {MEMBERS_MAX} machines");
+        return Err(Usage(format!("--expect {expected}: {limit}; {FLEET_NEEDS_KEY}")));
+    }
+
     let names = join_targets(args)?;
     let knows_group = knows_group(args, &own.name)?;
     // Other agents cannot dial a wildcard address.
     let is_wildcard = own.address.ip().is_some_and(|ip| ip.is_unspecified());
     let needs_own_address = is_wildcard && args.advertise.is_none();
-    Ok(Some(DnsBootstrap { names, expected, knows_group, needs_own_address }))
+    Ok(Some(DnsBootstrap { names, expected, knows_group, needs_own_address, is_automatic }))
 }
 
 fn join_targets(args: &Agent) -> Result<Vec<Address>, Usage> {

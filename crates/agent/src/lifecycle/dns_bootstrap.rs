@@ -3,7 +3,12 @@
 //! The agents that create a group need the same list of names (V8), but DNS has only addresses. So
 //! each agent serves its name on its port and asks all addresses, until enough agents run. An agent
 //! that lies about its name can only make the bootstrap fail.
+//!
+//! The agents of a fleet ask only a few of the addresses: see [`survey`].
 
+mod survey;
+
+use super::fleet::{FOUNDERS, Fleet};
 use crate::{
     args::Agent,
     server::{
@@ -14,7 +19,7 @@ use crate::{
     systemd,
 };
 use futures_util::future::join_all;
-use roundelay::Name;
+use roundelay::{Name, core::view::MEMBERS_MAX};
 use roundelay_client::{
     address::{Address, Host},
     web,
@@ -26,9 +31,11 @@ use std::{
     collections::BTreeMap,
     io,
     net::{self, SocketAddr},
+    slice,
     sync::Arc,
     time::Duration,
 };
+use survey::Survey;
 use tokio::{
     net::{TcpListener, TcpSocket, lookup_host},
     sync::watch,
@@ -36,15 +43,21 @@ use tokio::{
 };
 
 const POLL: Duration = Duration::from_millis(300);
+/// The agents of a fleet poll less often, because they are many.
+const FLEET_POLL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const BACKLOG: u32 = 1024;
+
+const NOT_LISTED: &str = "waiting for DNS to list the address of this agent";
 
 /// The agents that were found.
 #[derive(Default)]
 pub(super) struct Found {
     /// Whether a group exists, which this agent joins or returns to.
     pub(super) group_exists: bool,
+    /// The agents that have answered. In a fleet, these are the other founders, if this agent is one.
     pub(super) others: Vec<Peer>,
+    pub(super) fleet: Option<Fleet>,
     /// The address under which this agent has found itself.
     pub(super) own_address: Option<Address>,
 }
@@ -58,6 +71,8 @@ pub(super) struct DnsBootstrap {
     pub(super) knows_group: bool,
     /// Whether this agent has to learn its own address from DNS.
     pub(super) needs_own_address: bool,
+    /// Whether this agent can be part of a fleet. A fixed member asks all addresses.
+    pub(super) is_automatic: bool,
 }
 
 impl DnsBootstrap {
@@ -89,46 +104,76 @@ impl DnsBootstrap {
             listen,
             join: args.join.join(","),
             data_dir: args.data_dir.clone(),
-            credentials,
+            credentials: credentials.clone(),
             shutdown: context.shutdown.clone(),
             reason: reason.subscribe(),
         })));
         // Clients are served, so the wait does not count towards the start timeout of a service.
         systemd::notify(&[NotifyState::Ready]);
 
+        let advertised = match &args.advertise {
+            Some(address) => resolve(slice::from_ref(address)).await,
+            None => Vec::new(),
+        };
+        let survey = Survey::new(self, &own.name, listen, advertised, credentials);
+
         let listener = TcpListener::from_std(listener.try_clone()?)?;
         Ok(tokio::select! {
-            found = self.wait(own, context, &reason) => Some(found),
+            found = self.wait(own, survey, context, &reason) => Some(found),
             () = forward_connections(listener, entrance.guests.clone()) => None,
             () = context.shutdown.requested() => None,
             () = systemd::watchdog(async || Ok(())) => None,
         })
     }
 
-    async fn wait(&self, own: &Peer, context: &Context, reason: &watch::Sender<String>) -> Found {
+    async fn wait(
+        &self,
+        own: &Peer,
+        mut survey: Survey<'_>,
+        context: &Context,
+        reason: &watch::Sender<String>,
+    ) -> Found {
         loop {
-            let mut found = ask_all(own, &self.names).await;
-            found.group_exists |= self.knows_group;
+            let addresses = resolve(&self.names).await;
+            // A group that began with a few agents may have grown into a fleet.
+            let is_large = self.expected > FOUNDERS || addresses.len() > MEMBERS_MAX;
+            let is_fleet = self.is_automatic && is_large;
 
-            let count = found.others.len() + 1;
-            let expected = self.expected;
-            let text = if self.needs_own_address && found.own_address.is_none() {
-                "waiting for DNS to list the address of this agent".to_owned()
-            } else if found.group_exists || count == expected {
-                return found;
-            } else if count < expected {
-                format!("waiting for more agents: {count} of {expected} are running")
+            let looked = if is_fleet {
+                survey.look(addresses).await
             } else {
-                format!(
-                    "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
-                )
+                self.look(own, addresses).await
+            };
+            let text = match looked {
+                Ok(found) => return found,
+                Err(text) => text,
             };
 
             if reason.send_replace(text.clone()) != text {
                 systemd::set_status(&text);
                 context.output.line(&text).await;
             }
-            sleep(POLL).await;
+            sleep(if is_fleet { FLEET_POLL } else { POLL }).await;
+        }
+    }
+
+    /// Asks all addresses. Fails with the reason why the agent has to wait.
+    async fn look(&self, own: &Peer, addresses: Vec<SocketAddr>) -> Result<Found, String> {
+        let mut found = ask_all(own, addresses).await;
+        found.group_exists |= self.knows_group;
+
+        let count = found.others.len() + 1;
+        let expected = self.expected;
+        if self.needs_own_address && found.own_address.is_none() {
+            Err(NOT_LISTED.into())
+        } else if found.group_exists || count == expected {
+            Ok(found)
+        } else if count < expected {
+            Err(format!("waiting for more agents: {count} of {expected} are running"))
+        } else {
+            Err(format!(
+                "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
+            ))
         }
     }
 }
@@ -152,12 +197,16 @@ async fn bind(address: &str) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Asks the agents at all addresses of the names.
-async fn ask_all(own: &Peer, names: &[Address]) -> Found {
+/// Returns the sorted addresses of the names.
+async fn resolve(names: &[Address]) -> Vec<SocketAddr> {
     let looked_up = join_all(names.iter().map(|name| lookup_host(name.to_string()))).await;
     let mut addresses: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
     addresses.sort_unstable();
     addresses.dedup();
+    addresses
+}
+
+async fn ask_all(own: &Peer, addresses: Vec<SocketAddr>) -> Found {
     let asked = join_all(addresses.into_iter().map(ask)).await;
 
     let mut found = Found::default();
@@ -178,6 +227,9 @@ async fn ask_all(own: &Peer, names: &[Address]) -> Found {
 /// The name, the address and the view number of the agent at this address, if one answers.
 async fn ask(socket: SocketAddr) -> Option<(Name, Address, u64)> {
     let agent = timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
-    let address = Address { host: Host::Ip(socket.ip()), port: socket.port() };
-    Some((Name::new(&agent.name).ok()?, address, agent.view))
+    Some((Name::new(&agent.name).ok()?, address_of(socket), agent.view))
+}
+
+fn address_of(socket: SocketAddr) -> Address {
+    Address { host: Host::Ip(socket.ip()), port: socket.port() }
 }

@@ -27,6 +27,7 @@ mod release;
 mod rotation;
 mod settings;
 mod split;
+mod starting;
 mod stopped;
 mod systemd;
 mod unread;

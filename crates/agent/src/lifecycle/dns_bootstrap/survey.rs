@@ -1,0 +1,164 @@
+//! Finds the place of an agent in a fleet that DNS lists.
+//!
+//! The founders are the agents with the lowest addresses, so all agents must see the same
+//! addresses: exactly as many as they expect. Only founders need names, and only those of each
+//! other. An agent that has to wait also asks a few others whether a group exists already.
+
+use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, NOT_LISTED, address_of, ask};
+use crate::lifecycle::{
+    fleet::{FOUNDERS, Fleet, Machine},
+    identity::source_ip,
+};
+use futures_util::future::join_all;
+use roundelay::{Credentials, Name};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, MemberTarget},
+};
+use roundelay_program::files::Peer;
+use std::net::SocketAddr;
+use tokio::time::timeout;
+
+/// The number of agents that each look asks for a group.
+const SAMPLE: usize = 3;
+
+/// The search of one agent.
+pub(super) struct Survey<'a> {
+    dns: &'a DnsBootstrap,
+    listen: SocketAddr,
+    /// The addresses of `--advertise`.
+    advertised: Vec<SocketAddr>,
+    credentials: Option<Credentials>,
+    /// The position of the next agent to ask, modulo their number.
+    turn: usize,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) fn new(
+        dns: &'a DnsBootstrap,
+        name: &Name,
+        listen: SocketAddr,
+        advertised: Vec<SocketAddr>,
+        credentials: Option<Credentials>,
+    ) -> Self {
+        let turn = usize::from(name.id().raw() as u16);
+        Self { dns, listen, advertised, credentials, turn }
+    }
+
+    /// Decides with these sorted addresses. Fails with the reason why the agent has to wait.
+    pub(super) async fn look(&mut self, addresses: Vec<SocketAddr>) -> Result<Found, String> {
+        let addresses = of_one_family(addresses, self.listen);
+        let own = addresses.iter().position(|address| self.is_own(*address));
+        if own.is_none() && self.dns.needs_own_address {
+            return Err(NOT_LISTED.into());
+        }
+
+        let machine = |address: &SocketAddr| Machine { name: None, address: address_of(*address) };
+        let fleet = Fleet { machines: addresses.iter().map(machine).collect(), own };
+        let is_founder = fleet.is_founder();
+        let own_address = own.map(|own| address_of(addresses[own]));
+        let found = Found { fleet: Some(fleet), own_address, ..Found::default() };
+
+        // Any other agent only joins, whether the group exists or not.
+        let complete = self.check_complete(addresses.len(), own);
+        if complete.is_ok() && !is_founder && !self.dns.knows_group {
+            return Ok(found);
+        }
+        if self.dns.knows_group || self.finds_group(&addresses).await {
+            return Ok(Found { group_exists: true, ..found });
+        }
+
+        complete?;
+        let others = addresses[..FOUNDERS].iter().filter(|address| !self.is_own(**address));
+        Ok(Found { others: ask_founders(others.copied().collect()).await?, ..found })
+    }
+
+    fn check_complete(&self, count: usize, own: Option<usize>) -> Result<(), String> {
+        let expected = self.dns.expected;
+        if count < expected {
+            Err(format!("waiting for more agents: DNS lists {count} of {expected}"))
+        } else if count > expected {
+            Err(format!(
+                "DNS lists {count} agents, but --expect is {expected}; waiting for one that is in a group. \
+                 Only if there is no group yet, correct --expect"
+            ))
+        } else {
+            own.map(drop).ok_or_else(|| NOT_LISTED.into())
+        }
+    }
+
+    fn is_own(&self, address: SocketAddr) -> bool {
+        let is_here = || address.ip().is_loopback() || source_ip(address) == Some(address.ip());
+        let has_wildcard =
+            self.listen.ip().is_unspecified() && self.listen.port() == address.port();
+
+        address == self.listen || self.advertised.contains(&address) || (has_wildcard && is_here())
+    }
+
+    /// Asks the next few agents whether they are members or observers of a group.
+    async fn finds_group(&mut self, addresses: &[SocketAddr]) -> bool {
+        let first = self.turn.checked_rem(addresses.len()).unwrap_or(0);
+        self.turn = first + SAMPLE;
+
+        let sample = addresses.iter().cycle().skip(first).take(SAMPLE);
+        let answers = join_all(sample.map(|address| self.status_of(*address))).await;
+        answers.iter().flatten().any(|status| status.view > 0 || status.group != 0)
+    }
+
+    /// Only the node of an agent answers this call, and not an agent that still waits.
+    async fn status_of(&self, address: SocketAddr) -> Option<v1::StatusResponse> {
+        let credentials = self.credentials.clone();
+        let target = MemberTarget { address: address.to_string(), credentials };
+
+        let status = async {
+            let mut calls = Agent::reach_member(&target).await.ok()?.calls;
+            Some(calls.status(v1::StatusRequest {}).await.ok()?.into_inner())
+        };
+        timeout(ANSWER_TIMEOUT, Box::pin(status)).await.ok()?
+    }
+}
+
+async fn ask_founders(addresses: Vec<SocketAddr>) -> Result<Vec<Peer>, String> {
+    let answers = join_all(addresses.iter().copied().map(ask)).await;
+
+    let mut founders = Vec::new();
+    let mut silent = Vec::new();
+    for (socket, answer) in addresses.into_iter().zip(answers) {
+        match answer {
+            Some((name, address, _)) => founders.push(Peer { name, address }),
+            None => silent.push(socket.to_string()),
+        }
+    }
+
+    if silent.is_empty() {
+        return Ok(founders);
+    }
+    Err(format!("waiting for the agents at {}", silent.join(", ")))
+}
+
+/// Keeps one address per machine, if DNS lists both IPv4 and IPv6.
+fn of_one_family(mut addresses: Vec<SocketAddr>, listen: SocketAddr) -> Vec<SocketAddr> {
+    let accepts_ipv4 = listen.is_ipv4() || listen.ip().is_unspecified();
+    let uses_ipv4 = accepts_ipv4 && addresses.iter().any(SocketAddr::is_ipv4);
+
+    addresses.retain(|address| address.is_ipv4() == uses_ipv4);
+    addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dual_stack_machines_count_once() {
+        let parse = |text: &str| text.parse::<SocketAddr>().unwrap();
+        let both = [parse("127.0.0.1:1"), parse("[::1]:1")];
+        let kept =
+            |addresses: &[SocketAddr], listen| of_one_family(addresses.into(), parse(listen));
+
+        assert_eq!(kept(&both, "0.0.0.0:1"), both[..1]);
+        assert_eq!(kept(&both, "[::]:1"), both[..1]);
+        assert_eq!(kept(&both, "[::1]:1"), both[1..]);
+        assert_eq!(kept(&both[1..], "[::]:1"), both[1..]);
+    }
+}

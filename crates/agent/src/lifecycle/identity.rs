@@ -1,0 +1,117 @@
+//! The name and the address of an agent whose command line gives neither.
+
+use roundelay::Name;
+use roundelay_client::address::Address;
+use roundelay_program::{
+    Usage,
+    files::{Peer, Peers},
+};
+use std::{
+    fs, io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
+    process::Command,
+};
+use tokio::net::lookup_host;
+
+/// The number of machines whose addresses are resolved to find a route to them.
+const ROUTES_MAX: usize = 16;
+
+/// Returns the name of `--name`, or else the host name.
+pub(super) fn own_name(flag: Option<&str>) -> Result<Name, Usage> {
+    if let Some(name) = flag {
+        return Name::new(name).map_err(|error| Usage(format!("--name: {error}")));
+    }
+
+    let host = host_name()
+        .map_err(|error| Usage(format!("cannot read the host name: {error}; add --name NAME")))?;
+    name_of_host(host.trim())
+}
+
+/// Returns the line of the machine with this host name. The line may have it as its name or as its
+/// host, and either side may leave out the domain.
+pub(super) fn line_of_host<'a>(peers: &'a Peers, host: &str) -> Option<&'a Peer> {
+    let only = |matches: &dyn Fn(&Peer) -> bool| {
+        let mut lines = peers.list.iter().filter(|peer| matches(peer));
+        lines.next().filter(|_| lines.next().is_none())
+    };
+
+    only(&|peer| peer.name.as_str() == host)
+        .or_else(|| only(&|peer| is_same_host(peer.name.as_str(), host)))
+        .or_else(|| only(&|peer| is_same_host(&peer.address.host.to_string(), host)))
+}
+
+/// Returns the address of this machine on the route to the first of these machines that has one.
+pub(super) async fn ip_towards(machines: &[Address]) -> Option<IpAddr> {
+    for machine in machines.iter().take(ROUTES_MAX) {
+        let Ok(mut found) = lookup_host(machine.to_string()).await else { continue };
+        if let Some(ip) = found.find_map(source_ip) {
+            return Some(ip);
+        }
+    }
+    None
+}
+
+/// Returns the address from which this machine would reach `target`. Nothing is sent.
+pub(super) fn source_ip(target: SocketAddr) -> Option<IpAddr> {
+    let any: IpAddr =
+        if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect(target).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+fn host_name() -> io::Result<String> {
+    fs::read_to_string("/proc/sys/kernel/hostname").or_else(|_| {
+        let output = Command::new("uname").arg("-n").output()?;
+        String::from_utf8(output.stdout).map_err(io::Error::other)
+    })
+}
+
+/// A host name that is too long loses its domain.
+fn name_of_host(host: &str) -> Result<Name, Usage> {
+    Name::new(host).or_else(|_| Name::new(without_domain(host))).map_err(|error| {
+        Usage(format!("the host name {host:?} cannot name this agent: {error}; add --name NAME"))
+    })
+}
+
+fn is_same_host(one: &str, other: &str) -> bool {
+    [(one, other), (without_domain(one), other), (one, without_domain(other))]
+        .iter()
+        .any(|(one, other)| one.eq_ignore_ascii_case(other))
+}
+
+fn without_domain(host: &str) -> &str {
+    let is_ip = host.parse::<IpAddr>().is_ok();
+    host.split_once('.').filter(|_| !is_ip).map_or(host, |(first, _)| first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_name_becomes_a_name() {
+        let name = |host: &str| name_of_host(host).map(|name| name.to_string());
+
+        assert_eq!(name("web1.example.org"), Ok("web1.example.org".into()));
+        assert_eq!(name(&format!("web1.{}", "x".repeat(64))), Ok("web1".into()));
+        for host in ["", "my laptop"] {
+            assert!(name(host).unwrap_err().0.ends_with("; add --name NAME"), "{host}");
+        }
+    }
+
+    #[test]
+    fn host_name_selects_one_line() {
+        let text = "web1 10.0.0.1\nweb2.east 10.0.0.2\nweb2.west 10.0.0.3\ndb db7.example.org\n";
+        let peers = Peers::parse(text).unwrap();
+        let line = |host| line_of_host(&peers, host).map(|peer| peer.name.as_str());
+
+        assert_eq!(line("WEB1.example.org"), Some("web1"));
+        assert_eq!(line("web2.west"), Some("web2.west"));
+        assert_eq!(line("db7"), Some("db"));
+        for host in ["web2", "web2.north", "web", "10"] {
+            assert_eq!(line(host), None, "{host}");
+        }
+    }
+}
