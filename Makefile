@@ -33,7 +33,7 @@ with_modules = $(PYTHON) -c 'import $(1)' 2>/dev/null || \
 TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
-.PHONY: help test model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
+.PHONY: help test model ci fix fmt clippy doc deny proto demo fleet sim chaos fuzz upgrade released before instructions
 .PHONY: debug-program test-rust test-dashboard test-python lint-python test-packages
 .PHONY: test-slow-links program wheel deb image crates
 
@@ -68,10 +68,10 @@ model:                               ## all states of small groups, with their c
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
 	  $(SKIP:%=--skip %)
 
-# The simulator and the demo use the debug program, because a release build takes minutes.
+# The simulator, the demo and the fleet use the debug program, because a release build takes minutes.
 ci: fmt clippy doc deny lint-python before test instructions ## all checks of CI
 	$(MAKE) model SKIP='$(LONGEST)'
-	$(MAKE) sim demo ROUNDELAY='$(DEBUG_PROGRAM)'
+	$(MAKE) sim demo fleet ROUNDELAY='$(DEBUG_PROGRAM)'
 
 fix:                                 ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
@@ -104,6 +104,11 @@ proto:                               ## regenerates the protobuf code
 
 demo:                                ## runs and checks all three protocols in five real processes
 	$(ROUNDELAY) demo --for 10s --output json
+
+AGENTS ?= 30
+
+fleet:                               ## starts 30 agents (or AGENTS=N), and replaces all of them under load
+	$(ROUNDELAY) bench fleet --agents $(AGENTS)
 
 sim:                                 ## 10,000 simulated runs with faults, and a check that they are deterministic
 	$(ROUNDELAY) sim sweep --seeds 0..10000

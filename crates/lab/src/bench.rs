@@ -18,6 +18,7 @@ mod holds;
 mod lock;
 mod member;
 mod multicast;
+mod processes;
 mod progress;
 mod table;
 
@@ -41,6 +42,7 @@ pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitC
             Workload::Gossip(args) => gossip::run(args).await,
             Workload::Agent(args) => Box::pin(agent::run(args)).await,
             Workload::Holds(args) => Box::pin(holds::run(args)).await,
+            Workload::Fleet(args) => Box::pin(fleet::run(args)).await,
         }
     };
     tokio::select! {

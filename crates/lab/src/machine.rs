@@ -37,6 +37,21 @@ pub(crate) fn cpu_time_of(pid: u32) -> Option<Duration> {
     Some(TICK * ticks)
 }
 
+/// The processor time of the current threads of another process, on Linux. It is exact enough for an
+/// idle process, if the kernel has scheduler statistics.
+pub(crate) fn thread_time_of(pid: u32) -> Option<Duration> {
+    let nanos_of = |thread: fs::DirEntry| {
+        let statistics = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+        statistics.split_whitespace().next()?.parse::<u64>().ok()
+    };
+
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
+    match threads.flatten().filter_map(nanos_of).sum() {
+        0 => cpu_time_of(pid),
+        nanos => Some(Duration::from_nanos(nanos)),
+    }
+}
+
 /// Reads a field of `/proc/PID/status` in kB: `VmRSS` is the resident memory, `VmHWM` its peak.
 pub(crate) fn memory_kb(pid: impl std::fmt::Display, field: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

@@ -36,6 +36,8 @@ pub enum Workload {
     Agent(BenchAgent),
     /// Measure what the locks of many long commands cost the members
     Holds(BenchHolds),
+    /// Measure a fleet of agents, and replace all of them under load
+    Fleet(BenchFleet),
 }
 
 /// The nodes of a benchmark, and where they run.
@@ -347,6 +349,31 @@ pub struct BenchHolds {
     #[arg(long, value_name = "N", default_value_t = 15)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub seconds: u32,
+
+    #[command(flatten)]
+    pub report: ReportArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay bench fleet
+  roundelay bench fleet --agents 500 --assert 'start_s<60' --assert 'replace_s<10'
+
+The benchmark starts its own agents on this machine, all with the same command line and a group key. Each needs about \
+25 MB. It measures the start, a join, an idle observer, a job, ordered messages, and the replacement of a dead member.
+
+Then it replaces every agent by a new one, a tenth at a time, with SIGTERM and SIGKILL in turn. Meanwhile clients check \
+that a lock stays exclusive, that a job runs once per period, and that subscribers miss nothing.")]
+pub struct BenchFleet {
+    /// Number of agents that start together
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    #[arg(value_parser = clap::value_parser!(u16).range(10..=2000))]
+    pub agents: u16,
+
+    /// Keep the output of the agents in this directory, one file each
+    #[arg(long, value_name = "DIR")]
+    pub logs: Option<PathBuf>,
 
     #[command(flatten)]
     pub report: ReportArgs,

@@ -6,9 +6,8 @@ mod relock;
 use super::{
     Latency,
     cost::Cost,
-    fleet,
     member::{Benchmark, Member},
-    per,
+    per, processes,
     progress::Progress,
     result_of,
     table::{Table, number},
@@ -59,12 +58,14 @@ struct Figures {
 pub(super) async fn run(args: BenchLock) -> anyhow::Result<ExitCode> {
     let BenchLock { clients, warmup, duration, .. } = args;
     if args.relock {
-        return fleet::run(&Uncontended { warmup, duration }, &args.members, &args.report).await;
+        return processes::run(&Uncontended { warmup, duration }, &args.members, &args.report)
+            .await;
     }
     let hold = args.hold.unwrap_or_default();
     let too_long = "--hold: the benchmark would take such a long hold for a stalled node";
     ensure!(hold <= HOLD_MAX, Usage(format!("{too_long}; use {} s or less", HOLD_MAX.as_secs())));
-    fleet::run(&Contended { clients, hold, warmup, duration }, &args.members, &args.report).await
+    processes::run(&Contended { clients, hold, warmup, duration }, &args.members, &args.report)
+        .await
 }
 
 impl Benchmark for Contended {

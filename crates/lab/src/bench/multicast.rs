@@ -5,9 +5,9 @@ mod order;
 use super::{
     Latency,
     cost::Cost,
-    fleet, histogram,
+    histogram,
     member::{Benchmark, Member},
-    per, result_of,
+    per, processes, result_of,
     table::{Table, number},
 };
 use crate::{STOPPED, args::bench::BenchMulticast, json::Object, machine::now_ns, node_name};
@@ -46,7 +46,7 @@ struct Figures {
 }
 
 pub(super) async fn run(args: BenchMulticast) -> anyhow::Result<ExitCode> {
-    fleet::run(&TotalOrder::new(&args)?, &args.members, &args.report).await
+    processes::run(&TotalOrder::new(&args)?, &args.members, &args.report).await
 }
 
 impl TotalOrder {

@@ -5,7 +5,7 @@ use crate::{
     args::bench::{BenchGossip, Graph},
     bench::{
         cost::{Cost, Devices},
-        fleet::temporary_key,
+        processes::temporary_key,
         progress::Progress,
     },
     machine::{self, TempDir},
