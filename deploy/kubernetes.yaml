@@ -1,4 +1,5 @@
-# A group of three agents. Create its key first:
+# A group of three agents. For any other number, change "replicas" and --expect before the first start. Later, only
+# scale the set: the group keeps up to seven members, and further agents observe. Create the key first:
 #   roundelay key generate && kubectl create secret generic roundelay --from-file=group.key
 #   kubectl apply -f kubernetes.yaml
 # Containers in the same pod reach the agent at 127.0.0.1:7464, so add your application's containers here.
@@ -59,19 +60,15 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
+          # Every pod runs the same command. The name of an agent is the host name, which is the name of its pod.
           args:
             - agent
-            - --name=$(POD_NAME)
             - --listen=0.0.0.0
             - --join=dns:roundelay
             - --expect=3 # the number of replicas when the group is created; later ones join it
             - --drain=1h
             - --group-key=/etc/roundelay/group.key
             - --data-dir=/var/lib/roundelay/data
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: {fieldPath: metadata.name}
           ports:
             - {name: agent, containerPort: 7464}
           # No agent returns to a pod that is being deleted, so the agent waits for all of its commands.
