@@ -107,7 +107,8 @@ impl Conversation {
         let sender = sanitize(&sender);
         if position <= self.last {
             let Some(known) = self.message(position) else { return };
-            if (known.time, &known.sender, &known.text) == (time, &sender, &text) {
+            // The sender may differ: an earlier version names the member that an observer has used.
+            if (known.time, &known.text) == (time, &text) {
                 return;
             }
             self.switch_group();

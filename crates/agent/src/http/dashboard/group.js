@@ -128,7 +128,8 @@ export class Group {
 
   #delivered(member, message, now) {
     let known = this.positions.get(message.position);
-    if (known && (known.sender !== message.sender || known.time !== message.time)) {
+    // The sender may differ: an earlier version names the member that an observer has used.
+    if (known && ["time", "sequence", "text"].some((key) => known[key] !== message[key])) {
       // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];
