@@ -25,6 +25,7 @@ use feed::Source;
 use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay::Topic;
+use roundelay_client::api::v1;
 use roundelay_program::Shutdown;
 use serde::Deserialize;
 use serde_json::json;
@@ -220,7 +221,9 @@ struct SendRequest {
 }
 
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    let send = front.messages.send(request.text.into());
+    let send = front
+        .messages
+        .send(v1::SendRequest { payload: request.text.into(), machine: String::new() });
     sent(&front, async { send.await.map_err(|error| error.message().to_owned()) }).await
 }
 

@@ -146,7 +146,7 @@ async fn end_locks(state: &AgentState, changes_group: bool, deliveries: &mut Del
         tokio::select! {
             are_released = &mut ending => return are_released,
             Some(delivered) = deliveries.next() => {
-                state.note_delivered(delivered);
+                state.note_delivered(delivered, deliveries.origin());
             }
         }
     }
@@ -255,7 +255,8 @@ impl Program for Daemon<'_> {
     async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
         match step {
             Step::Delivered(delivered) => {
-                if let Some(after) = self.state.note_delivered(delivered) {
+                if let Some(after) = self.state.note_delivered(delivered, self.deliveries.origin())
+                {
                     self.context.output.report(Report::Loss { after }).await;
                 }
             }

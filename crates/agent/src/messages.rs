@@ -11,7 +11,7 @@ use crate::group::{GroupState, stray::StrayGate};
 use bytes::Bytes;
 use futures_util::TryFutureExt as _;
 use payloads::Payloads;
-use roundelay::{Node, NodeId, PublishError, Reach, SendError, Topic};
+use roundelay::{Name, Node, NodeId, PublishError, Reach, SendError, Topic};
 use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
 use std::{
@@ -93,13 +93,20 @@ impl Messages {
         Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
     }
 
-    /// Hands an ordered message to the node. The returned future waits for its position.
+    /// Hands an ordered message to the node, for a client of the agent `sender`. The returned future
+    /// waits for its position.
     async fn enqueue(
         self: &Arc<Self>,
         payload: Bytes,
+        sender: &Name,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
+        let mut multicast = self.node.multicast();
+        if sender != self.node.name() {
+            multicast = multicast.on_behalf_of(sender.clone());
+        }
+
         let payload = self.ordered_payloads.detach(payload);
-        let receipt = match self.send_counted(self.node.multicast().enqueue(payload)).await {
+        let receipt = match self.send_counted(multicast.enqueue(payload)).await {
             // The message has not reached the node, so an observer may send it through another member.
             Err(SendError::Stopped) => return Err(SendError::Leaving),
             receipt => receipt?,

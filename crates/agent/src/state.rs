@@ -22,7 +22,7 @@ use crate::{
     status::{StatusSource, examine::Examiner},
 };
 use bytes::Bytes;
-use roundelay::{Delivered, Guest, Node, PublishError, Rumors, SendError, Topic, View};
+use roundelay::{Delivered, Guest, Name, Node, PublishError, Rumors, SendError, Topic, View};
 use roundelay_program::Shutdown;
 use std::{fmt, sync::Arc};
 use tokio::sync::mpsc;
@@ -164,8 +164,9 @@ impl AgentState {
         self.group.note_view(view);
     }
 
-    /// Stores a delivery for clients. If messages may be lost, returns the position before them.
-    pub fn note_delivered(&self, delivered: Delivered) -> Option<u64> {
+    /// Stores a delivery for clients. `origin` is the observer that has sent it through a member. If
+    /// messages may be lost, returns the position before them.
+    pub fn note_delivered(&self, delivered: Delivered, origin: Option<&Name>) -> Option<u64> {
         let Calls { log, node, .. } = &*self.calls;
         // A promoted agent may catch up with a new group, although it has observed the former one.
         if log.group().is_some()
@@ -174,7 +175,7 @@ impl AgentState {
             log.enter_group(GroupOfLog::of_plan(&plan));
         }
 
-        log.add(delivered)
+        log.add(delivered, origin)
     }
 
     /// Tells all clients to stop their work. Returns whether all locks were released in time.

@@ -6,7 +6,7 @@
 use super::payloads::Payloads;
 use futures_util::{Stream, stream};
 use roundelay::{
-    Delivered, Delivery, Node,
+    Delivered, Delivery, Name, Node,
     core::{bootstrap::GroupId, roles::Plan, view::EPOCH_VIEWS},
 };
 use roundelay_client::api::{
@@ -80,8 +80,9 @@ struct Stored {
 
 #[derive(Clone)]
 enum Entry {
-    /// A message from the node. The name of its sender is looked up when a client reads it.
-    Message(Delivery),
+    /// A message from the node, and the observer that has sent it, if any. The name of a member is
+    /// looked up when a client reads it.
+    Message(Delivery, Option<Name>),
     /// A gap, or a message that an observer received from a member.
     Api(Kind),
 }
@@ -111,7 +112,7 @@ impl Entry {
     /// The first and the last position of the entry.
     fn positions(&self) -> (u64, u64) {
         match self {
-            Self::Message(delivery) => (delivery.position, delivery.position),
+            Self::Message(delivery, _) => (delivery.position, delivery.position),
             Self::Api(kind) => kind.positions(),
         }
     }
@@ -140,7 +141,7 @@ impl Entry {
     /// The payload, if the entry is a message.
     fn payload(&self) -> Option<&[u8]> {
         match self {
-            Self::Message(Delivery { payload, .. })
+            Self::Message(Delivery { payload, .. }, _)
             | Self::Api(Kind::Message(v1::Message { payload, .. })) => Some(payload),
             Self::Api(_) => None,
         }
@@ -233,7 +234,7 @@ impl MessageLog {
     }
 
     /// Adds the next delivery. If messages may be lost, returns the position before them.
-    pub(crate) fn add(&self, delivered: Delivered) -> Option<u64> {
+    pub(crate) fn add(&self, delivered: Delivered, origin: Option<&Name>) -> Option<u64> {
         if let Delivered::View(installed) = &delivered {
             if installed.view.number == 1 && self.last() > 0 {
                 self.start_over();
@@ -243,7 +244,9 @@ impl MessageLog {
 
         let after = self.last();
         match delivered {
-            Delivered::Message(delivery) => _ = self.push(Entry::Message(delivery)),
+            Delivered::Message(delivery) => {
+                _ = self.push(Entry::Message(delivery, origin.cloned()))
+            }
             Delivered::Missed { from, to } => {
                 self.push(Entry::Api(Kind::Missed(v1::Missed { from, to })));
             }
@@ -317,10 +320,10 @@ impl MessageLog {
 
         let next = Cursor { generation, position: last + 1 };
         let kind = match entry {
-            Entry::Message(delivery) => Kind::Message(v1::Message {
+            Entry::Message(delivery, origin) => Kind::Message(v1::Message {
                 position: delivery.position,
                 time: delivery.time,
-                sender: name(&delivery),
+                sender: origin.map_or_else(|| name(&delivery), |origin| origin.to_string()),
                 sequence: delivery.sequence,
                 payload: delivery.payload,
             }),
@@ -414,11 +417,11 @@ mod tests {
     fn burst_is_kept_for_a_connected_reader() {
         let log = MessageLog::default();
         let bookmark = log.bookmark(5);
-        (1..20_000).for_each(|position| _ = log.add(message(position)));
+        (1..20_000).for_each(|position| _ = log.add(message(position), None));
         assert_eq!(log.stored().entries[0].positions(), (5, 5));
 
         drop(bookmark);
-        log.add(message(20_000));
+        log.add(message(20_000), None);
         assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
     }
 
@@ -430,22 +433,22 @@ mod tests {
             read.map(|(kind, next)| (kind, next.position))
         };
 
-        log.add(message(1));
-        log.add(Delivered::Missed { from: 2, to: 4 });
-        log.add(message(5));
+        log.add(message(1), None);
+        log.add(Delivered::Missed { from: 2, to: 4 }, None);
+        log.add(message(5), None);
         assert!(matches!(read(1).await, Some((Kind::Message(_), 2))));
         assert_eq!(read(3).await, Some((Kind::Missed(v1::Missed { from: 3, to: 4 }), 5)));
         assert!(matches!(read(5).await, Some((Kind::Message(_), 6))));
 
         for position in 6..=ENTRIES_MAX as u64 + 10 {
-            log.add(message(position));
+            log.add(message(position), None);
         }
         assert_eq!(read(2).await, Some((Kind::Missed(v1::Missed { from: 2, to: 10 }), 11)));
 
         let next = log.last() + 1;
         let (waited, ()) = tokio::join!(read(next), async {
             tokio::task::yield_now().await;
-            log.add(message(next));
+            log.add(message(next), None);
         });
         assert!(matches!(waited, Some((Kind::Message(_), _))));
 
@@ -467,8 +470,8 @@ mod tests {
         (1..=3).for_each(|position| _ = log.add_relayed(relayed(position)));
 
         // The node catches up from an earlier position, and overtakes the member.
-        log.add(Delivered::Missed { from: 1, to: 2 });
-        (3..=4).for_each(|position| _ = log.add(message(position)));
+        log.add(Delivered::Missed { from: 1, to: 2 }, None);
+        (3..=4).for_each(|position| _ = log.add(message(position), None));
         log.add_relayed(relayed(4));
         assert_eq!(log.add_relayed(Kind::Loss(v1::Loss { after: 2, to: 4 })), None);
         log.add_relayed(Kind::Missed(v1::Missed { from: 3, to: 6 }));
@@ -494,14 +497,14 @@ mod tests {
     #[tokio::test]
     async fn new_group_ends_old_readers() {
         let log = MessageLog::default();
-        log.add(message(1));
+        log.add(message(1), None);
         let cursor = log.cursor(2);
 
         let (read, ()) = tokio::join!(log.read(cursor, |_| "a".into()), async {
             tokio::task::yield_now().await;
             log.start_over();
-            log.add(message(1));
-            log.add(message(2));
+            log.add(message(1), None);
+            log.add(message(2), None);
         });
         assert!(read.is_none() && log.is_stale(cursor));
         assert_eq!(log.next(), None, "the agent has not joined yet");

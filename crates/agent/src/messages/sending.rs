@@ -9,8 +9,8 @@ use crate::group::{
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
-use roundelay::SendError;
-use roundelay_client::api::{unknown, v1};
+use roundelay::{Name, SendError};
+use roundelay_client::api::{invalid, unknown, v1};
 use std::{
     collections::VecDeque,
     sync::{
@@ -33,15 +33,19 @@ pub(super) type Positions = mpsc::Sender<Result<u64, Status>>;
 pub(super) struct Pipe<S> {
     messages: Arc<Messages>,
     batches: S,
+    /// The agent whose client sends the messages. The first batch decides it.
+    sender: Name,
+    has_begun: bool,
     /// The messages that neither the node nor a member has accepted.
     unsent: VecDeque<Bytes>,
     /// The result of the call, once no message follows the unsent ones.
     end: Option<Result<(), Status>>,
 }
 
-impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
+impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
     pub(super) fn new(messages: Arc<Messages>, batches: S) -> Self {
-        Self { messages, batches, unsent: VecDeque::new(), end: None }
+        let sender = messages.node.name().clone();
+        Self { messages, batches, sender, has_begun: false, unsent: VecDeque::new(), end: None }
     }
 
     /// Sends all messages. An error applies to those without a position.
@@ -64,12 +68,25 @@ impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
     async fn fill(&mut self) -> bool {
         while self.unsent.is_empty() && self.end.is_none() {
             match self.batches.next().await {
-                Some(Ok(payloads)) => self.unsent = payloads.into(),
+                Some(Ok(batch)) => self.end = self.accept(batch).err().map(Err),
                 Some(Err(error)) => self.end = Some(Err(error)),
                 None => self.end = Some(Ok(())),
             }
         }
         !self.unsent.is_empty()
+    }
+
+    /// Makes the messages of a batch the unsent ones.
+    fn accept(&mut self, batch: v1::SendBatch) -> Result<(), Status> {
+        let sender = self.messages.sender(&batch.machine)?;
+        if self.has_begun && sender != self.sender {
+            return Err(invalid("all batches of a call must name the same machine"));
+        }
+
+        self.sender = sender;
+        self.has_begun = true;
+        self.unsent = batch.payloads.into();
+        Ok(())
     }
 
     /// Passes messages to the own node until it observes, and waits for their results. Refused ones are unsent again.
@@ -82,7 +99,7 @@ impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
             let receipts = receipts;
             while self.fill().await {
                 let Ok(place) = receipts.reserve().await else { return };
-                match messages.enqueue(self.unsent[0].clone()).await {
+                match messages.enqueue(self.unsent[0].clone(), &self.sender).await {
                     Ok(receipt) => place.send((self.unsent.pop_front(), receipt)),
                     Err(error) => {
                         self.unsent.clear();
@@ -136,7 +153,7 @@ impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
         let is_taken = Arc::new(AtomicBool::new(false));
 
         let taken = Arc::clone(&is_taken);
-        let batch = stream::iter([v1::SendBatch { payloads }])
+        let batch = stream::iter([v1::SendBatch { payloads, machine: self.sender.to_string() }])
             .inspect(move |_| taken.store(true, Ordering::Release));
 
         let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
@@ -176,7 +193,10 @@ impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
         positions: &Positions,
     ) -> Result<(), Status> {
         for _ in 0..count {
-            let request = v1::SendRequest { payload: self.unsent[0].clone() };
+            let request = v1::SendRequest {
+                payload: self.unsent[0].clone(),
+                machine: self.sender.to_string(),
+            };
             let sent = member.messages.clone().send(request).await.map_err(relay_error)?;
 
             self.unsent.pop_front();
@@ -200,20 +220,31 @@ impl<S: Stream<Item = Result<Vec<Bytes>, Status>> + Unpin> Pipe<S> {
 
 impl Messages {
     /// Sends an ordered message. Returns its position.
-    pub(crate) async fn send(self: &Arc<Self>, payload: Bytes) -> Result<u64, Status> {
+    pub(crate) async fn send(self: &Arc<Self>, request: v1::SendRequest) -> Result<u64, Status> {
+        let v1::SendRequest { payload, machine } = request;
+        let sender = self.sender(&machine)?;
         self.stray().pass().await?;
 
         if !self.node.observes() {
-            match self.enqueue(payload.clone()).await.map_err(send_error)?.await {
+            match self.enqueue(payload.clone(), &sender).await.map_err(send_error)?.await {
                 Err(SendError::Leaving) if self.node.observes() => {}
                 sent => return sent.map_err(send_error),
             }
         }
 
         let (positions, mut answers) = mpsc::channel(1);
-        let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(vec![payload])]));
+        let batch = v1::SendBatch { payloads: vec![payload], machine };
+        let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(batch)]));
         Box::pin(pipe.run(&positions)).await?;
         answers.try_recv().map_err(unknown)?
+    }
+
+    /// The agent whose client sends a message: the observer that the call names, or else this one.
+    fn sender(&self, machine: &str) -> Result<Name, Status> {
+        if machine.is_empty() {
+            return Ok(self.node.name().clone());
+        }
+        Name::new(machine).map_err(|error| invalid(format!("invalid machine: {error}")))
     }
 
     /// Waits for the own node, or for a member with a majority. A message would be stuck at any other member.

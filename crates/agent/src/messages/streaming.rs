@@ -42,7 +42,7 @@ pub(crate) fn send(
     let gate = Arc::clone(&messages);
     let batches = batches.map_err(unreadable).and_then(move |batch| {
         let gate = Arc::clone(&gate);
-        async move { gate.stray().pass().await.map(|()| batch.payloads) }
+        async move { gate.stray().pass().await.map(|()| batch) }
     });
 
     let pipe = Pipe::new(messages, batches.boxed());

@@ -355,7 +355,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
-        let position = self.calls.messages.send(request.into_inner().payload).await?;
+        let position = self.calls.messages.send(request.into_inner()).await?;
         Ok(Response::new(v1::SendResponse { position }))
     }
 

@@ -190,7 +190,8 @@ impl Session {
         let mut calls = self.agent.calls.clone();
         while let Some(text) = texts.recv().await {
             *is_sending = true;
-            let sent = match calls.send(v1::SendRequest { payload: text.into() }).await {
+            let request = v1::SendRequest { payload: text.into(), machine: String::new() };
+            let sent = match calls.send(request).await {
                 Ok(answer) => Ok(answer.into_inner().position),
                 Err(status) if status.metadata().contains_key(OUTCOME) => {
                     Err(status.message().into())

@@ -102,7 +102,8 @@ impl Sender<'_> {
     async fn send_one(&self, payload: Bytes) -> anyhow::Result<()> {
         let mut calls = self.agent.calls.clone();
         let Some(topic) = &self.topic else {
-            let sent = self.answer(calls.send(v1::SendRequest { payload })).await?.into_inner();
+            let request = v1::SendRequest { payload, machine: String::new() };
+            let sent = self.answer(calls.send(request)).await?.into_inner();
             self.output.report(Answer::Sent { position: sent.position }).await;
             return Ok(());
         };
@@ -149,8 +150,11 @@ impl Sender<'_> {
                 call.map(|call| call.into_inner().map_ok(|it| it.sequences).boxed())
             }
             None => {
-                let call =
-                    calls.send_stream(batches.map(|payloads| v1::SendBatch { payloads })).await;
+                let call = calls
+                    .send_stream(
+                        batches.map(|payloads| v1::SendBatch { payloads, machine: String::new() }),
+                    )
+                    .await;
                 call.map(|call| call.into_inner().map_ok(|it| it.positions).boxed())
             }
         };

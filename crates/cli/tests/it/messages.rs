@@ -4,6 +4,7 @@ mod content;
 mod handlers;
 mod members;
 mod resume;
+mod senders;
 mod streams;
 
 use crate::harness::{Group, Process, wait_until};

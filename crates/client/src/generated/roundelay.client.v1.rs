@@ -884,6 +884,9 @@ pub struct Gap {
 pub struct SendRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub payload: ::prost::bytes::Bytes,
+    /// Set by an observer to its own name, which readers get as the sender.
+    #[prost(string, tag = "2")]
+    pub machine: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendResponse {
@@ -896,6 +899,9 @@ pub struct SendBatch {
     /// Contents of the messages: at most 16 MiB each, and 64 MiB together.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub payloads: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// As in SendRequest. It must be the same in all batches of a call.
+    #[prost(string, tag = "2")]
+    pub machine: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SentBatch {
@@ -936,10 +942,11 @@ pub struct Message {
     /// Lamport time of the message.
     #[prost(uint64, tag = "2")]
     pub time: u64,
-    /// Name of the member that sent it.
+    /// Name of the agent through which it was sent. Beside version 0.1.1 or earlier, the message of an observer may name
+    /// the member that has passed it on.
     #[prost(string, tag = "3")]
     pub sender: ::prost::alloc::string::String,
-    /// Number of the message, counted per sender.
+    /// Number of the message, counted per member. The message of an observer has a number of the member that passed it on.
     #[prost(uint64, tag = "4")]
     pub sequence: u64,
     #[prost(bytes = "bytes", tag = "5")]

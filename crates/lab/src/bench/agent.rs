@@ -45,7 +45,7 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
     let mut reader = agents[agents.len() - 1].1.clone();
     let load = Load { count, size };
     // The first message of a new group is delayed, so it is not measured.
-    let single = v1::SendRequest { payload: load.payload(0) };
+    let single = v1::SendRequest { payload: load.payload(0), machine: String::new() };
     in_time("the first message", writer.send(single.clone())).await??;
 
     let send_rate = send(&mut writer, &mut reader, load).await.context("ordered messages")?;
@@ -121,7 +121,9 @@ async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::R
     });
     let started = Instant::now();
     let arrived = watch::Sender::new(0);
-    let batches = load.batches(arrived.subscribe()).map(|payloads| v1::SendBatch { payloads });
+    let batches = load
+        .batches(arrived.subscribe())
+        .map(|payloads| v1::SendBatch { payloads, machine: String::new() });
     let answers = writer.send_stream(batches).await?.into_inner();
     load.verify(answers.map(|it| Ok(it?.positions)), arrivals, &arrived).await?;
     Ok(per(load.count, started.elapsed().as_secs_f64()))

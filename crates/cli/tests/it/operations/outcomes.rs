@@ -15,7 +15,8 @@ const OUTCOME: &str = "roundelay-outcome";
 async fn unconfirmed_message_has_unknown_outcome() {
     let mut group = Group::joined(2, "");
     let mut calls = connect(group.ports[1]).await;
-    let send = |text: &str| v1::SendRequest { payload: text.to_owned().into() };
+    let send =
+        |text: &str| v1::SendRequest { payload: text.to_owned().into(), machine: String::new() };
     let sent = calls.send(send("done")).await.unwrap();
     assert_eq!(sent.into_inner().position, 1);
 
