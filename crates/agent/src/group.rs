@@ -1,5 +1,6 @@
 //! Tracks whether the agent has a quorum, and until when unknown clients may still hold locks.
 
+pub(crate) mod membership;
 pub(crate) mod observer;
 pub(crate) mod route;
 pub(crate) mod stray;

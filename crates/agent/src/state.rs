@@ -19,7 +19,7 @@ use crate::{
         router::{Services, Stage},
         service::Calls,
     },
-    status::{StatusSource, examine::Examiner},
+    status::{StatusSource, examine::Examiner, roster::Roster},
 };
 use bytes::Bytes;
 use roundelay::{Delivered, Guest, Name, Node, PublishError, Rumors, SendError, Topic, View};
@@ -77,16 +77,17 @@ impl AgentState {
             holds: holds.clone(),
         };
 
+        let listed = options.listed.iter().map(|peer| peer.name.id()).collect();
         let status = Arc::new(StatusSource {
             node: node.clone(),
-            listed: options.listed.iter().map(|peer| peer.name.id()).collect(),
+            roster: Roster::new(node.clone(), listed),
             group: group.clone(),
             drain: drain.clone(),
             holds: holds.clone(),
             log: log.clone(),
             shutdown: shutdown.clone(),
         });
-        let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone(), &options));
+        let feed = Arc::new(Source::new(node.clone(), log.clone(), status.clone(), &options));
         let examiner = Examiner {
             node: node.clone(),
             group: group.clone(),
@@ -128,7 +129,11 @@ impl AgentState {
         let filling = tokio::spawn(async move { calls.rumors.fill().await });
         let calls = self.calls.clone();
         let upkeep = tokio::spawn(async move {
-            tokio::join!(calls.sessions.renewer.run(), calls.drain.exit_when_done());
+            tokio::join!(
+                calls.sessions.renewer.run(),
+                calls.drain.exit_when_done(),
+                calls.status.roster.run()
+            );
         });
 
         self.calls.left.requested().await;
@@ -162,6 +167,7 @@ impl AgentState {
     /// Notes that a view has begun.
     pub fn note_view(&self, view: &View) {
         self.group.note_view(view);
+        self.calls.status.roster.note_view();
     }
 
     /// Stores a delivery for clients. `origin` is the observer that has sent it through a member. If

@@ -1,13 +1,16 @@
 //! The state of this agent and of the nodes that it knows, for clients and for probes.
 
+mod absences;
 pub(crate) mod examine;
+pub(crate) mod roster;
 
 use crate::{
-    group::{GroupState, missing_nodes, observer::holds_status},
+    group::{GroupState, observer::holds_status},
     locks::{drain::Drain, holds::MemberHolds},
     messages::message_log::MessageLog,
 };
-use roundelay::{MemberState, Node, NodeId, PeerState, Standing, Time, core::node};
+use roster::Roster;
+use roundelay::{Node, NodeId, Standing, Time, core::node};
 use roundelay_client::{api::v1, boot};
 use roundelay_program::Shutdown;
 use roundelay_program::output::OtherGroup;
@@ -22,8 +25,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Reads the state of the agent and of its group.
 pub(crate) struct StatusSource {
     pub(crate) node: Node,
-    /// The members that a file lists.
-    pub(crate) listed: Vec<NodeId>,
+    pub(crate) roster: Roster,
     pub(crate) group: Arc<GroupState>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
@@ -34,53 +36,7 @@ pub(crate) struct StatusSource {
 impl StatusSource {
     /// All nodes that this agent knows.
     pub(crate) async fn members(&self) -> v1::MembersResponse {
-        let node = &self.node;
-        let status = node.brief_status().await;
-        let view = node.view();
-
-        let mut known: BTreeMap<NodeId, PeerState> = BTreeMap::new();
-        if view.is_none() {
-            // Before the group exists, the agent waits for the members in the file.
-            known.extend(self.listed.iter().map(|id| (*id, PeerState::Down)));
-        }
-        let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
-        known.extend(status.peers);
-        for member in view.iter().flat_map(|view| view.members.iter()) {
-            known.entry(member.id).or_insert(PeerState::Down);
-        }
-        known.insert(node.name().id(), PeerState::Up);
-
-        let mut addresses = BTreeMap::new();
-        for member in node.members().await.into_iter().chain(node.former_members().await) {
-            let id = member.name.id();
-            // This agent has links to few observers, so their state comes from gossip. That state
-            // is stale while the agent has no link at all.
-            match member.state {
-                _ if member.in_group => {}
-                MemberState::Alive if is_connected => _ = known.insert(id, PeerState::Up),
-                MemberState::Alive => _ = known.insert(id, PeerState::Suspect),
-                MemberState::Dead => _ = known.insert(id, PeerState::Down),
-                MemberState::Left => {
-                    _ = known.entry(id).and_modify(|state| *state = PeerState::Left);
-                }
-            }
-            addresses.insert(id, (member.address, !member.in_group));
-        }
-
-        let mut members: Vec<v1::Member> = known
-            .into_iter()
-            .map(|(id, state)| {
-                let (address, observer) = addresses.remove(&id).unwrap_or_default();
-                let member = view.as_ref().is_some_and(|view| view.position(id).is_some());
-                let name = node.name_of(id);
-                let state = to_api(state).into();
-                v1::Member { name, member, state, address, observer }
-            })
-            .collect();
-        members.sort_by(|a, b| a.name.cmp(&b.name));
-
-        let view = view.map_or(0, |view| view.number);
-        v1::MembersResponse { view, members }
+        self.roster.list().await
     }
 
     /// The state of this agent.
@@ -89,7 +45,7 @@ impl StatusSource {
         let member = self.group.route.standby().refreshed().await;
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
-        let missing = missing(node, &status);
+        let missing = self.missing(&status);
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
@@ -114,6 +70,9 @@ impl StatusSource {
             joins_other: self.group.stray.other_group(),
             strays: self.group.stray.callers(),
             holds: Some(self.holds.status().await),
+            observer: node.observes(),
+            promotion: self.roster.own_promotion().await.into(),
+            size: node.plan().and_then(|plan| plan.size).unwrap_or(0) as u32,
         };
 
         // An observer reports the state of the group as its member sees it.
@@ -139,9 +98,10 @@ impl StatusSource {
     /// The view number, and whether there is a quorum. An observer reports those of its member.
     pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
         if let Some(upstream) = self.group.route.upstream() {
+            let last_known = || (self.roster.voters().map_or(0, |voters| voters.view), false);
             return upstream
                 .current()
-                .map_or((0, false), |member| (member.status.view, member.status.quorum));
+                .map_or_else(last_known, |member| (member.status.view, member.status.quorum));
         }
 
         let quorum = status.change.as_ref().is_some_and(|change| change.quorum);
@@ -205,6 +165,23 @@ impl StatusSource {
         let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
         Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
     }
+
+    /// The nodes that the group lacks, sorted by name.
+    fn missing(&self, status: &node::Status) -> Vec<v1::MissingMember> {
+        let node = &self.node;
+        let members = self.roster.voters().map(|voters| voters.ids).unwrap_or_default();
+        let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
+        let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
+
+        let missing = self.roster.missing(status).into_iter().map(|id| v1::MissingMember {
+            name: self.roster.name_of(id),
+            member: members.contains(&id),
+            silent_ms: silent(id),
+        });
+        let mut missing: Vec<v1::MissingMember> = missing.collect();
+        missing.sort_by(|a, b| a.name.cmp(&b.name));
+        missing
+    }
 }
 
 /// The members that an agent without a view waits for.
@@ -222,30 +199,4 @@ fn order_wait(node: &Node, (id, since): (NodeId, Time)) -> Option<v1::OrderWait>
     let waited = node.now().since(since);
     let wait = v1::OrderWait { member: node.name_of(id), waited_ms: waited.as_millis() as u64 };
     (waited >= ORDER_WAIT_MIN).then_some(wait)
-}
-
-/// The members that do not respond, sorted by name.
-fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
-    let view = node.view();
-    let ids = missing_nodes(status, view.as_ref());
-    let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
-    let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
-
-    let missing = ids.into_iter().map(|id| v1::MissingMember {
-        name: node.name_of(id),
-        member: view.as_ref().is_some_and(|view| view.position(id).is_some()),
-        silent_ms: silent(id),
-    });
-    let mut missing: Vec<v1::MissingMember> = missing.collect();
-    missing.sort_by(|a, b| a.name.cmp(&b.name));
-    missing
-}
-
-fn to_api(state: PeerState) -> v1::member::State {
-    match state {
-        PeerState::Up => v1::member::State::Up,
-        PeerState::Suspect => v1::member::State::Suspect,
-        PeerState::Down => v1::member::State::Down,
-        PeerState::Left => v1::member::State::Left,
-    }
 }

@@ -4,6 +4,7 @@ mod admin;
 pub(crate) mod calls;
 mod deadline;
 mod doctor;
+mod forget;
 mod front;
 mod guarded;
 mod holds;
@@ -12,6 +13,7 @@ mod lock;
 mod lock_request;
 mod outgoing;
 mod reporter;
+mod resize;
 mod texts;
 mod unlock;
 
@@ -33,14 +35,15 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Subscribe(args) => incoming::subscribe(args).await,
         Client::Deliveries(args) => incoming::deliveries(args).await,
         Client::Members(args) if args.handle.exec.is_some() => incoming::members(args).await,
-        Client::Members(args) => admin::members(args.display).await,
+        Client::Members(args) => admin::members(args).await,
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,
         Client::Jobs(args) => admin::jobs(args).await,
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => admin::force(args).await,
         Client::Join(args) => admin::join(args).await,
-        Client::Forget(args) => admin::forget(args).await,
-        Client::Doctor(args) => calls::with_agent(&args, None, doctor::check_all).await,
+        Client::Resize(args) => resize::run(args).await,
+        Client::Forget(args) => forget::run(args).await,
+        Client::Doctor(args) => doctor::run(args).await,
     }
 }

@@ -5,18 +5,22 @@ mod group;
 mod holds;
 mod jobs;
 mod locks;
+mod members;
+mod size;
 
 pub(crate) use classic::{
     ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued, RingStatus, RumorStatus, circle,
 };
-pub(crate) use group::{AgentStatus, MemberLine, Role};
+pub(crate) use group::AgentStatus;
 pub(crate) use holds::{HoldLine, HoldsLine, UnlockReport, unlock_command};
 pub(crate) use jobs::JobLine;
 pub(crate) use locks::{LockLine, LockReport};
+pub(crate) use members::{Detail, MemberLine, MemberList, Promotion, Role};
+pub(crate) use size::{MEMBERS_ADVISED_MAX, SizeLine};
 
 use crate::config::Setting;
 use roundelay_client::api::v1;
-use roundelay_program::output::{Printable, align, escape};
+use roundelay_program::output::{Printable, align, escape, grouped};
 use serde::{Serialize, Serializer};
 
 /// The message after a recovery without quorum.
@@ -25,6 +29,8 @@ pub(crate) const RECOVERED: &str = "the group continues without the nodes that y
 
 /// The most items of a list that are shown.
 const LIST_MAX: usize = 100;
+/// The most names of agents in a sentence.
+const NAMES_MAX: usize = 8;
 
 /// The result of a command that uses an agent, or shows its settings.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -47,7 +53,9 @@ pub(crate) enum Answer {
     /// Answers `jobs`.
     Jobs { jobs: Vec<JobLine> },
     /// Answers `members`.
-    Members { view: u64, members: Vec<MemberLine> },
+    Members(MemberList),
+    /// Answers `resize`.
+    Size(SizeLine),
     /// Answers `status` of an agent.
     #[serde(rename = "status")]
     AgentStatus(Box<AgentStatus>),
@@ -83,6 +91,9 @@ pub(crate) struct Finding {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) of: String,
     pub(crate) ok: bool,
+    /// Whether the group works, but could be safer or faster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) warning: bool,
     /// The observation, with a remedy if there is a problem.
     pub(crate) text: String,
 }
@@ -101,6 +112,13 @@ pub(crate) enum Check {
     Disk,
     /// Reported only if commands get no holds.
     Holds,
+    /// Whether the group has too few or too many members. This and the next ones are reported only if they apply.
+    Size,
+    /// Whether observers lack the storage of the members.
+    Storage,
+    Zones,
+    /// Dead agents that the group does not miss.
+    Fleet,
 }
 
 /// How many nodes have received a rumor.
@@ -140,7 +158,8 @@ impl Printable for Answer {
             Self::Holds(holds) => holds.describe(),
             Self::HoldsRemain { count, locks } => holds::describe_remaining(*count, locks),
             Self::Jobs { jobs } => jobs::table(jobs),
-            Self::Members { view, members } => group::describe_members(*view, members),
+            Self::Members(list) => list.describe(),
+            Self::Size(size) => size.describe(),
             Self::AgentStatus(status) => group::agent_status(status),
             Self::Checked(finding) => describe_finding(finding),
             Self::Settings { file, settings } => describe_settings(file.as_deref(), settings),
@@ -169,8 +188,23 @@ pub(crate) fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
+/// Lists the first names, and counts the others. The result is not escaped.
+pub(crate) fn first_names(names: &[impl AsRef<str>]) -> String {
+    let first: Vec<&str> = names.iter().take(NAMES_MAX).map(AsRef::as_ref).collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
+    }
+}
+
+/// A number with a noun that has a regular plural.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{} {noun}{plural}", grouped(count as u64))
+}
+
 fn describe_finding(finding: &Finding) -> String {
-    let Finding { check, of, ok, text } = finding;
+    let Finding { check, of, ok, warning, text } = finding;
     let subject = match check {
         Check::Group | Check::Member => escape(of),
         Check::Versions => "versions".into(),
@@ -178,8 +212,18 @@ fn describe_finding(finding: &Finding) -> String {
         Check::Certificate => "certificate".into(),
         Check::Disk => "disk".into(),
         Check::Holds => "holds".into(),
+        Check::Size => "size".into(),
+        Check::Storage => "storage".into(),
+        Check::Zones => "zones".into(),
+        Check::Fleet => "fleet".into(),
     };
-    format!("{}  {subject}: {}", if *ok { "ok   " } else { "WRONG" }, escape(text))
+    let verdict = match (ok, warning) {
+        (false, _) => "WRONG",
+        (true, true) => "warn ",
+        (true, false) => "ok   ",
+    };
+
+    format!("{verdict}  {subject}: {}", escape(text))
 }
 
 fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {

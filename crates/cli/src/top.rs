@@ -32,10 +32,9 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
 }
 
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
-    let Snapshot { status, members, locks, .. } = Snapshot::take(agent).await?;
-    let view = status.view.unwrap_or_default();
+    let Snapshot { status, list, locks, .. } = Snapshot::take(agent).await?;
     output.report(Answer::AgentStatus(Box::new(status))).await;
-    output.report(Answer::Members { view, members }).await;
+    output.report(Answer::Members(list)).await;
     output.report(Answer::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
     Ok(())
 }

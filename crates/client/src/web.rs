@@ -25,6 +25,10 @@ pub struct Introduction {
     pub version: String,
     /// The number of its view, or 0 outside a group.
     pub view: u64,
+    /// Whether it can reach a majority of the members.
+    pub quorum: bool,
+    /// Whether it says that it is an observer. Earlier versions do not.
+    pub observes: bool,
     /// The peers that it is connected to.
     pub connected: Vec<String>,
     /// The time of the answer by its clock.
@@ -57,6 +61,8 @@ fn parse(text: &str) -> Option<Introduction> {
         name: label(agent, "node")?,
         version: label(agent, "version")?,
         view,
+        quorum: samples("roundelay_quorum 1").next().is_some(),
+        observes: samples("roundelay_observer 1").next().is_some(),
         connected: links.filter_map(|link| label(link, "peer")).collect(),
         time,
         drains: samples("roundelay_draining 1").next().is_some(),

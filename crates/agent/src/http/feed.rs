@@ -3,11 +3,13 @@
 //! A feed polls the node ten times a second and reports what is new. It shows only a sample of a
 //! flood of messages, so its cost does not depend on the load.
 
-use super::dashboard::update::{Delivered, Happened, LOCKS_MAX, Rumor, State, Story, Update, text};
+use super::dashboard::update::{
+    Delivered, Happened, LOCKS_MAX, Roles, Rumor, State, Story, Update, text,
+};
 use crate::{
-    group::GroupState,
     messages::message_log::{Cursor, MessageLog},
     options::Options,
+    status::StatusSource,
 };
 use futures_util::{FutureExt, Stream, stream};
 use roundelay::{Event, Events, Node, Rumors, holds::Listed};
@@ -34,7 +36,7 @@ const ITEMS_MAX: usize = 100;
 pub(crate) struct Source {
     pub(crate) node: Node,
     log: Arc<MessageLog>,
-    group: Arc<GroupState>,
+    status: Arc<StatusSource>,
     /// The members that a file lists.
     pub(crate) listed: Vec<Peer>,
     /// A story that the page shows beside the group. The demo has one.
@@ -46,12 +48,12 @@ impl Source {
     pub(crate) fn new(
         node: Node,
         log: Arc<MessageLog>,
-        group: Arc<GroupState>,
+        status: Arc<StatusSource>,
         options: &Options,
     ) -> Self {
         let listed = options.listed.clone();
         let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
-        Self { node, log, group, listed, story: watch::Sender::default(), watchers }
+        Self { node, log, status, listed, story: watch::Sender::default(), watchers }
     }
 
     /// Admits a watcher until it drops the permit. None if there are too many.
@@ -178,13 +180,17 @@ impl Feed {
     async fn state(&self) -> State {
         let node = &self.source.node;
         let view = node.view();
-        let mut state = State::new(node.status().await, view.as_ref(), |id| node.name_of(*id));
+        let status = node.status().await;
+        let roles = Roles::of(&self.source.status, &status);
+
+        let mut state = State::new(status, view.as_ref(), |id| node.name_of(*id));
+        state.note_roles(roles);
 
         for Listed { hold, .. } in node.known_holds(Bound::Unbounded, LOCKS_MAX).await {
             state.note_hold(&hold);
         }
 
-        if let Some((_, until)) = self.source.group.leases_end() {
+        if let Some((_, until)) = self.source.status.group.leases_end() {
             state.note_leases(until);
         }
         state.listen = node.listen_addr().to_string();

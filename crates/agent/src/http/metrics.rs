@@ -21,6 +21,7 @@ use prometheus_client::{
 use roundelay::{
     LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::node::Status,
 };
+use roundelay_client::api::v1::{Promotion, member::State};
 use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
@@ -49,6 +50,7 @@ impl Metrics {
         let registry = &mut Registry::with_prefix("roundelay");
 
         self.group(registry, &status);
+        self.fleet(registry).await;
         self.lock(registry, &status);
         self.holds(registry).await;
         jobs::register(registry, &self.node.jobs().await);
@@ -68,23 +70,76 @@ impl Metrics {
 
     fn group(&self, registry: &mut Registry, status: &Status) {
         let (view, quorum) = self.status.view(status);
-        let members = self.node.view().map_or(0, |view| view.members.len());
+        let voters = self.status.roster.voters();
+        let members = voters.as_ref().map_or(0, |voters| voters.ids.len());
 
         agent(registry, self.node.name(), view);
         gauge(registry, "members", "Members in the current view", members);
         let help = "1 if the agent can reach a majority of the members, else 0";
         gauge(registry, "quorum", help, quorum);
+        gauge(
+            registry,
+            "observer",
+            "1 while the agent is an observer, else 0",
+            self.node.observes(),
+        );
         let help = "1 while the agent waits for commands to end before it leaves, else 0";
         gauge(registry, "draining", help, self.drain.is_active());
 
+        // A peer that has left properly or was replaced is not missing, nor is one to which an observer needs no link.
+        let missing = self.status.roster.missing(status);
+        let is_outside = voters.is_none() && !self.node.observes();
+        let is_shown = |(peer, state): &&(NodeId, PeerState)| match state {
+            PeerState::Up | PeerState::Suspect => true,
+            PeerState::Down => is_outside || missing.contains(peer),
+            PeerState::Left => false,
+        };
+
         let links = Labeled::<Gauge>::default();
-        // A peer that has left properly is not missing.
-        for (peer, state) in status.peers.iter().filter(|(_, state)| *state != PeerState::Left) {
+        for (peer, state) in status.peers.iter().filter(is_shown) {
             links.get_or_create(&self.label(*peer)).set(i64::from(*state == PeerState::Up));
         }
         registry.register("link_up", "1 if this peer is connected and responds, else 0", links);
 
         gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
+    }
+
+    /// Only members count the fleet, so that the cost of all scrapes together grows linearly with it.
+    async fn fleet(&self, registry: &mut Registry) {
+        if self.node.view().is_none() {
+            return;
+        }
+
+        let list = self.status.roster.list().await;
+        let running = || list.members.iter().filter(|node| node.state() == State::Up);
+        let members = list.members.iter().filter(|node| node.member).count();
+        let spare = running().filter(|node| node.member).count().saturating_sub(members / 2 + 1);
+        let promotable = running().filter(|node| node.promotion() == Promotion::Possible).count();
+
+        let help = "Members that may still fail without stopping the group";
+        gauge(registry, "members_spare", help, spare);
+        gauge(
+            registry,
+            "observers",
+            "Running observers",
+            running().filter(|node| node.observer).count(),
+        );
+        gauge(
+            registry,
+            "observers_promotable",
+            "Running observers that can become members",
+            promotable,
+        );
+
+        let Some(size) = list.size else { return };
+        gauge(
+            registry,
+            "group_size",
+            "Members that the group keeps, or 0 if it has no size",
+            size.size,
+        );
+        let help = "Members that the group should have with the agents that are running";
+        gauge(registry, "members_wanted", help, size.wanted);
     }
 
     fn lock(&self, registry: &mut Registry, status: &Status) {
@@ -107,10 +162,10 @@ impl Metrics {
         gauge(registry, "lock_waiters", "Clients of this member that wait for a lock", waiters);
     }
 
-    /// An agent outside of its group does not know the number.
+    /// An agent outside of its group does not know the number, nor does an observer without a member.
     async fn holds(&self, registry: &mut Registry) {
         let status = self.status.agent().await;
-        if status.view > 0 {
+        if status.view > 0 && !(status.observer && status.through.is_empty()) {
             gauge(
                 registry,
                 "holds",

@@ -2,7 +2,7 @@
 
 use crate::{
     group::{
-        GroupState,
+        GroupState, membership,
         observer::ANSWER_TIMEOUT,
         route::{Effect, Route},
     },
@@ -380,6 +380,10 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {
+        if self.calls.node.observes() && self.calls.node.view().is_none() {
+            return Err(membership::force_elsewhere(&self.calls.status).await);
+        }
+
         let v1::ForceRequest { dead, anyway } = request.into_inner();
         let dead: Result<Vec<_>, _> = dead.iter().map(|name| Name::new(name)).collect();
         let dead = dead.map_err(invalid)?;
@@ -410,6 +414,25 @@ impl v1::agent_server::Agent for Service {
             }
         };
         let relayed = |mut member: Client, request| async move { member.forget(request).await };
+        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+    }
+
+    async fn forget_dead(
+        &self,
+        request: Request<v1::ForgetDeadRequest>,
+    ) -> Reply<v1::ForgetDeadResponse> {
+        let own = |_| membership::forget_dead(&self.calls.node, &self.calls.status.roster);
+        let relayed =
+            |mut member: Client, request| async move { member.forget_dead(request).await };
+        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+    }
+
+    async fn resize(&self, request: Request<v1::ResizeRequest>) -> Reply<v1::ResizeResponse> {
+        let own = |request: v1::ResizeRequest| async move {
+            self.calls.group.stray.pass().await?;
+            membership::resize(&self.calls.node, request.size).await
+        };
+        let relayed = |mut member: Client, request| async move { member.resize(request).await };
         self.route().call(Effect::Change, request.into_inner(), own, relayed).await
     }
 

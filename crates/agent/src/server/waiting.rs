@@ -132,7 +132,7 @@ impl Waiting {
             address: self.listen.to_string(),
             ..<_>::default()
         };
-        v1::MembersResponse { view: 0, members: vec![own] }
+        v1::MembersResponse { view: 0, members: vec![own], size: None }
     }
 
     async fn examine(&self) -> v1::ExamineResponse {

@@ -6,7 +6,10 @@ pub(crate) use locks::{Holds, Lock, Switch, Unlock};
 
 use super::receive::{Handle, Receive};
 use clap::{Args, Subcommand};
-use roundelay::{LockName, Topic};
+use roundelay::{
+    LockName, Topic,
+    core::{roles::SIZE_MIN, view::MEMBERS_MAX},
+};
 use roundelay_client::{
     api::{lock_name, topic},
     connection::Agent,
@@ -15,10 +18,11 @@ use roundelay_program::args::{Keys, OutputArgs, duration, time};
 use std::{path::PathBuf, time::Duration};
 
 const DOCTOR: &str = "\
-It checks that the local agent is in its group, that it and every other member can reach each other, \
-and their versions, clocks, certificate and disk. Each problem comes with a remedy.
+It checks that the local agent is in its group, that it and every member can reach each other, that the group has \
+enough members, and their versions, clocks, certificate and disk. Each problem comes with a remedy. It says how many \
+members may still fail, and contacts no observers.
 
-Exit codes: 0 no problems; 1 problems found; 3 no agent.
+Exit codes: 0 no problems, or only warnings; 1 problems found; 3 no agent.
 
 Examples:
   roundelay doctor
@@ -27,9 +31,13 @@ Examples:
 const MEMBERS: &str = "\
 Examples:
   roundelay members
+  roundelay members --all
   roundelay members --watch
   roundelay members --output json | jq -r '.members[].name'
   roundelay members --watch --exec ./update-proxy.sh
+
+In a fleet of more than 20 agents, the observers are counted instead of listed. JSON output always has all of them. \
+Dead agents leave the list after an hour, unless the group is short of members.
 
 The program of --exec runs once for each known node, and then whenever one comes or goes. It finds the node in \
 $ROUNDELAY_MEMBER and $ROUNDELAY_MEMBER_ADDRESS, and up, down or left in $ROUNDELAY_MEMBER_STATE.";
@@ -71,7 +79,7 @@ pub(crate) enum Client {
     Locks(Locks),
     /// List the jobs of `lock --every` with their last runs
     Jobs(Jobs),
-    /// List the members of the group and whether they respond
+    /// List the members and observers of the group, and whether they respond
     #[command(after_help = MEMBERS)]
     Members(Members),
     /// Show the state of the local agent
@@ -79,7 +87,7 @@ pub(crate) enum Client {
     Status(WatchArgs),
     /// Check members, clocks, certificate and disk, and suggest fixes
     #[command(after_help = DOCTOR)]
-    Doctor(AgentArgs),
+    Doctor(Doctor),
     /// Publish a message on a topic to every machine, in no particular order
     Publish(Publish),
     /// Print messages published on a topic as they arrive
@@ -96,7 +104,9 @@ pub(crate) enum Client {
     Join(Call),
     /// Show whether locks outlive their agents, or turn that off before a downgrade
     Holds(Holds),
-    /// Remove a dead member from the member list
+    /// Show or change the number of members that the group keeps
+    Resize(Resize),
+    /// Remove dead agents from the member list
     Forget(Forget),
     /// Make the local agent leave its group and exit
     Leave(Leave),
@@ -243,11 +253,25 @@ pub(crate) struct Subscribe {
 #[derive(Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
 pub(crate) struct Members {
+    /// List every agent, also in a large fleet
+    #[arg(long)]
+    pub(crate) all: bool,
+
     #[command(flatten)]
     pub(crate) display: WatchArgs,
 
     #[command(flatten)]
     pub(crate) handle: Handle,
+}
+
+#[derive(Args)]
+pub(crate) struct Doctor {
+    /// Print a line for every agent that was checked or is dead, also in a large fleet
+    #[arg(long)]
+    pub(crate) all: bool,
+
+    #[command(flatten)]
+    pub(crate) client: AgentArgs,
 }
 
 /// The flags of `status`, which `members`, `locks` and `jobs` share.
@@ -322,7 +346,7 @@ pub(crate) struct Deliveries {
 Use this only if the --dead members are switched off for good. If they still run somewhere, there will \
 be two groups, and both grant the same locks.
 
-All other members must be running. They continue as a new group, in which recent messages may be \
+Run it on a member; `roundelay doctor` on any machine names one. All other members must be running. They continue as a new group, in which recent messages may be \
 missing. A --dead member that returns later can join with an empty data directory.
 
 Example:
@@ -342,20 +366,58 @@ pub(crate) struct Force {
 }
 
 #[derive(Args)]
+#[command(override_usage = "roundelay forget [OPTIONS] <NAME>...")]
 #[command(after_help = "\
-Example:
-  roundelay forget web3
+Examples:
+  roundelay forget web3 web4
+  roundelay forget --dead
 
 The group already works without a dead member. Forgetting it removes it from `members`, `doctor` and \
 alerts on every agent. If it comes back, it joins again as usual. To remove an agent that still runs, \
-use `roundelay leave` on its machine.")]
+use `roundelay leave` on its machine.
+
+Agents no longer dial a forgotten machine, so do not forget machines that a network fault has only cut off. A fleet \
+needs no `forget`: dead agents leave the reports after an hour, unless the group is short of members.")]
 pub(crate) struct Forget {
-    /// Name of the dead member
-    #[arg(value_name = "NAME")]
-    pub(crate) member: String,
+    /// Names of the dead agents
+    #[arg(value_name = "NAME", required_unless_present = "dead")]
+    pub(crate) names: Vec<String>,
+
+    /// Forget all dead agents, in place of NAME
+    #[arg(long, conflicts_with = "names")]
+    pub(crate) dead: bool,
 
     #[command(flatten)]
     pub(crate) call: Call,
+}
+
+#[derive(Args)]
+#[command(after_help = "\
+Examples:
+  roundelay resize      show the size
+  roundelay resize 5    keep five members; all other agents observe
+
+A new group keeps seven members, of which three may fail at once. Run the command once, on any agent. Observers \
+become members, or members become observers, without a restart and without disturbing their commands.
+
+A group that an earlier version has created has no size until you set one: every agent becomes a member, up to 64.")]
+pub(crate) struct Resize {
+    /// Number of members, from 3 to 64; an odd number is best [default: show the size]
+    #[arg(value_name = "N", value_parser = size, allow_negative_numbers = true)]
+    pub(crate) size: Option<u32>,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
+}
+
+/// Parses the argument of `resize`.
+fn size(text: &str) -> Result<u32, String> {
+    let size = text.parse().ok().filter(|size| (SIZE_MIN..=MEMBERS_MAX).contains(size));
+    size.map(|size: usize| size as u32).ok_or_else(|| {
+        format!(
+            "use a number of members from {SIZE_MIN} to {MEMBERS_MAX}; all other agents observe"
+        )
+    })
 }
 
 /// Parses the argument of `publish --wait`. 0 stands for all nodes.

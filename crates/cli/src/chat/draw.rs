@@ -69,7 +69,7 @@ mod tests {
             conversation::tests::message,
             link::{State, Update},
         },
-        report::{MemberLine, Role},
+        report::MemberLine,
         screen,
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
@@ -108,7 +108,7 @@ mod tests {
     }
 
     fn member((name, state): (&str, PeerState)) -> MemberLine {
-        MemberLine { name: name.into(), address: None, role: Role::Member, state }
+        MemberLine::member(name, state)
     }
 
     fn state(quorum: bool, states: [PeerState; 3]) -> Update {

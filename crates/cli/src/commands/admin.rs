@@ -6,10 +6,10 @@ use super::{
     holds::status_with_holds,
 };
 use crate::{
-    args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
+    args::client::{Call, Force, Jobs, Leave, Locks, Members, WatchArgs},
     exit,
     failure::TimedOut,
-    report::{AgentStatus, Answer, JobLine, LockLine, MemberLine, RECOVERED},
+    report::{AgentStatus, Answer, Detail, JobLine, LockLine, MemberList, RECOVERED},
 };
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
@@ -20,7 +20,12 @@ use roundelay_client::{
 };
 use roundelay_program::output::{Output, Report};
 use rustix::process::Signal;
-use std::{collections::BTreeSet, process::ExitCode, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io::{self, IsTerminal as _},
+    process::ExitCode,
+    time::Duration,
+};
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
@@ -32,10 +37,15 @@ pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
     .await
 }
 
-pub(super) async fn members(display: WatchArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn members(Members { all, display, .. }: Members) -> anyhow::Result<ExitCode> {
+    let detail = match (all, io::stdout().is_terminal()) {
+        (true, _) => Detail::All,
+        (false, true) => Detail::Screen,
+        (false, false) => Detail::Problems,
+    };
+
     show(&display, async |agent| {
-        let v1::MembersResponse { view, members } = calls::members(agent).await?;
-        Ok(Answer::Members { view, members: members.into_iter().map(MemberLine::from).collect() })
+        Ok(Answer::Members(MemberList::new(calls::members(agent).await?, detail)))
     })
     .await
 }
@@ -151,16 +161,6 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
         })?;
 
         output.note(format!("{node} has joined the group (view {view}), and has set its former data aside")).await;
-        Ok(())
-    })
-    .await
-}
-
-pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
-        let request = v1::ForgetRequest { member: member.clone() };
-        response(agent, agent.calls.clone().forget(request).await)?;
-        output.note(format!("{member} is removed from the member list")).await;
         Ok(())
     })
     .await

@@ -1,24 +1,33 @@
 //! `roundelay doctor`: finds problems and says how to solve them.
 
 mod certificate;
+mod fleet;
+mod majority;
+mod probe;
 
-use super::calls::{self, response};
+use super::calls::{self, response, with_agent};
 use crate::{
+    args::client::Doctor,
     failure::without_codes,
-    report::{AgentStatus, Answer, Check, Finding, HoldsLine, shell_word},
+    report::{
+        AgentStatus, Answer, Check, Finding, HoldsLine, Role, counted, first_names, shell_word,
+    },
 };
 use certificate::certificate;
 use futures_util::future::join_all;
-use roundelay_client::{api::v1, connection::Agent, web};
-use roundelay_program::output::{DrainLine, Output, grouped};
+use probe::{Probe, probe};
+use roundelay_client::{api::v1, connection::Agent};
+use roundelay_program::output::{Output, grouped};
 use std::{
     process::ExitCode,
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, SystemTime},
 };
 use tokio::time::timeout;
 
-/// The time limit for the answer of another member.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most nodes outside the view that are probed.
+const OUTSIDERS_MAX: usize = 64;
+/// The most lines about healthy nodes, and the most about problems, without `--all`.
+const LINES_MAX: usize = 7;
 /// The time limit for the agent's test of its disk.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(30);
 /// With a larger difference between clocks, logs are hard to compare, and certificates may become
@@ -32,38 +41,50 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 /// The result of a check: a description of the healthy state, or of the problem and its remedy.
 type Verdict = Result<String, String>;
 
-/// Runs all checks and prints the results.
-pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(Doctor { all, client }: Doctor) -> anyhow::Result<ExitCode> {
+    with_agent(&client, None, async |agent, output: &Output| {
+        let findings = check_all(agent, output.is_human() && !all).await?;
+        let is_healthy = findings.iter().all(|finding| finding.ok);
+
+        for finding in findings {
+            output.report(Answer::Checked(finding)).await;
+        }
+        Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    })
+    .await
+}
+
+/// Runs all checks. A brief result fits a screen, whatever the number of agents.
+async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>> {
     let status = calls::status(agent).await?;
-    let members = calls::members(agent).await?.members;
+    let list = calls::members(agent).await?;
     let examined =
         timeout(EXAMINE_TIMEOUT, agent.calls.clone().examine(v1::ExamineRequest {})).await;
     let examined = response(agent, examined.map_err(|_| agent.silent())?)?;
-
     let failed = examined.failed_links;
-    let dead_observers: Vec<Finding> = members.iter().filter_map(dead_observer).collect();
-    // Observers are not probed: there may be many, and no other node depends on them.
-    let others = members.into_iter().filter(|it| it.name != status.node && !it.observer);
-    // A member that has left is not missing.
-    let others = others.filter(|other| other.member || other.state() != v1::member::State::Left);
-    let probes = join_all(others.map(async |it| (probe(&it, &status.node).await, it))).await;
+
+    let (probed, unprobed) = choose(&list.members, &status.node);
+    let probes = probed.into_iter().map(async |it| (probe(it, &status.node).await, it));
+    let probes = join_all(probes).await;
     let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
 
     let shown = AgentStatus::from(status.clone());
-    let group = shown.stray_problem().map_or_else(|| group(&status, &failed, &answers), Err);
-    let mut findings = vec![finding(Check::Group, &status.node, group)];
-    findings.extend(shown.strays.iter().map(|stray| {
-        finding(Check::Member, stray.name.as_ref().unwrap_or(&stray.address), Err(stray.calls()))
-    }));
-    // A stray is refused at its join addresses, which the first finding explains.
-    let unnamed = failed.iter().filter(|link| link.peer.is_empty() && shown.joins_other.is_none());
-    findings.extend(unnamed.map(|link| {
-        let text =
-            format!("{} cannot join a group through this address: {}", status.node, link.reason);
-        finding(Check::Member, &link.address, Err(text))
-    }));
-    findings.extend(probes.iter().map(|(probe, it)| reachability(it, probe, &status, &failed)));
-    findings.extend(dead_observers);
+    let evidence = majority::Evidence {
+        status: &shown,
+        nodes: &list.members,
+        failed: &failed,
+        answers: &answers,
+    };
+    let mut findings = vec![finding(Check::Group, &status.node, evidence.verdict())];
+    findings.extend(other_groups(&shown, &failed));
+
+    let mut nodes: Vec<Finding> =
+        probes.iter().map(|(probe, it)| reachability(it, probe, &shown, &failed)).collect();
+    nodes.extend(unprobed.into_iter().map(outsider));
+    nodes.extend(list.members.iter().filter_map(dead_observer));
+    findings.extend(if is_brief { condense(nodes) } else { nodes });
+    findings.extend(fleet::check(&list));
+
     let certificate = certificate(examined.certificate.as_ref(), SystemTime::now());
     findings.extend([
         finding(Check::Versions, "", versions(&status, &answers)),
@@ -73,118 +94,82 @@ pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<
     ]);
     let holds = shown.holds.as_ref().and_then(HoldsLine::problem);
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
+    Ok(findings)
+}
 
-    let is_healthy = findings.iter().all(|finding| finding.ok);
-    for finding in findings {
-        output.report(Answer::Checked(finding)).await;
+/// Returns the nodes to probe, and the nodes outside the view that are too many for that.
+fn choose<'a>(nodes: &'a [v1::Member], own: &str) -> (Vec<&'a v1::Member>, Vec<&'a v1::Member>) {
+    // No other node depends on an observer, and a node that has left or was replaced is not missing.
+    let is_expected = |node: &&v1::Member| {
+        node.member
+            || !(node.observer || node.dispensable || node.state() == v1::member::State::Left)
+    };
+
+    let mut outsiders = 0;
+    nodes.iter().filter(|node| node.name != own).filter(is_expected).partition(|node| {
+        outsiders += usize::from(!node.member);
+        node.member || outsiders <= OUTSIDERS_MAX
+    })
+}
+
+/// Replaces long runs of findings about nodes by one line each.
+fn condense(mut findings: Vec<Finding>) -> Vec<Finding> {
+    let healthy = findings.iter().filter(|finding| finding.ok).count();
+    if healthy > LINES_MAX {
+        findings.retain(|finding| !finding.ok);
     }
-    Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+
+    let mut problems = 0;
+    let is_hidden = |finding: &mut Finding| {
+        problems += usize::from(!finding.ok);
+        !finding.ok && problems > LINES_MAX
+    };
+    let hidden: Vec<String> = findings.extract_if(.., is_hidden).map(|it| it.of).collect();
+
+    if healthy > LINES_MAX {
+        findings
+            .insert(0, finding(Check::Member, &counted(healthy, "member"), Ok("reachable".into())));
+    }
+    if !hidden.is_empty() {
+        let text = format!("{}; `roundelay doctor --all` explains each", first_names(&hidden));
+        findings.push(finding(Check::Member, &counted(hidden.len(), "further agent"), Err(text)));
+    }
+    findings
 }
 
 fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
     let ok = verdict.is_ok();
     let text = verdict.unwrap_or_else(without_codes);
-    Finding { check, of: of.to_owned(), ok, text }
+    Finding { check, of: of.to_owned(), ok, warning: false, text }
 }
 
-fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Probe]) -> Verdict {
-    // Declaring a running member dead would divide the group.
-    let is_running = |name: &String| {
-        failed.iter().any(|link| link.peer == *name) || answers.iter().any(|it| it.name == *name)
-    };
-    let missing = status.missing.iter().filter(|it| it.member && !is_running(&it.name));
-    let missing: Vec<&str> = missing.map(|it| it.name.as_str()).collect();
-    if status.view == 0 && status.waiting_for.iter().any(is_running) {
-        let names = status.waiting_for.join(", ");
-        Err(format!("waiting for {names}; the lines below show why they are not connected"))
-    } else if status.view == 0 && status.waiting_for.is_empty() {
-        Err("not in a group; its log shows why".into())
-    } else if status.view == 0 {
-        let names = status.waiting_for.join(", ");
-        let dead = dead_flag(&status.waiting_for.join(","));
-        Err(format!(
-            "waiting for {names}; start them. Only if this agent was in a group before, and they are switched off \
-             for good: roundelay force {dead}"
-        ))
-    } else if !status.quorum {
-        let problem = "cannot reach a majority of the group; locks and messages wait until it can";
-        // `force` works only at a member, and only if none of the missing members runs.
-        let is_observer = !status.through.is_empty();
-        let is_cut_off = status.missing.iter().any(|it| it.member && is_running(&it.name));
-        if missing.is_empty() || is_observer || is_cut_off {
-            return Err(problem.into());
-        }
-        let names = missing.join(", ");
-        let dead = dead_flag(&missing.join(","));
-        Err(format!(
-            "{problem}. Start {names}. Only if they are switched off for good: roundelay force {dead}"
-        ))
-    } else if status.changing && !missing.is_empty() {
-        let names = missing.join(", ");
-        let dead = dead_flag(&missing.join(","));
-        Err(format!(
-            "locks and messages wait until the group has removed {names}. If this lasts, too many other members have \
-             restarted: start {names}. Only if they are switched off for good: roundelay force {dead}"
-        ))
-    } else if let Some(drain) = &status.draining {
-        Err(format!("{}; start the agent again when it has left", DrainLine::from(drain.clone())))
-    } else {
-        Ok(format!("in the group (view {}), with a majority", status.view))
-    }
-}
+/// Reports the strays that call this agent, and the join addresses that refuse it.
+fn other_groups(status: &AgentStatus, failed: &[v1::FailedLink]) -> Vec<Finding> {
+    let strays = status.strays.iter().map(|stray| {
+        finding(Check::Member, stray.name.as_ref().unwrap_or(&stray.address), Err(stray.calls()))
+    });
 
-/// The answer of a member.
-#[derive(Default)]
-struct Probe {
-    name: String,
-    took: Duration,
-    version: String,
-    /// Whether it is connected to the agent that `doctor` uses.
-    reaches_agent: bool,
-    in_group: bool,
-    drains: bool,
-    /// The minimum difference between its clock and the local one.
-    skew: Duration,
-}
-
-/// Asks a member for its status at the address that its peers use.
-async fn probe(member: &v1::Member, from: &str) -> Result<Probe, String> {
-    if member.address.is_empty() {
-        return Err("its address is unknown".into());
-    }
-    let started = Instant::now();
-    let clock = SystemTime::now();
-    let answer = timeout(PROBE_TIMEOUT, web::introduction(&member.address)).await;
-    let answer = answer.map_err(|_| format!("no answer within {PROBE_TIMEOUT:?}"))?;
-    let web::Introduction { name, version, view, connected, time, drains } =
-        answer.map_err(|error| error.to_string())?;
-    if name != member.name {
-        return Err(format!("another agent answers there: {name}"));
-    }
-    let took = started.elapsed();
-    let reaches_agent = connected.iter().any(|peer| peer == from);
-    let skew = skew(time, clock, took);
-    Ok(Probe { name, took, version, reaches_agent, in_group: view > 0, drains, skew })
-}
-
-/// The minimum difference between two clocks, given that the remote one was read at some time
-/// during the call.
-fn skew(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
-    let ahead = read.duration_since(asked + took).unwrap_or_default();
-    let behind = asked.duration_since(read).unwrap_or_default();
-    ahead.max(behind)
+    // A stray is refused at its join addresses, which the first finding explains.
+    let unnamed = failed.iter().filter(|link| link.peer.is_empty() && status.joins_other.is_none());
+    let refusals = unnamed.map(|link| {
+        let text =
+            format!("{} cannot join a group through this address: {}", status.node, link.reason);
+        finding(Check::Member, &link.address, Err(text))
+    });
+    strays.chain(refusals).collect()
 }
 
 fn reachability(
     member: &v1::Member,
     probe: &Result<Probe, String>,
-    status: &v1::StatusResponse,
+    status: &AgentStatus,
     failed: &[v1::FailedLink],
 ) -> Finding {
     let v1::Member { name, address, .. } = member;
     let from = &status.node;
     let failed = failed.iter().find(|link| link.peer == *name).map(|link| link.reason.as_str());
-    let is_gone = status.view > 0 && !member.member && member.state() != v1::member::State::Up;
+    let is_gone =
+        status.view.is_some() && !member.member && member.state() != v1::member::State::Up;
     let waits_for_others = !status.waiting_for.is_empty() && !status.waiting_for.contains(name);
     let found = match (probe, failed) {
         _ if is_gone => {
@@ -208,10 +193,10 @@ fn reachability(
             "draining: it leaves when its commands have ended; restart no other member until it is back".into(),
         ),
         // An observer has no links to most members.
-        (Ok(_), _) if !status.through.is_empty() => Ok(format!("reachable at {address}")),
+        (Ok(_), _) if status.role == Role::Observer => Ok(format!("reachable at {address}")),
         // A restarted agent that waits for other members cannot join before they are back.
         (Ok(probe), _) if probe.in_group && waits_for_others => Ok(format!("reachable at {address}")),
-        (Ok(probe), _) if status.view == 0 && probe.in_group => {
+        (Ok(probe), _) if status.view.is_none() && probe.in_group => {
             Err(format!("in a group without {from}; the log of {from} shows how it can join"))
         }
         (Ok(_), _) if member.state() != v1::member::State::Up => Err(format!(
@@ -232,9 +217,20 @@ fn reachability(
     finding(Check::Member, name, found)
 }
 
+/// Reports a node outside the view without a probe.
+fn outsider(node: &v1::Member) -> Finding {
+    let text = if node.state() == v1::member::State::Up {
+        "running, but not in the group; its log shows why".into()
+    } else {
+        let forget = forget_command(&node.name);
+        format!("not connected. Start it, or check the network. If it is not coming back: {forget}")
+    };
+    finding(Check::Member, &node.name, Err(text))
+}
+
 fn dead_observer(member: &v1::Member) -> Option<Finding> {
-    let v1::Member { name, address, observer, .. } = member;
-    (*observer && member.state() == v1::member::State::Down).then(|| {
+    let v1::Member { name, address, observer, dispensable, .. } = member;
+    (*observer && !dispensable && member.state() == v1::member::State::Down).then(|| {
         let forget = forget_command(name);
         let text = format!(
             "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
@@ -248,12 +244,6 @@ fn dead_observer(member: &v1::Member) -> Option<Finding> {
 fn forget_command(name: &str) -> String {
     let separator = if name.starts_with('-') { "-- " } else { "" };
     format!("roundelay forget {separator}{}", shell_word(name))
-}
-
-/// The flag of `roundelay force` for a list of names.
-fn dead_flag(names: &str) -> String {
-    let separator = if names.starts_with('-') { '=' } else { ' ' };
-    format!("--dead{separator}{}", shell_word(names))
 }
 
 fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {
@@ -304,17 +294,33 @@ fn disk(disk: Option<&v1::Disk>) -> Verdict {
 mod tests {
     use super::*;
 
-    fn at(seconds: u64) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+    #[test]
+    fn few_nodes_of_a_fleet_are_probed() {
+        let node = |index: usize| v1::Member {
+            name: format!("web{index}"),
+            member: index >= 493,
+            observer: index < 300,
+            ..<_>::default()
+        };
+        let nodes: Vec<v1::Member> = (0..500).map(node).collect();
+
+        let (probed, unprobed) = choose(&nodes, "web499");
+        assert_eq!(probed.iter().filter(|node| node.member).count(), 6);
+        assert_eq!((probed.len(), unprobed.len()), (6 + OUTSIDERS_MAX, 193 - OUTSIDERS_MAX));
     }
 
     #[test]
-    fn uncertain_clock_difference_is_ignored() {
-        let asked = at(1000);
-        let took = Duration::from_secs(2);
-        for (read, least) in [(995, 5), (1000, 0), (1002, 0), (1010, 8)] {
-            assert_eq!(skew(at(read), asked, took), Duration::from_secs(least), "{read}");
-        }
+    fn many_findings_are_condensed() {
+        let subjects = |healthy: usize, problems: usize| {
+            let verdict =
+                |index| if index < healthy { Ok(String::new()) } else { Err(String::new()) };
+            let about = |index: usize| finding(Check::Member, &index.to_string(), verdict(index));
+            let findings = condense((0..healthy + problems).map(about).collect());
+            findings.into_iter().map(|finding| finding.of).collect::<Vec<_>>().join(",")
+        };
+
+        assert_eq!(subjects(2, 1), "0,1,2");
+        assert_eq!(subjects(40, 100), "40 members,40,41,42,43,44,45,46,93 further agents");
     }
 
     #[test]

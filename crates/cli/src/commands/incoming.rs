@@ -48,7 +48,7 @@ pub(super) async fn deliveries(args: Deliveries) -> anyhow::Result<ExitCode> {
     Command::new(Source::Order(&args), &args.call, &args.receive).run().await
 }
 
-pub(super) async fn members(Members { display, handle }: Members) -> anyhow::Result<ExitCode> {
+pub(super) async fn members(Members { display, handle, .. }: Members) -> anyhow::Result<ExitCode> {
     let receive = Receive { handle, ..Receive::default() };
     Command::new(Source::Members, &display.call, &receive).run().await
 }

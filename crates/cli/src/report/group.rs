@@ -1,32 +1,9 @@
 //! The reports about an agent and its group.
 
-use super::{HoldsLine, names};
+use super::{HoldsLine, Promotion, Role, first_names};
 use roundelay_client::api::v1;
-use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, PeerState, escape, lasting};
+use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, escape, lasting};
 use serde::Serialize;
-use std::iter;
-
-/// A node that an agent knows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct MemberLine {
-    pub(crate) name: String,
-    /// The address that its peers dial, if that is known.
-    pub(crate) address: Option<String>,
-    pub(crate) role: Role,
-    pub(crate) state: PeerState,
-}
-
-/// The role of a node in a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
-    /// The node is in the view.
-    Member,
-    /// The node takes part in gossip, and uses a member for locks and ordered messages.
-    Observer,
-    /// The node is neither in the view nor an observer.
-    Outside,
-}
 
 /// The state of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -34,6 +11,13 @@ pub(crate) struct AgentStatus {
     pub(crate) node: String,
     pub(crate) listen: String,
     pub(crate) version: String,
+    pub(crate) role: Role,
+    /// Whether an observer can become a member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) promotion: Option<Promotion>,
+    /// The number of members that the group keeps, if it has a size.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) size: Option<u32>,
     /// The view number, or None outside a group.
     pub(crate) view: Option<u64>,
     /// Whether a majority is reachable.
@@ -88,25 +72,6 @@ impl AgentStatus {
     }
 }
 
-impl From<v1::Member> for MemberLine {
-    fn from(line: v1::Member) -> Self {
-        let state = match line.state() {
-            v1::member::State::Up => PeerState::Up,
-            v1::member::State::Suspect => PeerState::Suspect,
-            v1::member::State::Down | v1::member::State::Unspecified => PeerState::Down,
-            v1::member::State::Left => PeerState::Left,
-        };
-        let role = match (line.member, line.observer) {
-            (true, _) => Role::Member,
-            (false, true) => Role::Observer,
-            (false, false) => Role::Outside,
-        };
-
-        let address = Some(line.address).filter(|address| !address.is_empty());
-        Self { name: line.name, address, role, state }
-    }
-}
-
 impl From<v1::MissingMember> for MissingLine {
     fn from(v1::MissingMember { name, member, silent_ms }: v1::MissingMember) -> Self {
         Self { name, member, silent_ms }
@@ -117,7 +82,16 @@ impl From<v1::StatusResponse> for AgentStatus {
     fn from(status: v1::StatusResponse) -> Self {
         let wait =
             |wait: v1::OrderWait| WaitLine { member: wait.member, waited_ms: Some(wait.waited_ms) };
+        let role = match status.view {
+            _ if status.observer || !status.through.is_empty() => Role::Observer,
+            0 => Role::Outside,
+            _ => Role::Member,
+        };
+
         Self {
+            role,
+            promotion: Promotion::from_api(status.promotion()),
+            size: Some(status.size).filter(|size| *size > 0),
             node: status.node,
             listen: status.listen,
             version: status.version,
@@ -137,22 +111,6 @@ impl From<v1::StatusResponse> for AgentStatus {
     }
 }
 
-pub(super) fn describe_members(view: u64, members: &[MemberLine]) -> String {
-    let view = if view == 0 { "no view yet".into() } else { format!("view {view}") };
-    iter::once(view).chain(members.iter().map(describe_member)).collect::<Vec<_>>().join("\n")
-}
-
-fn describe_member(member: &MemberLine) -> String {
-    let MemberLine { name, address, role, state } = member;
-    let role = match role {
-        Role::Member => "member",
-        Role::Observer => "observer",
-        Role::Outside => "not a member",
-    };
-    let address = address.as_ref().map_or_else(String::new, |at| format!(", at {}", escape(at)));
-    format!("{} {}, {role}{address}", escape(name), state.describe())
-}
-
 pub(super) fn agent_status(status: &AgentStatus) -> String {
     let AgentStatus { view, position, waiting_for, .. } = status;
     let node = escape(&status.node);
@@ -161,12 +119,18 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
 
     let mut lines = vec![format!("{node} at {listen}, version {version}")];
     lines.push(match (view, &status.through) {
+        (Some(view), None) if status.role == Role::Observer => {
+            format!("observer without a member: view {view}, position {position}")
+        }
         (Some(view), None) => format!("member of the group: view {view}, position {position}"),
         (Some(view), Some(member)) => {
             format!("observer through {}: view {view}, position {position}", escape(member))
         }
         (None, _) => "not in a group at the moment".into(),
     });
+    if let (Some(promotion), Some(size)) = (status.promotion, status.size) {
+        lines.push(format!("the group keeps {size} members; this agent {}", promotion.describe()));
+    }
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(OtherGroup::calls));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
@@ -181,6 +145,9 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
             (true, false) => "the others are a majority and continue",
             (true, true) => {
                 "locks and messages wait until the group has removed them. If this lasts, run `roundelay doctor`"
+            }
+            (false, _) if status.role == Role::Observer => {
+                "locks and messages wait for a member with a majority. If this lasts, run `roundelay doctor`"
             }
             (false, _) => "there is no majority without them, so locks and messages wait",
         };
@@ -197,7 +164,10 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
     if !waiting_for.is_empty() {
-        lines.push(format!("the group starts once these have joined: {}", names(waiting_for)));
+        lines.push(format!(
+            "the group starts once these have joined: {}",
+            escape(&first_names(waiting_for))
+        ));
     }
     lines.join("\n")
 }

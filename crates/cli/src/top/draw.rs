@@ -2,7 +2,7 @@
 
 use super::snapshot::{Rates, Snapshot};
 use crate::{
-    report::{LockLine, Role},
+    report::{LockLine, MemberLine, Role},
     screen::{
         line::{self, fit},
         list, sanitize,
@@ -69,7 +69,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
 /// Divides the height between members and locks. If both lists are long, each gets half.
 fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
     // Includes the header and an empty line below the table.
-    let members = snapshot.members.len() + 2;
+    let members = snapshot.list.members.len() + 2;
     let locks = (snapshot.locks.len() + 1).min((all / 2).max(all.saturating_sub(members)));
     [members.min(all - locks), locks]
 }
@@ -126,9 +126,18 @@ fn title(snapshot: &Snapshot) -> String {
     format!("{node} at {listen} · {group}")
 }
 
-/// The members in ring order, each with the locks that it holds or held last.
+/// The nodes, each with the locks that it holds or held last.
 fn member_cells(snapshot: &Snapshot) -> impl ExactSizeIterator<Item = [Span<'static>; 5]> {
-    snapshot.members.iter().map(|line| {
+    // A screen shows few machines of a fleet, so members and failures come first.
+    let mut nodes: Vec<&MemberLine> = snapshot.list.members.iter().collect();
+    nodes.sort_by_key(|node| match (node.role, node.state) {
+        (Role::Member, _) => 0,
+        (_, PeerState::Down | PeerState::Suspect) => 1,
+        (_, PeerState::Up) => 2,
+        (_, PeerState::Left) => 3,
+    });
+
+    nodes.into_iter().map(|line| {
         let held = snapshot.locks.iter().filter(|lock| lock.at.as_ref() == Some(&line.name));
         let locks = list(held.map(|lock| &lock.lock));
         let state = match line.state {
@@ -176,7 +185,7 @@ fn rate(rate: Option<f64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::MemberLine;
+    use crate::report::{Detail, MemberList};
     use roundelay_client::api::v1;
     use std::time::{Duration, Instant};
 
@@ -186,12 +195,8 @@ mod tests {
         let status =
             v1::StatusResponse { node, listen, view: 3, quorum: true, position, ..<_>::default() };
         let known = [("web1", PeerState::Up), ("web2\u{1b}", PeerState::Suspect)];
-        let members = known.map(|(name, state)| MemberLine {
-            name: name.into(),
-            address: None,
-            role: Role::Member,
-            state,
-        });
+        let mut list = MemberList::new(v1::MembersResponse::default(), Detail::All);
+        list.members.extend(known.map(|(name, state)| MemberLine::member(name, state)));
         let lock = LockLine {
             at: Some("web1".into()),
             fence: Some(fence),
@@ -199,7 +204,7 @@ mod tests {
             wanted_by: vec!["web2".into()],
             ..v1::LockInfo { lock: "nightly".into(), ..<_>::default() }.into()
         };
-        Snapshot { at, status: status.into(), members: members.into(), locks: vec![lock] }
+        Snapshot { at, status: status.into(), list, locks: vec![lock] }
     }
 
     /// The words of each row.

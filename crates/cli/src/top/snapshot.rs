@@ -2,7 +2,7 @@
 
 use crate::{
     commands::calls,
-    report::{AgentStatus, LockLine, MemberLine},
+    report::{AgentStatus, Detail, LockLine, MemberList, Role},
 };
 use roundelay_client::{api::v1, connection::Agent};
 use std::{collections::BTreeMap, time::Instant};
@@ -14,7 +14,7 @@ const FENCE_SEQUENCE_BITS: u32 = 40;
 pub(super) struct Snapshot {
     pub(super) at: Instant,
     pub(super) status: AgentStatus,
-    pub(super) members: Vec<MemberLine>,
+    pub(super) list: MemberList,
     pub(super) locks: Vec<LockLine>,
 }
 
@@ -22,16 +22,16 @@ impl Snapshot {
     /// Requests the state from an agent.
     pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
         let status: AgentStatus = calls::status(agent).await?.into();
-        let members = calls::members(agent).await?.members;
+        let list = MemberList::new(calls::members(agent).await?, Detail::All);
+        let lacks_member = status.role == Role::Observer && status.through.is_none();
         let request = v1::LocksRequest::default();
         let locks = match calls::ask(agent, agent.calls.clone().locks(request)).await {
-            // The status shows that the agent is in no group, and so knows of no locks.
-            Err(_) if status.view.is_none() => Vec::new(),
+            // The status shows that the agent reaches no group, and so knows of no locks.
+            Err(_) if status.view.is_none() || lacks_member => Vec::new(),
             answer => answer?.locks,
         };
-        let members = members.into_iter().map(MemberLine::from).collect();
         let locks = locks.into_iter().map(LockLine::from).collect();
-        Ok(Self { at: Instant::now(), status, members, locks })
+        Ok(Self { at: Instant::now(), status, list, locks })
     }
 }
 

@@ -24,6 +24,7 @@ mod python;
 mod quick_start;
 mod ready;
 mod release;
+mod reports;
 mod rotation;
 mod settings;
 mod split;

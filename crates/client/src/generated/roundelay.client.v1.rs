@@ -482,6 +482,18 @@ pub struct MembersResponse {
     pub view: u64,
     #[prost(message, repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<Member>,
+    /// Not set outside a group, and by versions without roles.
+    #[prost(message, optional, tag = "3")]
+    pub size: ::core::option::Option<GroupSize>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupSize {
+    /// Number of members that the group keeps, or 0 if it has no size: every agent then becomes a member, up to 64.
+    #[prost(uint32, tag = "1")]
+    pub size: u32,
+    /// Number of members that the group should have with the agents that are running.
+    #[prost(uint32, tag = "2")]
+    pub wanted: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -495,9 +507,21 @@ pub struct Member {
     /// Address for other nodes, "host:port", or empty if this agent does not know it.
     #[prost(string, tag = "4")]
     pub address: ::prost::alloc::string::String,
-    /// Whether it is an observer: it takes part in gossip only, and never becomes a member.
+    /// Whether it is an observer: it takes part in gossip, and uses a member for locks and ordered messages.
     #[prost(bool, tag = "5")]
     pub observer: bool,
+    #[prost(enumeration = "Promotion", tag = "6")]
+    pub promotion: i32,
+    /// Failure domain of a member, if the group knows it.
+    #[prost(string, tag = "7")]
+    pub zone: ::prost::alloc::string::String,
+    /// Whether it is a member that becomes an observer when the group has too many.
+    #[prost(bool, tag = "8")]
+    pub can_retire: bool,
+    /// Whether it is dead, and the group does not miss it: another member has taken its place, or it was an observer
+    /// without --observer.
+    #[prost(bool, tag = "9")]
+    pub dispensable: bool,
 }
 /// Nested message and enum types in `Member`.
 pub mod member {
@@ -589,7 +613,7 @@ pub struct StatusResponse {
     /// catches up.
     #[prost(uint64, tag = "11")]
     pub stable: u64,
-    /// Members of the view that this agent cannot reach, and dead members that the group has removed.
+    /// Members of the view that this agent cannot reach, and dead members that the group has removed and not replaced.
     #[prost(message, repeated, tag = "12")]
     pub missing: ::prost::alloc::vec::Vec<MissingMember>,
     /// Member that the next ordered message waits for, if it waits for long.
@@ -615,6 +639,15 @@ pub struct StatusResponse {
     /// Not set by versions without holds.
     #[prost(message, optional, tag = "24")]
     pub holds: ::core::option::Option<HoldsStatus>,
+    /// Whether the agent is an observer. If "through" is empty, it reaches no member that has a majority, and the fields
+    /// about the view describe the last one that it has heard of.
+    #[prost(bool, tag = "30")]
+    pub observer: bool,
+    #[prost(enumeration = "Promotion", tag = "31")]
+    pub promotion: i32,
+    /// As in GroupSize.
+    #[prost(uint32, tag = "32")]
+    pub size: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldsStatus {
@@ -994,6 +1027,24 @@ pub struct ForgetRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetDeadRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetDeadResponse {
+    /// Names of the nodes that were removed.
+    #[prost(string, repeated, tag = "1")]
+    pub forgotten: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names of the dead members that stay, because the group has no majority without them.
+    #[prost(string, repeated, tag = "2")]
+    pub needed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResizeRequest {
+    #[prost(uint32, tag = "1")]
+    pub size: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResizeResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinResponse {}
@@ -1020,6 +1071,45 @@ pub struct Draining {
     /// Time until it stops their commands, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub left_ms: u64,
+}
+/// Whether an observer can become a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Promotion {
+    /// The node is no observer, or the answer is unknown.
+    Unspecified = 0,
+    Possible = 1,
+    /// It runs with --observer.
+    Never = 2,
+    /// The members run with this flag, and the observer does not.
+    NeedsDataDir = 3,
+    NeedsDurable = 4,
+}
+impl Promotion {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROMOTION_UNSPECIFIED",
+            Self::Possible => "PROMOTION_POSSIBLE",
+            Self::Never => "PROMOTION_NEVER",
+            Self::NeedsDataDir => "PROMOTION_NEEDS_DATA_DIR",
+            Self::NeedsDurable => "PROMOTION_NEEDS_DURABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROMOTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROMOTION_POSSIBLE" => Some(Self::Possible),
+            "PROMOTION_NEVER" => Some(Self::Never),
+            "PROMOTION_NEEDS_DATA_DIR" => Some(Self::NeedsDataDir),
+            "PROMOTION_NEEDS_DURABLE" => Some(Self::NeedsDurable),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod agent_client {
@@ -1372,7 +1462,8 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the members of the group and the other nodes that this agent knows.
+        /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
+        /// unless the group is short of members.
         pub async fn members(
             &mut self,
             request: impl tonic::IntoRequest<super::MembersRequest>,
@@ -1626,7 +1717,7 @@ pub mod agent_client {
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
-        /// the others does not.
+        /// the others does not, and at an observer.
         pub async fn force(
             &mut self,
             request: impl tonic::IntoRequest<super::ForceRequest>,
@@ -1670,6 +1761,55 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Like Forget, for all nodes that this agent knows to be dead, also those that Members no longer lists.
+        pub async fn forget_dead(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForgetDeadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetDeadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ForgetDead",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetDead"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
+        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, with
+        /// UNAVAILABLE without a majority, and with FAILED_PRECONDITION while a member runs a version without roles.
+        pub async fn resize(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResizeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Resize",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
@@ -1963,7 +2103,8 @@ pub mod agent_server {
             tonic::Response<super::ForgetJobResponse>,
             tonic::Status,
         >;
-        /// Lists the members of the group and the other nodes that this agent knows.
+        /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
+        /// unless the group is short of members.
         async fn members(
             &self,
             request: tonic::Request<super::MembersRequest>,
@@ -2056,7 +2197,7 @@ pub mod agent_server {
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
-        /// the others does not.
+        /// the others does not, and at an observer.
         async fn force(
             &self,
             request: tonic::Request<super::ForceRequest>,
@@ -2068,6 +2209,21 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::ForgetRequest>,
         ) -> std::result::Result<tonic::Response<super::ForgetResponse>, tonic::Status>;
+        /// Like Forget, for all nodes that this agent knows to be dead, also those that Members no longer lists.
+        async fn forget_dead(
+            &self,
+            request: tonic::Request<super::ForgetDeadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetDeadResponse>,
+            tonic::Status,
+        >;
+        /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
+        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, with
+        /// UNAVAILABLE without a majority, and with FAILED_PRECONDITION while a member runs a version without roles.
+        async fn resize(
+            &self,
+            request: tonic::Request<super::ResizeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status>;
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
         /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION unless its
         /// --join leads only to other groups.
@@ -3196,6 +3352,92 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForgetSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ForgetDead" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForgetDeadSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetDeadRequest>
+                    for ForgetDeadSvc<T> {
+                        type Response = super::ForgetDeadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForgetDeadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::forget_dead(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForgetDeadSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Resize" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResizeSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ResizeRequest>
+                    for ResizeSvc<T> {
+                        type Response = super::ResizeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResizeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::resize(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResizeSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -6,6 +6,8 @@ const MESSAGES_MAX = 10_000;
 const RUMORS_MAX = 60;
 const GRANTS_MAX = 400;
 const NEWS_MAX = 60;
+/** With more nodes outside the ring, only those that need attention are drawn. */
+const OUTSIDE_MAX = 8;
 /** Reports of several members within this time are the same event. */
 const MERGE_MS = 3000;
 /** The colors of members. The first ones differ the most. */
@@ -200,7 +202,10 @@ export class Group {
   /** All names: the ring first, then the other nodes. */
   names() {
     const outside = [...this.members.keys()].filter((name) => !this.ring.includes(name));
-    return [...this.ring, ...outside.sort()];
+    const missing = this.members.get(this.self)?.state?.missing ?? [];
+    const isCrowded = this.view !== null && outside.length > OUTSIDE_MAX;
+    const shown = isCrowded ? outside.filter((name) => name === this.self || missing.includes(name)) : outside;
+    return [...this.ring, ...shown.sort()];
   }
 
   /** The color of a member, the same in every view. */
@@ -213,9 +218,14 @@ export class Group {
   stateOf(name) {
     const own = this.members.get(this.self)?.state;
     const seen = name === this.self ? "up" : own?.peers.find(([peer]) => peer === name)?.[1];
+    if (!this.ring.includes(name) && this.#observes(name)) return { state: "outside", word: "observer" };
     if (!this.ring.includes(name)) return { state: seen === "up" ? "outside" : "down", word: "not in the group" };
     const words = { up: "online", suspect: "not responding", down: "offline", left: "has left" };
     return { state: seen ?? "down", word: words[seen ?? "down"] };
+  }
+
+  #observes(name) {
+    return [...this.members.values()].some(({ state }) => state?.observers?.includes(name));
   }
 
   /** The locks, each with the place of its token, its holder and the waiting members in order. */
@@ -239,7 +249,7 @@ export class Group {
     for (const lock of locks.values()) {
       // While a token travels, it is drawn at its last place.
       const seenAt = lock.holder ?? this.grants.findLast((grant) => grant.lock === lock.name)?.node;
-      lock.at ??= this.members.has(seenAt) ? seenAt : null;
+      lock.at ??= this.names().includes(seenAt) ? seenAt : null;
       // A member that the group has removed cannot be next.
       const last = (name) => lock.order.length + (this.ring.includes(name) ? 0 : 1);
       const place = (name) => (lock.order.includes(name) ? lock.order.indexOf(name) : last(name));

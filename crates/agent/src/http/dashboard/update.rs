@@ -4,6 +4,7 @@
 use crate::{
     group::missing_nodes,
     locks::{holds::fence_of, table::waits_for_lease},
+    status::StatusSource,
 };
 use bytes::Bytes;
 use roundelay::{
@@ -48,11 +49,28 @@ pub struct State {
     /// Nodes that do not respond, whether or not they are still members.
     missing: Vec<String>,
     peers: Vec<(String, PeerState)>,
+    /// The observers among the peers, and this node if it is one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    observers: Vec<String>,
     locks: Vec<LockState>,
     order: Option<Order>,
     gossip: Option<Gossip>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
+}
+
+/// The parts of a [`State`] that an agent knows better than its node.
+pub(crate) struct Roles {
+    missing: Vec<String>,
+    observers: Vec<String>,
+    /// Set on an observer, which has no view of its own.
+    observed: Option<Observed>,
+}
+
+struct Observed {
+    view: u64,
+    quorum: bool,
+    members: Vec<String>,
 }
 
 /// A chapter of a tour, which the page shows beside the group.
@@ -164,6 +182,33 @@ impl Update {
     }
 }
 
+impl Roles {
+    pub(crate) fn of(source: &StatusSource, status: &Status) -> Self {
+        let StatusSource { node, roster, .. } = source;
+        let name = |id: &NodeId| roster.name_of(*id);
+        let voters = roster.voters();
+
+        // Without a member table, as in a fixed group, there are no observers.
+        let in_group = status.gossip.as_ref().map_or(&[][..], |gossip| &gossip.group);
+        let observes = |id: &NodeId| {
+            !in_group.is_empty()
+                && in_group.iter().all(|member| member.name.id() != *id)
+                && voters.as_ref().is_none_or(|voters| !voters.ids.contains(id))
+        };
+        let connected =
+            status.peers.iter().filter(|(_, state)| PeerState::from(*state) == PeerState::Up);
+        let nodes = connected.map(|(id, _)| *id).chain([node.name().id()]);
+        let observers = nodes.filter(observes).map(|id| name(&id)).collect();
+
+        let observed = voters.filter(|_| node.view().is_none()).map(|voters| Observed {
+            view: voters.view,
+            quorum: source.view(status).1,
+            members: voters.ids.iter().map(name).collect(),
+        });
+        Self { missing: roster.missing(status).iter().map(name).collect(), observers, observed }
+    }
+}
+
 impl State {
     /// The state of a node in this view.
     pub fn new(status: Status, view: Option<&View>, name: impl Fn(&NodeId) -> String) -> Self {
@@ -181,6 +226,7 @@ impl State {
             waiting_for: bootstrap.iter().flat_map(|status| &status.absent).map(&name).collect(),
             missing: missing.iter().map(&name).collect(),
             peers: status.peers.iter().map(|(id, state)| (name(id), (*state).into())).collect(),
+            observers: Vec::new(),
             locks: status.lock.map(|lock| locks(lock, &name)).unwrap_or_default(),
             order: status.order.map(|status| order(&status, &name)),
             gossip: status.gossip.map(|gossip| Gossip {
@@ -192,6 +238,27 @@ impl State {
             }),
             story: None,
         }
+    }
+
+    /// Removes the dead nodes that the group does not miss, and lets an observer show the group as a member does.
+    pub(crate) fn note_roles(&mut self, Roles { missing, observers, observed }: Roles) {
+        if let Some(Observed { view, quorum, members }) = observed {
+            // An observer has links to few members.
+            let state = |name| if missing.contains(name) { PeerState::Down } else { PeerState::Up };
+            self.peers.retain(|(name, _)| !members.contains(name));
+            self.peers.extend(members.iter().map(|name| (name.clone(), state(name))));
+
+            self.view = Some(view.to_string());
+            self.quorum = quorum;
+            self.members = members;
+            self.waiting_for.clear();
+        }
+
+        if self.view.is_some() {
+            self.peers.retain(|(name, state)| *state != PeerState::Down || missing.contains(name));
+        }
+        self.missing = missing;
+        self.observers = observers;
     }
 
     /// Shows a lock as held. Every member reports each hold, because a page may not get the updates of the others.

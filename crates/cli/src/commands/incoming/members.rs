@@ -44,7 +44,7 @@ async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>>
         // An observer is looking for another member.
         return Ok(None);
     }
-    let v1::MembersResponse { view, members } = link.check(answer)?.into_inner();
+    let v1::MembersResponse { view, members, .. } = link.check(answer)?.into_inner();
     link.confirm().await;
     Ok((view > 0).then(|| members.into_iter().map(MemberLine::from).collect()))
 }
@@ -79,8 +79,7 @@ mod tests {
     #[test]
     fn suspicion_is_no_change() {
         let mut known = Known::new();
-        let line =
-            |state| MemberLine { name: "a".into(), address: None, role: Role::Member, state };
+        let line = |state| MemberLine::member("a", state);
         let states = [Left, Up, Suspect, Up, Suspect, Down, Down, Up, Left, Left].into_iter();
         let found = states.flat_map(|state| changes(&mut known, vec![line(state)]));
         assert_eq!(found.map(|it| it.state).collect::<Vec<_>>(), [Up, Down, Up, Left]);

@@ -1,0 +1,155 @@
+//! Checks that the group has the right members: enough of them, in several zones, and with successors.
+
+use crate::report::{Check, Finding, MEMBERS_ADVISED_MAX, counted, first_names};
+use roundelay::core::roles::SIZE_DEFAULT;
+use roundelay_client::api::v1::{self, Promotion, member::State};
+use std::collections::BTreeMap;
+
+/// Returns the findings that apply. A small, healthy group has none.
+pub(super) fn check(list: &v1::MembersResponse) -> impl Iterator<Item = Finding> {
+    let nodes = &list.members;
+    let size = list.size.and_then(|size| too_few(size, nodes).or_else(|| too_many(size, nodes)));
+
+    [size, storage(nodes), zones(nodes), dispensable(nodes)].into_iter().flatten()
+}
+
+fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
+    let members = nodes.iter().filter(|node| node.member).count();
+    if members >= size.wanted as usize {
+        return None;
+    }
+
+    let remedy = if !observers(nodes, Promotion::Possible).is_empty() {
+        "Observers are promoted within seconds, if the group has a majority and they can reach all members"
+    } else if lacking_storage(nodes).is_some() {
+        "No observer has the storage of the members, see below"
+    } else {
+        "No observer can be promoted: restart some without --observer"
+    };
+
+    let agents = nodes.iter().filter(|node| node.state() == State::Up).count();
+    let text = format!(
+        "a fleet of {} depends on {}, and should have {}. {remedy}",
+        counted(agents, "agent"),
+        counted(members, "member"),
+        size.wanted
+    );
+    Some(Finding { ok: false, ..note(Check::Size, text) })
+}
+
+fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
+    let members = nodes.iter().filter(|node| node.member).count();
+    if members <= MEMBERS_ADVISED_MAX {
+        return None;
+    }
+
+    let is_resized = (1..=MEMBERS_ADVISED_MAX).contains(&(size.size as usize));
+    let remedy = if is_resized {
+        "Members without a key, or of an earlier version, cannot retire: give them a key, or upgrade them".into()
+    } else {
+        format!("`roundelay resize {SIZE_DEFAULT}` lets the others observe, without a restart")
+    };
+
+    let text = format!(
+        "the group has {members} members, and is designed for up to {MEMBERS_ADVISED_MAX}. {remedy}"
+    );
+    Some(warning(Check::Size, text))
+}
+
+fn storage(nodes: &[v1::Member]) -> Option<Finding> {
+    let (flag, names) = lacking_storage(nodes)?;
+    let text = format!(
+        "{} cannot be promoted without {flag}, which the members have: {}. Add that flag, or --observer if they \
+         should never vote",
+        counted(names.len(), "observer"),
+        first_names(&names)
+    );
+    Some(warning(Check::Storage, text))
+}
+
+/// The flag that running observers lack, and their names.
+fn lacking_storage(nodes: &[v1::Member]) -> Option<(&'static str, Vec<&str>)> {
+    let needs = [("--data-dir", Promotion::NeedsDataDir), ("--durable", Promotion::NeedsDurable)];
+    let mut needs = needs.into_iter().map(|(flag, need)| (flag, observers(nodes, need)));
+    needs.find(|(_, names)| !names.is_empty())
+}
+
+fn zones(nodes: &[v1::Member]) -> Option<Finding> {
+    let members = nodes.iter().filter(|node| node.member);
+    let mut zones = BTreeMap::<&str, usize>::new();
+    for member in members.clone().filter(|member| !member.zone.is_empty()) {
+        *zones.entry(&member.zone).or_default() += 1;
+    }
+    if zones.len() < 2 {
+        return None;
+    }
+
+    let members = members.count();
+    let (zone, largest) = zones.iter().max_by_key(|(_, count)| **count)?;
+    if 2 * largest < members {
+        let text =
+            format!("the members are in {} zones, and any one of them may fail", zones.len());
+        return Some(note(Check::Zones, text));
+    }
+
+    let text = format!(
+        "{largest} of the {members} members are in zone {zone}, so its loss can stop the group. Run enough agents \
+         that can be promoted in each of at least three zones"
+    );
+    Some(warning(Check::Zones, text))
+}
+
+fn dispensable(nodes: &[v1::Member]) -> Option<Finding> {
+    let names: Vec<&str> = nodes.iter().filter(|it| it.dispensable).map(|it| &*it.name).collect();
+
+    (!names.is_empty()).then(|| {
+        let dead = counted(names.len(), "dead agent");
+        let text = format!("the group does not need {dead}: {}", first_names(&names));
+        note(Check::Fleet, text)
+    })
+}
+
+/// The names of the running observers with these prospects.
+fn observers(nodes: &[v1::Member], promotion: Promotion) -> Vec<&str> {
+    let is_wanted = |node: &&v1::Member| node.promotion() == promotion && node.state() == State::Up;
+    nodes.iter().filter(is_wanted).map(|node| node.name.as_str()).collect()
+}
+
+fn note(check: Check, text: String) -> Finding {
+    Finding { check, of: String::new(), ok: true, warning: false, text }
+}
+
+fn warning(check: Check, text: String) -> Finding {
+    Finding { warning: true, ..note(check, text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks a group without a size that has one member in each of these zones.
+    fn findings(zones: &[&str]) -> Vec<Finding> {
+        let member =
+            |zone: &&str| v1::Member { member: true, zone: (*zone).into(), ..<_>::default() };
+        let members = zones.iter().map(member).collect();
+        check(&v1::MembersResponse { view: 1, members, size: Some(<_>::default()) }).collect()
+    }
+
+    #[test]
+    fn zone_with_a_majority_is_a_warning() {
+        assert_eq!(findings(&["a", "a", ""]), []);
+        assert!(!findings(&["a", "a", "b", "b", "c"])[0].warning);
+
+        let found = &findings(&["a", "b", "b", "b", "c"])[0];
+        assert!(found.ok && found.warning);
+        assert!(found.text.starts_with("3 of the 5 members are in zone b"), "{found:?}");
+    }
+
+    #[test]
+    fn large_group_should_be_resized() {
+        assert_eq!(findings(&[""; 33]), []);
+
+        let found = &findings(&[""; 34])[0];
+        assert!(found.warning && found.text.contains("`roundelay resize 7`"), "{found:?}");
+    }
+}

@@ -1,0 +1,62 @@
+//! `roundelay forget`: removes dead agents from the member list.
+
+use super::calls::{response, with_agent};
+use crate::{args::client::Forget, report::first_names};
+use roundelay_client::{
+    api::{OUTCOME, v1},
+    connection::Agent,
+};
+use roundelay_program::output::{Output, escape};
+use std::process::ExitCode;
+use tonic::{Code, Status};
+
+pub(super) async fn run(Forget { names, dead, call }: Forget) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output| {
+        if dead { forget_dead(agent, output).await } else { forget(names, agent, output).await }
+    })
+    .await
+}
+
+/// Forgets these agents. If one is refused, the others are still forgotten.
+async fn forget(names: Vec<String>, agent: &Agent, output: &Output) -> anyhow::Result<()> {
+    let mut refusals = Vec::new();
+    for name in names {
+        let request = v1::ForgetRequest { member: name.clone() };
+        let name = escape(&name);
+
+        match agent.calls.clone().forget(request).await {
+            Ok(_) => output.note(format!("{name} is removed from the member list")).await,
+            Err(error) if concerns_one_name(&error) => {
+                refusals.push(format!("cannot forget {name}: {}", error.message()));
+            }
+            Err(error) => return Err(agent.explain(&error)),
+        }
+    }
+
+    anyhow::ensure!(refusals.is_empty(), "{}", refusals.join("; "));
+    Ok(())
+}
+
+fn concerns_one_name(error: &Status) -> bool {
+    error.metadata().contains_key(OUTCOME)
+        && matches!(error.code(), Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition)
+}
+
+async fn forget_dead(agent: &Agent, output: &Output) -> anyhow::Result<()> {
+    let reply = agent.calls.clone().forget_dead(v1::ForgetDeadRequest {}).await;
+    let v1::ForgetDeadResponse { forgotten, needed } = response(agent, reply)?;
+
+    if !forgotten.is_empty() {
+        let names = escape(&first_names(&forgotten));
+        output.note(format!("removed from the member list: {names}")).await;
+    } else if needed.is_empty() {
+        output.note("no agent is dead").await;
+    }
+
+    anyhow::ensure!(
+        needed.is_empty(),
+        "cannot forget {}: the group has no majority without them; `roundelay doctor` says what to do",
+        needed.join(", ")
+    );
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! `roundelay resize`: shows or changes the number of members that the group keeps.
+
+use super::calls::{self, response, with_agent};
+use crate::{
+    args::client::Resize,
+    report::{AgentStatus, Answer, SizeLine},
+};
+use anyhow::{Context as _, bail};
+use roundelay_client::api::v1;
+use std::process::ExitCode;
+
+pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output| {
+        let status = AgentStatus::from(calls::status(agent).await?);
+        if let Some(problem) = status.stray_problem() {
+            bail!(problem);
+        }
+
+        // The list from before the change shows who will be promoted or retire.
+        let list = calls::members(agent).await?;
+        if list.view == 0 {
+            bail!("the agent is not in a group yet; `roundelay doctor` shows why");
+        }
+        let Some(current) = list.size else {
+            let old = status.through.unwrap_or(status.node);
+            bail!("{old} runs a version without `resize`; upgrade all members first");
+        };
+
+        if let Some(size) = size {
+            let reply = agent.calls.clone().resize(v1::ResizeRequest { size }).await;
+            response(agent, reply).context("cannot resize the group")?;
+        }
+
+        let line = SizeLine::new(size.unwrap_or(current.size), &list.members);
+        output.report(Answer::Size(line)).await;
+        Ok(())
+    })
+    .await
+}
