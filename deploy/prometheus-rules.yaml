@@ -13,7 +13,7 @@ groups:
             All agents are down, or Prometheus cannot find or reach them. Check its targets, and run `roundelay doctor` on
             the machines. If this Prometheus monitors several groups, copy the rule for each, with a label that selects it.
       - alert: RoundelayNoMajority
-        expr: roundelay_quorum == 0 and roundelay_view_number > 0
+        expr: roundelay_quorum == 0 and roundelay_view_number > 0 unless roundelay_observer == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -21,6 +21,23 @@ groups:
           description: >-
             It grants no locks and delivers no ordered messages until contact is restored. Run `roundelay doctor` on
             that machine. Only if the majority can never return, `roundelay force --dead NAMES` lets the others continue.
+      # One alert stands for all observers, of which there may be thousands.
+      - alert: RoundelayObserversCutOff
+        expr: count(roundelay_quorum == 0 and roundelay_view_number > 0 and roundelay_observer == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} observers reach no member that has a majority"
+          description: >-
+            Their locks and ordered messages wait. `roundelay doctor` on one of them says what to run, and where.
+      - alert: RoundelayTooFewMembers
+        expr: max(roundelay_members_wanted - roundelay_members) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The group lacks {{ $value }} members, and no observer takes their place
+          description: >-
+            The fleet survives fewer failures than it should. `roundelay doctor` shows why no observer is promoted.
       - alert: RoundelayOutside
         expr: roundelay_view_number == 0
         for: 5m
@@ -29,14 +46,14 @@ groups:
           summary: "{{ $labels.instance }} is in no group"
           description: Its log names the members it waits for, or the reason why it cannot join.
       - alert: RoundelayMemberUnreachable
-        expr: roundelay_link_up == 0
+        expr: roundelay_link_up == 0 unless on (instance) roundelay_observer == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
           description: >-
-            The group continues without it as long as a majority is running. Run `roundelay doctor`. If the machine never
-            returns, run `roundelay forget {{ $labels.peer }}`.
+            The group continues without it as long as a majority is running. Run `roundelay doctor`. The alert ends when
+            another agent takes its place. If the machine never returns, run `roundelay forget {{ $labels.peer }}`.
       - alert: RoundelayLinkSlow
         expr: roundelay_link_queue_bytes > 1048576
         for: 5m
