@@ -105,7 +105,7 @@ pub(super) fn on_table(
 
     if hash == membership.members().hashes().total() {
         membership.on_table_complete(from, cx);
-    } else {
+    } else if membership.admits_comparison(cx.now()) {
         ByParts::of_members(from, membership.members(), shared).begin(cx);
     }
 }

@@ -11,6 +11,7 @@
 //! | `links` | which links it has requested, and which of them are down |
 //! | `contact` | the node through which it joins |
 //! | `pacing` | how often it compares with neighbours |
+//! | `load` | whether a large network is too busy for the usual pace |
 //! | `members`, with `table` and `identity` | the records of all members |
 
 mod contact;
@@ -18,6 +19,7 @@ mod delegation;
 mod detector;
 mod identity;
 mod links;
+mod load;
 mod members;
 mod pacing;
 mod table;
@@ -36,7 +38,7 @@ use crate::{
     id::{Name, NodeId},
     time::Time,
 };
-use alloc::{string::String, sync::Arc, vec::Vec};
+use alloc::{collections::BTreeSet, string::String, sync::Arc, vec::Vec};
 use contact::Contact;
 use core::time::Duration;
 pub(super) use delegation::Delegates;
@@ -44,6 +46,7 @@ use delegation::Delegation;
 use detector::Detector;
 pub(super) use detector::{answer_ping, relay_ack};
 use links::Links;
+use load::{LARGE, Load};
 pub(super) use members::Members;
 use members::Refutation;
 use pacing::{ALERT_INTERVAL, Pacing};
@@ -62,6 +65,7 @@ pub(super) struct Membership {
     links: Links,
     contact: Contact,
     pacing: Pacing,
+    load: Load,
     members: Members,
 }
 
@@ -74,6 +78,7 @@ impl Membership {
             links: Links::default(),
             contact: Contact::default(),
             pacing: Pacing::default(),
+            load: Load::default(),
             members: Members::new(own, known),
         }
     }
@@ -201,6 +206,10 @@ impl Membership {
         let is_table = level == LEVELS;
         let is_full = records.len() >= RECORDS_MAX;
 
+        // A member that joins a large network concerns few others. Most of them only pass its record on.
+        let size = self.members.live().len();
+        let is_routine = size > LARGE && !is_table && records.iter().all(Member::is_alive);
+
         records.retain(|member| {
             if !self.merge(member, shared, cx) {
                 return false;
@@ -209,10 +218,16 @@ impl Membership {
             if member.is_alive() && shared.store.lacks_record(member.origin()) {
                 name_stream(member.stream_record(), shared, cx);
             }
-            self.relink_soon(cx);
+            if !is_routine {
+                self.relink_soon(cx);
+            }
             true
         });
         let news = records;
+
+        if self.members.live().len() > size {
+            self.load.on_arrival(self.members.live().len(), cx.now());
+        }
 
         let has_more = is_full && !news.is_empty();
         if is_table && let Some(delay) = self.links.await_table(from, has_more) {
@@ -221,7 +236,11 @@ impl Membership {
 
         if !news.is_empty() {
             self.spread(level, &news, &shared.neighbors, cx);
-            self.alert(shared, cx);
+            if is_routine {
+                self.relink_if_needed(&shared.neighbors, cx);
+            } else {
+                self.alert(shared, cx);
+            }
         }
 
         if is_table {
@@ -312,7 +331,13 @@ impl Membership {
         let is_dead = member.state == MemberState::Dead;
 
         if member.is_alive() {
-            self.links.on_announced(id, cx.now());
+            self.links.on_announced(id, self.load.patience(cx.now()), cx.now());
+        }
+
+        let was_dead =
+            |before: &Member| before.state == MemberState::Dead && before.life == member.life;
+        if member.is_alive() && before.is_some_and(was_dead) {
+            self.load.on_false_report(self.members.live().len(), cx.now());
         }
 
         let has_moved = before.is_some_and(|before| before.address != member.address);
@@ -411,12 +436,12 @@ impl Membership {
 
     /// The driver reports the median latency, which determines the fan-out.
     pub(super) fn on_latency(&mut self, latency: Duration, cx: &mut Cx<'_>) {
-        if !self.topology.count_sample() {
-            return;
+        if self.topology.count_sample() {
+            self.detector.set_latency(latency);
         }
 
-        self.detector.set_latency(latency);
-        if self.topology.adapt_width(latency) {
+        let is_distorted = self.load.distorts_latency(cx.now());
+        if self.topology.follow_latency(latency, is_distorted) {
             self.delegation.reset();
             self.relink_soon(cx);
         }
@@ -425,10 +450,9 @@ impl Membership {
     /// Adapts the links to the member table.
     pub(super) fn relink(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
         let is_linked = |id| neighbors.is_active(id);
-        let mut needed = self.topology.needed_links(&self.members, &self.links, is_linked);
-        needed.extend(self.contact.id());
+        let needed = self.needed_links(neighbors);
 
-        let change = self.links.change(needed, is_linked, cx.now());
+        let change = self.links.change(needed, is_linked, self.load.patience(cx.now()), cx.now());
         self.delegation.reset();
 
         for id in change.removed {
@@ -447,8 +471,22 @@ impl Membership {
         self.detector.choose_watcher(&self.members, neighbors, cx);
     }
 
+    fn needed_links(&self, neighbors: &NeighborTable) -> BTreeSet<NodeId> {
+        let is_linked = |id| neighbors.is_active(id);
+        let mut needed = self.topology.needed_links(&self.members, &self.links, is_linked);
+        needed.extend(self.contact.id());
+        needed
+    }
+
+    /// Sets the timer only if the links have to change. Waking up for it costs more than this check.
+    fn relink_if_needed(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        if self.load.is_rush(cx.now()) || !self.links.wanted().eq(self.needed_links(neighbors)) {
+            self.relink_soon(cx);
+        }
+    }
+
     fn relink_soon(&mut self, cx: &mut Cx<'_>) {
-        if let Some(delay) = self.links.schedule(cx.now()) {
+        if let Some(delay) = self.links.schedule(self.load.is_rush(cx.now()), cx.now()) {
             cx.set_timer(Timer::Relink, delay);
         }
     }
@@ -476,6 +514,8 @@ impl Membership {
 
     /// Reports to the watcher, pings silent members, and declares those dead that never answer.
     pub(super) fn on_watch(&mut self, shared: &mut Shared, cx: &mut Cx<'_>) {
+        self.detector.set_patience(self.load.patience(cx.now()));
+
         let is_report_due = self.detector.on_timer(cx.now());
         if is_report_due {
             let with_rumors = self.pacing.reports_rumors(cx.now());
@@ -555,7 +595,7 @@ impl Membership {
         }
         self.look_for_members(is_alone, cx);
 
-        let next_comparison = self.pacing.alert_interval(cx);
+        let next_comparison = self.pacing.alert_interval(self.load.is_rush(now), cx);
         next_comparison.into_iter().chain(self.links.next_answer(now)).min()
     }
 
@@ -594,6 +634,11 @@ impl Membership {
     /// Whether neighbours compare more often now.
     pub(super) fn is_alert(&self, now: Time) -> bool {
         self.pacing.is_alert(now)
+    }
+
+    /// Returns whether this node may begin to compare its member table with a different one.
+    pub(super) fn admits_comparison(&mut self, now: Time) -> bool {
+        self.is_joining() || self.load.admits_comparison(now)
     }
 
     /// Whether the comparison of rumors, which is due after each `interval`, has to wait.

@@ -57,6 +57,10 @@ impl Detector {
         self.watch.set_latency(latency);
     }
 
+    pub(super) fn set_patience(&mut self, patience: u32) {
+        self.watch.set_patience(patience);
+    }
+
     pub(super) fn check_invariants(&self, members: &Members) {
         assert_ne!(self.watcher, Some(members.me()), "a node is not its own watcher");
         assert!(self.watcher.is_none() || !members.is_fixed(), "a fixed table needs no watcher");

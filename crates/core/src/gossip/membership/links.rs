@@ -11,6 +11,8 @@ use core::time::Duration;
 /// while changes continue: while hundreds of nodes join, most links would be needed only briefly.
 const SETTLE: Duration = Duration::from_millis(20);
 const DOUBLINGS_MAX: u32 = 5;
+/// The delay while many nodes join a large network. Each new link costs two TLS handshakes.
+const SETTLE_IN_RUSH: Duration = Duration::from_secs(3);
 /// After this long without changes, the delay is [`SETTLE`] again.
 const SETTLED: Duration = Duration::from_secs(2);
 /// How long the next part of a member table may take.
@@ -116,12 +118,15 @@ impl Links {
     }
 
     /// Returns how long the next change of the links waits, if the timer has to be set.
-    pub(super) fn schedule(&mut self, now: Time) -> Option<Duration> {
+    pub(super) fn schedule(&mut self, is_rush: bool, now: Time) -> Option<Duration> {
         if self.is_scheduled {
             return None;
         }
 
         self.is_scheduled = true;
+        if is_rush {
+            return Some(SETTLE_IN_RUSH);
+        }
         Some(if self.is_calm(now) { SETTLE } else { SETTLE * (1 << self.doublings) })
     }
 
@@ -143,11 +148,12 @@ impl Links {
         }
     }
 
-    /// Performs the scheduled change: these links are wanted from now on.
+    /// Performs the scheduled change: these links are wanted from now on. `patience` multiplies the time for a dial.
     pub(super) fn change(
         &mut self,
         links: BTreeSet<NodeId>,
         is_linked: impl Fn(NodeId) -> bool,
+        patience: u32,
         now: Time,
     ) -> Change {
         self.is_scheduled = false;
@@ -173,7 +179,7 @@ impl Links {
 
         let mut needs_replacements = false;
         for id in added.iter().filter(|id| !is_linked(**id)) {
-            let until = now + self.dial_timeout(*id);
+            let until = now + self.dial_timeout(*id, patience);
             let is_replaced = self.accused.contains(id);
             let link = DownLink { until, is_replaced, answer: Answer::NotAsked };
             self.down.entry(*id).or_insert(link);
@@ -188,8 +194,8 @@ impl Links {
         now.since(self.changed_at) >= SETTLED
     }
 
-    fn dial_timeout(&self, id: NodeId) -> Duration {
-        if self.accused.contains(&id) { UNREACHABLE } else { FIRST_DIAL }
+    fn dial_timeout(&self, id: NodeId, patience: u32) -> Duration {
+        if self.accused.contains(&id) { UNREACHABLE } else { FIRST_DIAL * patience }
     }
 
     // ---- Links that go up and down ----
@@ -207,8 +213,8 @@ impl Links {
     }
 
     /// A member whose link is down has announced itself, so it gets more time.
-    pub(super) fn on_announced(&mut self, id: NodeId, now: Time) {
-        let until = now + self.dial_timeout(id);
+    pub(super) fn on_announced(&mut self, id: NodeId, patience: u32, now: Time) {
+        let until = now + self.dial_timeout(id, patience);
         if let Some(link) = self.down.get_mut(&id) {
             link.until = until;
             link.answer = Answer::NotAsked;

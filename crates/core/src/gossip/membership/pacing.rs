@@ -15,6 +15,8 @@ const ALERT: Duration = Duration::from_secs(3);
 
 /// How often neighbours compare after a change, on average.
 pub(super) const ALERT_INTERVAL: Duration = Duration::from_millis(200);
+/// The same while many nodes join a large network.
+const RUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An idle node compares rumors less often by this factor.
 const IDLE_FACTOR: u32 = 4;
@@ -50,13 +52,14 @@ impl Pacing {
     }
 
     /// The random time until the next comparison, during a period of frequent ones.
-    pub(super) fn alert_interval(&self, cx: &mut Cx<'_>) -> Option<Duration> {
+    pub(super) fn alert_interval(&self, is_rush: bool, cx: &mut Cx<'_>) -> Option<Duration> {
         if !self.is_alert(cx.now()) {
             return None;
         }
 
-        let jitter = Duration::from_nanos(cx.random_below(ALERT_INTERVAL.as_nanos() as u64));
-        Some(ALERT_INTERVAL / 2 + jitter)
+        let mean = if is_rush { RUSH_INTERVAL } else { ALERT_INTERVAL };
+        let jitter = Duration::from_nanos(cx.random_below(mean.as_nanos() as u64));
+        Some(mean / 2 + jitter)
     }
 
     /// Whether the comparison of rumors that is due has to wait.

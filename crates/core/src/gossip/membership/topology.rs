@@ -1,7 +1,7 @@
 //! Which links a node needs: those of prefix delegation, those of the group, and a few to former
 //! members that may return.
 
-use super::{links::Links, members::Members};
+use super::{links::Links, load::LARGE, members::Members};
 use crate::{
     gossip::{
         effects::Cx,
@@ -22,6 +22,8 @@ const NEXT_SAMPLES: u32 = 1024;
 const PROBE: Duration = Duration::from_secs(2);
 /// The number of former members of the group that are always dialled.
 const GROUP_PROBES: usize = 8;
+/// About this many members of a large network dial a dead one at the same time.
+const PROBERS: u64 = 32;
 
 /// The choices that determine the links of a node, apart from the member table.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,6 +31,8 @@ pub(super) struct Topology {
     /// The fan-out. See [`prefix::width`].
     width: usize,
     latency_samples: u32,
+    /// Whether the next reliable latency may increase the fan-out.
+    may_widen: bool,
     /// The former members that are dialled, to find out whether they are back.
     probes: Vec<NodeId>,
     probed_until: Time,
@@ -36,7 +40,13 @@ pub(super) struct Topology {
 
 impl Topology {
     pub(super) fn new() -> Self {
-        Self { width: WIDTH_MIN, latency_samples: 0, probes: Vec::new(), probed_until: Time::ZERO }
+        Self {
+            width: WIDTH_MIN,
+            latency_samples: 0,
+            may_widen: false,
+            probes: Vec::new(),
+            probed_until: Time::ZERO,
+        }
     }
 
     pub(super) fn width(&self) -> usize {
@@ -46,7 +56,22 @@ impl Topology {
     /// Counts a report of the latency. Returns whether this one should be used.
     pub(super) fn count_sample(&mut self) -> bool {
         self.latency_samples = self.latency_samples.wrapping_add(1);
-        self.latency_samples == FIRST_SAMPLES || self.latency_samples.is_multiple_of(NEXT_SAMPLES)
+        let is_due = self.latency_samples == FIRST_SAMPLES
+            || self.latency_samples.is_multiple_of(NEXT_SAMPLES);
+
+        self.may_widen |= is_due;
+        is_due
+    }
+
+    /// Adapts the fan-out to a measured latency. Returns whether it has changed.
+    ///
+    /// Load only makes the latency look higher, and a larger fan-out would add to the load. So the fan-out shrinks at
+    /// once, but grows only with a sample that is due and not distorted.
+    pub(super) fn follow_latency(&mut self, latency: Duration, is_distorted: bool) -> bool {
+        let may_widen = !is_distorted && core::mem::take(&mut self.may_widen);
+        let is_narrower = prefix::width(latency, self.width) < self.width;
+
+        (may_widen || is_narrower) && self.adapt_width(latency)
     }
 
     /// Chooses the fan-out for this latency. Returns whether it has changed.
@@ -101,16 +126,27 @@ impl Topology {
     /// After a partition, somebody has to dial a dead member, so the dead are dialled in turn. The
     /// last former members of the group are always dialled: one that returns without its data
     /// directory may have created another group, and has to learn of this one immediately.
+    ///
+    /// In a large network, a few members at a time are enough for this, beside those of the group.
     pub(super) fn choose_probes(&mut self, members: &Members, cx: &mut Cx<'_>) -> bool {
         if cx.now() < self.probed_until {
             return false;
         }
         self.probed_until = cx.now() + PROBE;
 
-        let mut probes: Vec<NodeId> = members.departed_of_group().take(GROUP_PROBES).collect();
-        let dead: Vec<NodeId> = members.dead().filter(|id| !probes.contains(id)).collect();
-        if !dead.is_empty() {
-            probes.push(dead[cx.random_below(dead.len() as u64) as usize]);
+        let size = members.live().len();
+        let always_probes = size <= LARGE || members.own().in_group;
+        let mut probes = Vec::new();
+        if always_probes {
+            probes.extend(members.departed_of_group().take(GROUP_PROBES));
+        }
+
+        let has_dead = members.dead().next().is_some();
+        if always_probes || (has_dead && cx.random_below(size as u64) < PROBERS) {
+            let dead: Vec<NodeId> = members.dead().filter(|id| !probes.contains(id)).collect();
+            if !dead.is_empty() {
+                probes.push(dead[cx.random_below(dead.len() as u64) as usize]);
+            }
         }
 
         let has_changed = probes != self.probes;
@@ -153,6 +189,23 @@ mod tests {
 
         members.replace(&Member { in_group: true, ..member(7, 0, Left) });
         assert!(needed_links(&members, false).contains(&id(7)), "it may restart at once");
+    }
+
+    #[test]
+    fn fan_out_does_not_follow_the_latency_of_a_busy_network() {
+        let mut topology = Topology::new();
+        let mut report = |micros, is_distorted| {
+            topology.count_sample();
+            topology.follow_latency(Duration::from_micros(micros), is_distorted);
+            topology.width()
+        };
+
+        for _ in 0..2 * FIRST_SAMPLES {
+            assert_eq!(report(5000, true), WIDTH_MIN);
+        }
+        assert_eq!(report(5000, false), WIDTH_MAX);
+        assert_eq!(report(50, true), WIDTH_MIN);
+        assert_eq!(report(5000, false), WIDTH_MIN, "the next sample is not due yet");
     }
 
     #[test]

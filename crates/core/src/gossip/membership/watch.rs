@@ -36,6 +36,8 @@ pub(super) struct Watch {
     /// The members that are being pinged.
     suspects: BTreeMap<NodeId, Suspect>,
     latency: Duration,
+    /// The additional time for an answer while the network is under load.
+    grace: Duration,
     /// The number of deaths since `wave_began`.
     deaths: usize,
     wave_began: Time,
@@ -100,9 +102,14 @@ impl Watch {
         self.latency = latency;
     }
 
+    /// Multiplies the shortest time for an answer.
+    pub(super) fn set_patience(&mut self, patience: u32) {
+        self.grace = PING_TIMEOUT * (patience - 1);
+    }
+
     /// How long an answer to a ping may take. Each end may be as late as this node was.
     pub(super) fn ping_timeout(&self) -> Duration {
-        PING_TIMEOUT.max(PING_LATENCIES * self.latency.min(LATENCY_MAX)) + 2 * self.lag
+        PING_TIMEOUT.max(PING_LATENCIES * self.latency.min(LATENCY_MAX)) + 2 * self.lag + self.grace
     }
 
     /// Starts or stops expecting reports from a member.

@@ -1,0 +1,133 @@
+//! Notices when a large network is under load, because many nodes join at once or healthy ones are reported dead.
+//!
+//! The usual reaction to news is more work: comparisons, pings and new links. Under load, that work delays messages, and
+//! the delays cause more news. So a node does less and waits longer, until the load has passed.
+
+use crate::time::Time;
+use core::time::Duration;
+
+/// A network with more members is large. In a smaller one, all reactions are cheap.
+pub(super) const LARGE: usize = 64;
+
+/// A rush begins when this many messages bring new members within [`WINDOW`], and lasts for [`RUSH`] after that.
+const ARRIVALS: u32 = 8;
+const WINDOW: Duration = Duration::from_secs(2);
+const RUSH: Duration = Duration::from_secs(4);
+/// The time between two comparisons of the member table that a node begins during a rush.
+const RUSH_COMPARISON: Duration = Duration::from_millis(700);
+
+/// After a rush or a false report, a node waits this many times longer for answers, for [`PATIENT`].
+const PATIENCE: u32 = 8;
+const PATIENT: Duration = Duration::from_secs(20);
+
+/// How long after the last arrival the measured latency may still show the load.
+const AFTERMATH: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Load {
+    /// The number of messages with new members since `window_began`.
+    arrivals: u32,
+    window_began: Time,
+    rush_until: Time,
+    patient_until: Time,
+    /// When the next comparison may begin during a rush.
+    compare_at: Time,
+    /// From when on the latency is that of the network.
+    quiet_from: Time,
+}
+
+impl Load {
+    /// A message has brought new members to a network of this size.
+    pub(super) fn on_arrival(&mut self, size: usize, now: Time) {
+        if now.since(self.window_began) >= WINDOW {
+            self.window_began = now;
+            self.arrivals = 0;
+        }
+        self.arrivals = self.arrivals.saturating_add(1);
+
+        if size <= LARGE {
+            return;
+        }
+
+        self.quiet_from = now + AFTERMATH;
+        if self.arrivals >= ARRIVALS {
+            self.rush_until = now + RUSH;
+            self.patient_until = now + PATIENT;
+        }
+    }
+
+    /// A member of a network of this size has refuted its death.
+    pub(super) fn on_false_report(&mut self, size: usize, now: Time) {
+        if size > LARGE {
+            self.patient_until = now + PATIENT;
+        }
+    }
+
+    /// Whether many nodes are joining.
+    pub(super) fn is_rush(&self, now: Time) -> bool {
+        now < self.rush_until
+    }
+
+    /// Whether the measured latency may come from busy processors, and not from the distance.
+    pub(super) fn distorts_latency(&self, now: Time) -> bool {
+        now < self.quiet_from
+    }
+
+    /// The factor for the time that a member gets to answer.
+    pub(super) fn patience(&self, now: Time) -> u32 {
+        if now < self.patient_until { PATIENCE } else { 1 }
+    }
+
+    /// Returns whether a comparison of the member table may begin now. During a rush, any two tables differ.
+    pub(super) fn admits_comparison(&mut self, now: Time) -> bool {
+        if self.is_rush(now) && now < self.compare_at {
+            return false;
+        }
+
+        self.compare_at = now + RUSH_COMPARISON;
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_arrivals(size: usize, gap: Duration) -> (Load, Time) {
+        let mut load = Load::default();
+        let mut now = Time::ZERO;
+        for _ in 0..4 * ARRIVALS {
+            now = now + gap;
+            load.on_arrival(size, now);
+        }
+        (load, now)
+    }
+
+    #[test]
+    fn only_frequent_arrivals_in_a_large_network_are_a_rush() {
+        let often = Duration::from_millis(50);
+        for (size, gap, is_rush) in
+            [(LARGE + 1, often, true), (LARGE, often, false), (LARGE + 1, WINDOW / 2, false)]
+        {
+            let (mut load, now) = after_arrivals(size, gap);
+
+            assert_eq!(load.is_rush(now), is_rush);
+            assert_eq!(load.patience(now) > 1, is_rush);
+            assert!(load.admits_comparison(now));
+            assert_eq!(load.admits_comparison(now), !is_rush);
+        }
+    }
+
+    #[test]
+    fn load_passes() {
+        let (mut load, now) = after_arrivals(LARGE + 1, Duration::ZERO);
+        assert!(load.distorts_latency(now + RUSH) && !load.is_rush(now + RUSH));
+
+        let later = now + PATIENT.max(AFTERMATH);
+        assert!(!load.distorts_latency(later));
+        assert_eq!(load.patience(later), 1);
+
+        load.on_false_report(LARGE + 1, later);
+        assert_eq!(load.patience(later), PATIENCE);
+    }
+}
