@@ -245,7 +245,7 @@ impl MessageLog {
         let after = self.last();
         match delivered {
             Delivered::Message(delivery) => {
-                _ = self.push(Entry::Message(delivery, origin.cloned()))
+                _ = self.push(Entry::Message(delivery, origin.cloned()));
             }
             Delivered::Missed { from, to } => {
                 self.push(Entry::Api(Kind::Missed(v1::Missed { from, to })));

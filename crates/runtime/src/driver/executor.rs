@@ -185,7 +185,7 @@ impl Executor {
                     }
                 }
                 Effect::Append(entry) => {
-                    self.data_dir.append(&entry, &self.labels.for_line(&entry.line))
+                    self.data_dir.append(&entry, &self.labels.for_line(&entry.line));
                 }
                 Effect::Trim(number) => self.data_dir.trim(number),
                 Effect::Emit(event) => self.on_event(event),

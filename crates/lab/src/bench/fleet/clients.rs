@@ -197,7 +197,7 @@ impl Clients {
 
     async fn send(&self, mut calls: Client) -> anyhow::Result<()> {
         let number = self.next_number();
-        let request = v1::SendRequest { payload: encode(number) };
+        let request = v1::SendRequest { payload: encode(number), machine: String::new() };
 
         let position = calls.send(request).await?.into_inner().position;
         self.ledger.borrow_mut().sent.push((position, number));

@@ -189,7 +189,8 @@ async fn read_messages(clients: &[Client]) -> anyhow::Result<Duration> {
     let readers = try_join_all(clients.iter().cloned().map(open)).await?;
 
     let started = Instant::now();
-    let batch = v1::SendBatch { payloads: (0..MESSAGES).map(payload).collect() };
+    let payloads = (0..MESSAGES).map(payload).collect();
+    let batch = v1::SendBatch { payloads, machine: String::new() };
     let mut writer = clients[0].clone();
     let send = async {
         let mut answers = writer.send_stream(stream::iter([batch])).await?.into_inner();
