@@ -31,6 +31,7 @@ mod partition;
 mod released;
 mod replay;
 mod restart;
+mod route;
 mod sim;
 mod stray;
 mod terminal;
