@@ -17,6 +17,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Code, Status};
@@ -25,6 +26,8 @@ use tonic::{Code, Status};
 pub(super) const WINDOW: usize = 4096;
 /// The size limit of a batch for a member, unless its first message is larger.
 const BATCH_BYTES: usize = 1 << 20;
+/// The interval between checks of a member without a majority. It may be the last one of a large fleet.
+const MAJORITY_POLL: Duration = Duration::from_secs(1);
 
 /// Receives the position of each message.
 pub(super) type Positions = mpsc::Sender<Result<u64, Status>>;
@@ -57,7 +60,9 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             };
 
             match Box::pin(self.relay(&member, positions)).await {
-                Err(error) if is_temporary(&error) => self.messages.pause_after(&member).await,
+                Err(error) if is_temporary(&error) => {
+                    self.messages.pause_after(&member, RETRY_DELAY).await
+                }
                 relayed => relayed?,
             }
         }
@@ -252,7 +257,9 @@ impl Messages {
         let hop = async {
             loop {
                 match self.group.route.next_hop().await {
-                    Hop::Member(member) if !member.status.quorum => self.pause_after(&member).await,
+                    Hop::Member(member) if !member.status.quorum => {
+                        self.pause_after(&member, MAJORITY_POLL).await
+                    }
                     hop => return hop,
                 }
             }
@@ -266,11 +273,11 @@ impl Messages {
     }
 
     /// Waits after a member could not take messages, unless another one is available.
-    async fn pause_after(&self, member: &UpstreamMember) {
+    async fn pause_after(&self, member: &UpstreamMember, pause: Duration) {
         let upstream = self.group.route.standby();
         let pause = async {
+            sleep(pause).await;
             upstream.refreshed().await;
-            sleep(RETRY_DELAY).await;
         };
 
         tokio::select! {
