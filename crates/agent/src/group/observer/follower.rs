@@ -308,7 +308,7 @@ async fn status_at(target: &MemberTarget) -> Option<v1::StatusResponse> {
 async fn usable_status(calls: &mut Client) -> anyhow::Result<v1::StatusResponse> {
     let status = timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await??.into_inner();
     anyhow::ensure!(status.view > 0, "it is not in the group");
-    anyhow::ensure!(status.through.is_empty(), "it is an observer itself");
+    anyhow::ensure!(!status.observer && status.through.is_empty(), "it is an observer itself");
     // An older member reports no clock, and would release a lock when it loses the observer.
     anyhow::ensure!(status.clock_ns > 0, "its version does not support observers");
     Ok(status)
