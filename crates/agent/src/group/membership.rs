@@ -1,4 +1,4 @@
-//! The calls with which an operator changes the members of a group.
+//! Serves the operator calls that change the members of a group.
 
 use crate::status::{StatusSource, roster::Roster};
 use roundelay::{ForgetError, Node, roles::ResizeError};

@@ -179,7 +179,8 @@ impl Metrics {
         let help = "Ordered messages delivered at this member";
         counter(registry, "order_delivered_messages", help, self.log.count());
 
-        let Some(order) = &status.order else { return };
+        // The order of an observer stands still, and would look like that of a member that lags.
+        let Some(order) = status.order.as_ref().filter(|_| !self.node.observes()) else { return };
         let help = "Position of the last ordered message delivered at this member";
         gauge(registry, "order_position", help, order.position);
         gauge(registry, "order_clock", "Lamport clock of this member", order.clock);

@@ -1,4 +1,4 @@
-//! Decides for how long reports mention a node that is gone. Gossip keeps its record all the same, because it dials
+//! Decides when a dead node leaves the reports. Gossip keeps its record after that, because it dials
 //! dead nodes to heal partitions.
 
 use roundelay::{InstanceId, NodeId, Time};

@@ -15,7 +15,7 @@ use std::{
 };
 use tokio::{sync::OnceCell, time::sleep};
 
-/// The interval at which deaths are noted if no client asks.
+/// The roster notes deaths at this interval, even if no client asks.
 const UPKEEP_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Lists the members, the observers and the missing nodes.

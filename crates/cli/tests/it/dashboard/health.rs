@@ -55,6 +55,19 @@ fn next_lock_holder_is_shown() {
 }
 
 #[test]
+fn observer_shows_the_group() {
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::joined(2, "");
+    group.observe(2);
+
+    browser.open(&format!("http://{}/", group.address(2)));
+    browser.wait_health("All 2 members are online");
+    browser.wait_text("ul.members", "observer");
+    browser.expect_no_errors();
+    group.stop();
+}
+
+#[test]
 fn hold_of_an_observer_is_shown_once() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::joined(2, "");

@@ -68,6 +68,7 @@ fn replaced_member_is_not_missed() {
         assert!(!group.get(index, "/metrics").contains(r#"roundelay_link_up{peer="web3"}"#));
     }
     assert!(!group.ok(0, "status").contains("web3"));
+    assert_contains(&group.get(4, "/metrics"), "\nroundelay_members 3\n");
 
     group.kill(&[5, 6]);
     wait_until("three dead agents", || group.ok(0, "members").matches("is down").count() == 3);
