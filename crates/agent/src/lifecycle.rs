@@ -74,7 +74,8 @@ pub async fn run(
     let status = Arc::clone(&state.calls.status);
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
-    let mut monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    let mut monitor =
+        Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE).in_fleet(&plan.peers);
     if let Some(fleet) = plan.fleet.take() {
         monitor.absence_timer.stop();
         tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));

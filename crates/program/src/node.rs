@@ -1,6 +1,7 @@
 //! Runs a node in a program: its start, the event loop, and leaving the group.
 
 mod event_loop;
+mod fleet;
 mod monitor;
 mod peers;
 mod timer;

@@ -50,11 +50,19 @@ async fn dispatch(program: &mut (impl Program + ?Sized), mut events: Events) -> 
         let mut first_view = monitor.first_view.clone();
         let mut absence = monitor.absence_timer.clone();
         let mut advice = monitor.advice_timer.clone();
+        let mut fleet = monitor.fleet_timer();
+        let role_change = monitor.role_change();
 
         tokio::select! {
             // Events come first, so that a token is shown before the grant that it causes.
             biased;
-            event = events.next() => program.on_event(event.context(STOPPED)?).await,
+            event = events.next() => {
+                let event = event.context(STOPPED)?;
+                program.monitor().note_event(&event).await;
+                program.on_event(event).await;
+            }
+            () = role_change => program.monitor().on_role_change().await,
+            () = fleet.expired() => program.monitor().check_fleet().await,
             () = absence.expired() => {
                 program.monitor().absence_timer.stop();
                 program.on_absence().await;

@@ -1,6 +1,7 @@
 //! Shows the peers, views and problems of a node, in the same way for all programs.
 
 use super::{
+    fleet::Fleet,
     peers::{PeerBook, member_names},
     timer::Timer,
 };
@@ -13,9 +14,10 @@ use roundelay::{
     core::{
         bootstrap::{self, Kin},
         change,
+        view::MEMBERS_MAX,
     },
 };
-use std::time::Duration;
+use std::{future::pending, time::Duration};
 
 /// How long peers may be absent before they are reported.
 const ABSENCE_NOTICE: Duration = Duration::from_secs(1);
@@ -32,6 +34,11 @@ const NOT_ADMITTED: &str = "still not in the group: joining needs a majority of 
     them were restarted without their data, go to a node that kept running: it shows the \
     `force` command to type there";
 
+/// The lines for a change of the role.
+const OBSERVES: &str =
+    "this agent is an observer: its clients use a member, until the group needs its vote";
+const PROMOTED: &str = "this agent is a member now, because the group needs its vote";
+
 /// Reports the events of a node, and remembers what it has shown.
 #[derive(Debug)]
 pub struct Monitor {
@@ -47,6 +54,10 @@ pub struct Monitor {
     pub(super) advice_timer: Timer,
     /// Whether the group runs without this node.
     pub is_outside: bool,
+    /// Whether the node observed when its role was last shown.
+    observes: bool,
+    /// Set if the node has links to only some of the nodes that it knows.
+    fleet: Option<Fleet>,
     node: Node,
     output: Output,
     /// The command of this program for recovery without quorum.
@@ -63,6 +74,8 @@ impl Monitor {
             first_view: Timer::default(),
             advice_timer: Timer::default(),
             is_outside: false,
+            observes: false,
+            fleet: None,
             node: node.clone(),
             output: output.clone(),
             force: "",
@@ -80,6 +93,12 @@ impl Monitor {
         }
     }
 
+    /// Shows the role of the node, and takes the state of observers from gossip. `peers` may create the group.
+    #[must_use]
+    pub fn in_fleet(self, peers: &Peers) -> Self {
+        Self { fleet: Some(Fleet::new(&self.node, peers)), ..self }
+    }
+
     /// Gives a new peer time to connect before it is reported as absent.
     pub fn expect_peer(&mut self) {
         self.absence_timer = Timer::after(ABSENCE_NOTICE);
@@ -92,15 +111,22 @@ impl Monitor {
 
     /// Shows an event, if it is one that all programs show.
     pub async fn show_event(&mut self, event: Event) {
-        let Self { book, node, output, .. } = self;
+        let Self { book, fleet, node, output, .. } = self;
         match event {
+            Event::Peer { name, state, .. } if let Some(fleet) = fleet => {
+                fleet.on_link(&name, state.into(), book, output).await;
+            }
             Event::Peer { peer, name, state } => book.note(peer, &name, state.into(), output).await,
+            // The line about the role says why.
+            Event::Out { .. } if node.observes() => self.forget_view(),
             Event::Out { left: false, .. } if self.view.is_some() => {
                 self.show_outside("the others removed this node from the group; rejoining…").await;
             }
             Event::Out { left: false, .. } => {
                 self.show_outside("the group is already running; joining…").await;
             }
+            // A volunteer that is refused keeps working as an observer.
+            Event::JoinRefused(JoinRefusal::Full) if node.observes() => {}
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
             Event::Quorum { regained } => {
                 let change = node.brief_status().await.change.unwrap_or_default();
@@ -194,6 +220,65 @@ impl Monitor {
         self.output.report(Report::Quorum { state, unheard, force }).await;
     }
 
+    /// Looks at an event before the program handles it.
+    pub(super) async fn note_event(&mut self, event: &Event) {
+        if let (Event::Member { name, state, .. }, Some(fleet)) = (event, &mut self.fleet) {
+            fleet.on_member(name, *state, &mut self.book, &self.output).await;
+        }
+    }
+
+    /// Returns a future that waits until the role of the node is not the one that was last shown.
+    pub(super) fn role_change(&self) -> impl Future<Output = ()> + use<> {
+        let node = self.fleet.as_ref().map(|_| self.node.clone());
+        let next = !self.observes;
+
+        async move {
+            match node {
+                Some(node) => node.wait_role(next).await,
+                None => pending().await,
+            }
+        }
+    }
+
+    /// Shows that the node begins to observe, or has become a member.
+    pub(super) async fn on_role_change(&mut self) {
+        self.observes = !self.observes;
+        if !self.observes {
+            return self.output.line(PROMOTED).await;
+        }
+
+        if self.node.view().is_none() {
+            self.forget_view();
+        }
+        // A node without a group always observes, so that is no news.
+        if self.node.brief_status().await.founding.is_some() {
+            self.output.line(OBSERVES).await;
+        }
+    }
+
+    /// Returns a copy of the timer for [`Monitor::check_fleet`].
+    pub(super) fn fleet_timer(&self) -> Timer {
+        self.fleet.as_ref().map(|fleet| fleet.timer.clone()).unwrap_or_default()
+    }
+
+    /// Shows the observers that are down.
+    pub(super) async fn check_fleet(&mut self) {
+        if let Some(fleet) = &mut self.fleet {
+            fleet.check(&mut self.book, &self.output).await;
+        }
+    }
+
+    /// Stops waiting for a view, because the node observes.
+    fn forget_view(&mut self) {
+        self.view = None;
+        self.is_outside = false;
+        self.book.leave_view();
+
+        self.advice_timer.stop();
+        self.absence_timer.stop();
+        self.first_view.stop();
+    }
+
     /// Shows the peers, because no view has arrived in time.
     pub(super) async fn on_no_view(&mut self) {
         self.first_view.stop();
@@ -220,7 +305,10 @@ fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> Strin
         JoinRefusal::Unheard { of, by } => {
             unreachable_text(&book.name(of, node), &book.name(by, node))
         }
-        JoinRefusal::Full => "the group is full; this node joins when a member leaves".into(),
+        JoinRefusal::Full => format!(
+            "the group is full: it has {MEMBERS_MAX} members, and this node waits until one leaves. To use the group \
+             without a vote, start an agent with --observer"
+        ),
     }
 }
 

@@ -105,6 +105,22 @@ impl PeerBook {
         }
     }
 
+    /// Notes the state of a peer without a report.
+    pub(super) fn note_quietly(&mut self, id: NodeId, name: &str, state: PeerState) {
+        self.peers.entry(id).or_insert_with(|| Entry::new(name)).state = Some(state);
+    }
+
+    /// Whether the last view lists this node.
+    pub(super) fn is_member(&self, id: NodeId) -> bool {
+        self.members.contains(&id)
+    }
+
+    /// Drops the last view and the delayed reports, because this node only observes the group now.
+    pub(super) fn leave_view(&mut self) {
+        self.members.clear();
+        self.held = None;
+    }
+
     /// Why a member is not in the next view.
     fn removal_reason(&self, id: NodeId) -> &'static str {
         match self.peers.get(&id).and_then(|entry| entry.state) {
