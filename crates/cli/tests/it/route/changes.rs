@@ -49,7 +49,7 @@ impl Traffic {
         for line in 1..=self.lines {
             let event = self.reader.wait("a message", |_| true);
             let is_expected = event["position"] == line && event["text"] == line.to_string();
-            assert!(is_expected && event["origin"] == self.machine, "line {line}: {event}");
+            assert!(is_expected && event["sender"] == self.machine, "line {line}: {event}");
         }
     }
 }

@@ -72,7 +72,7 @@ fn results_are_the_same_without_a_majority() {
         status["through"] == "web1" && status["quorum"] == false
     });
 
-    on_both(&group, "status", 0, "there is no majority without them");
+    on_both(&group, "status", 0, "unreachable: web2");
     on_both(&group, "members", 0, "web3");
     on_both(&group, "doctor", 1, "roundelay force --dead web2,web3");
     for index in [MEMBER, OBSERVER] {
