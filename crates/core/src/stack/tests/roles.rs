@@ -175,12 +175,16 @@ fn group_outlives_all_of_its_members() {
         fleet.resize(3);
         let members = fleet.voters();
 
-        members.iter().for_each(|i| fleet.command(*i, Command::Leave));
+        for i in members {
+            fleet.command(i, Command::Leave);
+        }
         for _ in 0..50 {
             fleet.run(100 * MS);
             let has_left = |i: &usize| fleet.events.contains(&(*i, Event::LeaveDone));
             let gone: Vec<usize> = fleet.running().into_iter().filter(has_left).collect();
-            gone.into_iter().for_each(|i| fleet.kill(i));
+            for i in gone {
+                fleet.kill(i);
+            }
         }
 
         assert_eq!(fleet.running().len(), 3, "seed {seed}");
