@@ -2,6 +2,7 @@
 
 use super::{
     calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent},
+    doctor::lost_majority,
     front::catch,
     holds::status_with_holds,
 };
@@ -18,7 +19,7 @@ use roundelay_client::{
     api::{OUTCOME, v1},
     connection::Agent,
 };
-use roundelay_program::output::{Output, Report};
+use roundelay_program::output::{Output, Report, escape};
 use rustix::process::Signal;
 use std::{
     collections::BTreeSet,
@@ -209,7 +210,14 @@ async fn show(
             output.stderr_line(format!("warning: {problem}")).await;
         }
         if !watch {
+            // The advice needs probes, which could use up a time limit.
+            let advises =
+                matches!(first, Answer::Members(_)) && output.is_human() && call.timeout.is_none();
             output.report(first).await;
+
+            if advises && let Some(advice) = lost_majority(agent).await? {
+                output.note(escape(&advice)).await;
+            }
             return Ok(());
         }
 

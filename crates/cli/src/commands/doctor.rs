@@ -15,6 +15,7 @@ use crate::{
 };
 use certificate::certificate;
 use futures_util::future::join_all;
+use majority::Evidence;
 use probe::{Probe, probe};
 use roundelay_client::{api::v1, connection::Agent};
 use roundelay_program::output::{Output, grouped};
@@ -54,13 +55,28 @@ pub(super) async fn run(Doctor { all, client }: Doctor) -> anyhow::Result<ExitCo
     .await
 }
 
+/// Says what `doctor` would say about the group, if it has no majority.
+pub(super) async fn lost_majority(agent: &Agent) -> anyhow::Result<Option<String>> {
+    let status = AgentStatus::from(calls::status(agent).await?);
+    if status.quorum || status.view.is_none() {
+        return Ok(None);
+    }
+
+    let nodes = calls::members(agent).await?.members;
+    let failed = examine(agent).await?.failed_links;
+    let others = nodes.iter().filter(|node| node.member && node.name != status.node);
+    let probes = join_all(others.map(|member| probe(member, &status.node))).await;
+
+    let answers: Vec<&Probe> = probes.iter().flatten().collect();
+    let evidence = Evidence { status: &status, nodes: &nodes, failed: &failed, answers: &answers };
+    Ok(evidence.verdict().err())
+}
+
 /// Runs all checks. A brief result fits a screen, whatever the number of agents.
 async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>> {
     let status = calls::status(agent).await?;
     let list = calls::members(agent).await?;
-    let examined =
-        timeout(EXAMINE_TIMEOUT, agent.calls.clone().examine(v1::ExamineRequest {})).await;
-    let examined = response(agent, examined.map_err(|_| agent.silent())?)?;
+    let examined = examine(agent).await?;
     let failed = examined.failed_links;
 
     let (probed, unprobed) = choose(&list.members, &status.node);
@@ -69,12 +85,8 @@ async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>
     let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
 
     let shown = AgentStatus::from(status.clone());
-    let evidence = majority::Evidence {
-        status: &shown,
-        nodes: &list.members,
-        failed: &failed,
-        answers: &answers,
-    };
+    let evidence =
+        Evidence { status: &shown, nodes: &list.members, failed: &failed, answers: &answers };
     let mut findings = vec![finding(Check::Group, &status.node, evidence.verdict())];
     findings.extend(other_groups(&shown, &failed));
 
@@ -95,6 +107,12 @@ async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>
     let holds = shown.holds.as_ref().and_then(HoldsLine::problem);
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
     Ok(findings)
+}
+
+async fn examine(agent: &Agent) -> anyhow::Result<v1::ExamineResponse> {
+    let examined =
+        timeout(EXAMINE_TIMEOUT, agent.calls.clone().examine(v1::ExamineRequest {})).await;
+    response(agent, examined.map_err(|_| agent.silent())?)
 }
 
 /// Returns the nodes to probe, and the nodes outside the view that are too many for that.

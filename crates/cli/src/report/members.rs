@@ -111,7 +111,7 @@ impl MemberList {
             match (node.role, node.state) {
                 (Role::Member, _) => lines.push(node.describe()),
                 (Role::Observer, PeerState::Up) => {
-                    *observers.entry(node.promotion).or_default() += 1
+                    *observers.entry(node.promotion).or_default() += 1;
                 }
                 (_, PeerState::Left) => left += 1,
                 _ => problems.push(node),
@@ -119,7 +119,8 @@ impl MemberList {
         }
 
         for (promotion, count) in &observers {
-            let promotion = promotion.map(|it| format!("; each {}", it.describe()));
+            let subject = if *count == 1 { "it" } else { "each" };
+            let promotion = promotion.map(|it| format!("; {subject} {}", it.describe()));
             lines.push(format!(
                 "{} up{}",
                 counted(*count, "observer"),
@@ -149,10 +150,8 @@ impl MemberList {
         let missing = members.clone().filter(|node| node.state != PeerState::Up);
         let missing: Vec<&str> = missing.map(|node| node.name.as_str()).collect();
 
-        (2 * missing.len() > members.count()).then(|| {
-            let names = escape(&first_names(&missing));
-            format!("no majority without {names}; `roundelay doctor` says what to run, and where")
-        })
+        let is_lost = 2 * missing.len() > members.count();
+        is_lost.then(|| format!("no majority without {}", escape(&first_names(&missing))))
     }
 }
 
@@ -172,7 +171,8 @@ impl MemberLine {
         };
         let address = self.address.as_ref().map(|at| format!(", at {}", escape(at)));
         let zone = self.zone.as_ref().map(|zone| format!(", in zone {}", escape(zone)));
-        let promotion = self.promotion.map(|it| format!("; {}", it.describe()));
+        let promotion = self.promotion.filter(|_| self.state == PeerState::Up);
+        let promotion = promotion.map(|it| format!("; {}", it.describe()));
 
         let details: String = [address, zone, promotion].into_iter().flatten().collect();
         format!("{} {}, {role}{details}", escape(&self.name), self.state.describe())

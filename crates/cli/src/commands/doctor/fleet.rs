@@ -84,12 +84,13 @@ fn zones(nodes: &[v1::Member]) -> Option<Finding> {
         return None;
     }
 
+    let is_complete = members.clone().all(|it| it.state() == State::Up && !it.zone.is_empty());
     let members = members.count();
     let (zone, largest) = zones.iter().max_by_key(|(_, count)| **count)?;
     if 2 * largest < members {
         let text =
             format!("the members are in {} zones, and any one of them may fail", zones.len());
-        return Some(note(Check::Zones, text));
+        return is_complete.then(|| note(Check::Zones, text));
     }
 
     let text = format!(
@@ -129,8 +130,12 @@ mod tests {
 
     /// Checks a group without a size that has one member in each of these zones.
     fn findings(zones: &[&str]) -> Vec<Finding> {
-        let member =
-            |zone: &&str| v1::Member { member: true, zone: (*zone).into(), ..<_>::default() };
+        let member = |zone: &&str| v1::Member {
+            member: true,
+            state: State::Up.into(),
+            zone: (*zone).into(),
+            ..<_>::default()
+        };
         let members = zones.iter().map(member).collect();
         check(&v1::MembersResponse { view: 1, members, size: Some(<_>::default()) }).collect()
     }
@@ -138,6 +143,7 @@ mod tests {
     #[test]
     fn zone_with_a_majority_is_a_warning() {
         assert_eq!(findings(&["a", "a", ""]), []);
+        assert_eq!(findings(&["a", "b", "c", "", ""]), []);
         assert!(!findings(&["a", "a", "b", "b", "c"])[0].warning);
 
         let found = &findings(&["a", "b", "b", "b", "c"])[0];

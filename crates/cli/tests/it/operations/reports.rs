@@ -98,8 +98,9 @@ fn every_agent_explains_a_lost_majority() {
     let mut group = fleet(&["--data-dir $NAME", "--observer"]);
     group.kill(&[1, 2]);
     for index in [0, 3, 4] {
-        group.wait_output(index, "doctor", "roundelay force --dead web2,web3 (run it on web1)");
-        group.wait_output(index, "members", "no majority without web2, web3");
+        for command in ["doctor", "members"] {
+            group.wait_output(index, command, "roundelay force --dead web2,web3 (run it on web1)");
+        }
         group.run(index, "resize 5").reports(1, "no majority of the group is reachable");
     }
     group.run(4, "force --dead web2,web3").reports(1, "is an observer; run the command on web1");
