@@ -150,7 +150,7 @@ mod tests {
         for (size, own) in [(2, None), (3, Some(1)), (8, Some(7)), (8, Some(0)), (500, Some(99))] {
             let contacts = positions(&fleet(size, own).contacts(&name(0)));
             let others: BTreeSet<usize> = (0..size).filter(|it| Some(*it) != own).collect();
-            assert_eq!(BTreeSet::from_iter(contacts), others);
+            assert_eq!(contacts.into_iter().collect::<BTreeSet<_>>(), others);
         }
     }
 

@@ -16,7 +16,7 @@ use ledger::Counts;
 use roundelay_program::output::grouped;
 use rustix::process::Signal;
 use std::{
-    io::{self, IsTerminal as _},
+    io::{self, IsTerminal as _, Write as _},
     process::ExitCode,
     time::Instant,
 };
@@ -32,7 +32,7 @@ pub(super) async fn run(args: BenchFleet) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let progress = |step: &str| {
         if !report.quiet && io::stderr().is_terminal() {
-            eprintln!("{:4} s  {step}…", begun.elapsed().as_secs());
+            let _ = writeln!(io::stderr(), "{:4} s  {step}…", begun.elapsed().as_secs());
         }
     };
 

@@ -11,6 +11,7 @@ use crate::{
 };
 use anyhow::{Context as _, anyhow, bail};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::select_all, stream};
+use roundelay::roles::SIZE_DEFAULT;
 use roundelay_client::{
     api::v1::{self, lock_event::Kind},
     connection::{Agent, Client},
@@ -38,9 +39,14 @@ pub(super) async fn run(args: BenchHolds) -> anyhow::Result<ExitCode> {
     for index in 0..addresses.len() {
         let data_dir = format!("--data-dir={}", dir.0.join(index.to_string()).display());
         let role = if index < members { data_dir.as_str() } else { "--observer" };
-        agents.push(
-            in_time("the start of an agent", Box::pin(start(&addresses, index, &[role]))).await??.0,
-        );
+        let (agent, mut calls) =
+            in_time("the start of an agent", Box::pin(start(&addresses, index, &[role]))).await??;
+        agents.push(agent);
+
+        // Further agents would only observe.
+        if index == 0 && members > SIZE_DEFAULT {
+            calls.resize(v1::ResizeRequest { size: nodes.into() }).await?;
+        }
     }
 
     let started = Instant::now();

@@ -16,7 +16,7 @@ use roundelay_client::{
     connection::{Agent, MemberTarget},
 };
 use roundelay_program::files::Peer;
-use std::net::SocketAddr;
+use std::{cmp::Ordering, net::SocketAddr};
 use tokio::time::timeout;
 
 /// The number of agents that each look asks for a group.
@@ -75,15 +75,15 @@ impl<'a> Survey<'a> {
 
     fn check_complete(&self, count: usize, own: Option<usize>) -> Result<(), String> {
         let expected = self.dns.expected;
-        if count < expected {
-            Err(format!("waiting for more agents: DNS lists {count} of {expected}"))
-        } else if count > expected {
-            Err(format!(
+        match count.cmp(&expected) {
+            Ordering::Less => {
+                Err(format!("waiting for more agents: DNS lists {count} of {expected}"))
+            }
+            Ordering::Greater => Err(format!(
                 "DNS lists {count} agents, but --expect is {expected}; waiting for one that is in a group. \
                  Only if there is no group yet, correct --expect"
-            ))
-        } else {
-            own.map(drop).ok_or_else(|| NOT_LISTED.into())
+            )),
+            Ordering::Equal => own.map(drop).ok_or_else(|| NOT_LISTED.into()),
         }
     }
 

@@ -89,7 +89,7 @@ fn group_of_an_earlier_version_keeps_all_its_members() {
         group.start_listed(index, DATA).wait_view_size(9);
     }
 
-    group.kill(&Vec::from_iter(0..9));
+    group.kill(&(0..9).collect::<Vec<_>>());
     (0..9).for_each(|index| _ = group.start_listed(index, DATA));
     group.wait_view();
     assert_one_group(&group, 0..9, fence);
