@@ -49,6 +49,11 @@ impl Bootstrap {
         self.outsiders.values().any(|outsider| outsider.is_newer)
     }
 
+    /// Whether this peer is active in any group.
+    pub(crate) fn is_active(&self, peer: NodeId) -> bool {
+        self.groups.contains_key(&peer)
+    }
+
     /// Whether this peer is active in another group than this node.
     pub(crate) fn is_active_elsewhere(&self, peer: NodeId) -> bool {
         self.groups.get(&peer).is_some_and(|group| self.group_id().is_some_and(|own| own != *group))

@@ -193,6 +193,7 @@ impl ViewChange {
     pub(crate) fn keeping_id(config: Config) -> Self {
         let node = Local {
             id: config.name.id(),
+            places: Places::of(config.life),
             config,
             group_id: 0,
             links: Links::default(),
@@ -206,7 +207,6 @@ impl ViewChange {
             leaving: Leaving::No,
             linger_until: Time::ZERO,
             successors_until: Time::ZERO,
-            places: Places::default(),
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             repeating: false,

@@ -46,9 +46,12 @@ impl<'a> Fleet<'a> {
         self.0.live_group().any(|member| member.is_announced() && !knows_roles(member))
     }
 
-    /// Whether only these nodes take part in a group.
-    pub(super) fn has_no_members_but(self, listed: &[Name]) -> bool {
-        self.0.live_group().all(|member| listed.contains(&member.name))
+    /// The nodes that take part in a group, apart from these.
+    pub(super) fn members_but(self, listed: &[Name]) -> impl Iterator<Item = NodeId> {
+        self.0
+            .live_group()
+            .filter(|member| !listed.contains(&member.name))
+            .map(|member| member.name.id())
     }
 
     /// Whether a peer may need this plan: it understands plans, and is not in the view.
@@ -65,6 +68,17 @@ impl<'a> Fleet<'a> {
     /// The live automatic nodes whose names are not in the plan.
     fn unlisted(self, plan: &Plan) -> impl Iterator<Item = &'a Member> {
         self.0.members().filter(|member| is_automatic(member) && plan.voter(&member.name).is_none())
+    }
+
+    /// Returns what is left of a plan if only members of earlier versions remain. They send no further plans.
+    pub(super) fn remains_of(self, plan: &Plan) -> Option<Plan> {
+        // A node that has started since has no records of the dead.
+        let runs = |it: &&Voter| self.0.member(it.name.id()).is_some() && !self.has_ended(it);
+        let remaining = plan.voters.iter().filter(runs);
+        if remaining.clone().any(Voter::knows_roles) || !self.has_old_member() {
+            return None;
+        }
+        Some(Plan { voters: remaining.cloned().collect(), ..*plan })
     }
 
     fn has_ended(self, voter: &Voter) -> bool {

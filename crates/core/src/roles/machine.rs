@@ -29,6 +29,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(48);
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(12);
 /// An observer repeats its plan to one peer after this number of heartbeats.
 const REPEAT_BEATS: u64 = 8;
+/// A peer that is up for this number of heartbeats would have named its group.
+const WAITING_BEATS: u32 = 5;
 
 /// The role of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -50,6 +52,8 @@ pub struct Roles {
     /// Whether an earlier instance has left a record, so that a view may need this one to vote (V6).
     has_record: bool,
     beats: u64,
+    /// The number of heartbeats in a row at which all who take part were waiting for a group.
+    waiting_beats: u32,
     /// Whether [`Timer::Round`] is set. The next step waits for it.
     is_round_set: bool,
 }
@@ -58,6 +62,9 @@ pub struct Roles {
 enum Phase {
     /// The node does not know yet whether the group has a place for it.
     Starting,
+    /// The node takes part only while a view may count on it, or the whole fleet fits. Otherwise, a node in a crash loop
+    /// would bypass the lottery with its record.
+    Provisional,
     Observing(Lottery),
     /// The node takes part in the group, and has wanted a place since this time.
     Joining(Time),
@@ -112,6 +119,7 @@ impl Roles {
             started: Time::ZERO,
             has_record: false,
             beats: 0,
+            waiting_beats: 0,
             is_round_set: false,
         }
     }
@@ -132,13 +140,13 @@ impl Roles {
         match self.phase {
             Phase::Starting => !is_outside || !self.me.is_automatic() || !self.founders.is_empty(),
             Phase::Observing(_) => false,
-            Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
+            Phase::Provisional | Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
         }
     }
 
     /// Returns whether a change of the member table can change the role.
-    pub(crate) fn is_starting(&self) -> bool {
-        self.phase == Phase::Starting
+    pub(crate) fn depends_on_table(&self) -> bool {
+        matches!(self.phase, Phase::Starting | Phase::Provisional)
     }
 
     pub(crate) fn places(&self) -> &Places {
@@ -177,11 +185,13 @@ impl Roles {
         self.spreading.announce(plan, Fleet(gossip), cx);
     }
 
-    /// Repeats the plan with a heartbeat, and returns a step that is due.
+    /// Repeats the plan with a heartbeat, and returns a step that is due. `is_waiting` says whether a peer is up,
+    /// and has named no group.
     pub(crate) fn on_beat(
         &mut self,
         standing: Standing,
         gossip: &Gossip,
+        is_waiting: impl Fn(NodeId) -> bool,
         cx: &mut Cx<'_>,
     ) -> Option<Action> {
         let fleet = Fleet(gossip);
@@ -195,11 +205,13 @@ impl Roles {
         match standing {
             Standing::Member { is_settled: true } => {
                 // Zones matter only if there is a choice of members.
-                let has_size = self.plan().is_some_and(|plan| plan.size.is_some());
-                let is_due = has_size && self.unlisted_zone().is_some();
+                let keeps_zones = self.plan().is_some_and(|plan| plan.keeps_zones());
+                let is_due = keeps_zones && self.unlisted_zone().is_some();
                 (is_due && self.has_successor(gossip)).then_some(Action::Renew)
             }
-            Standing::Outside { .. } => self.may_create(fleet).then_some(Action::Create),
+            Standing::Outside { .. } => {
+                self.may_create(fleet, is_waiting).then_some(Action::Create)
+            }
             Standing::Member { .. } | Standing::Needed => None,
         }
     }
@@ -231,7 +243,7 @@ impl Roles {
             }
             Standing::Needed => {
                 if matches!(self.phase, Phase::Observing(_)) {
-                    self.enter(Phase::Joining(cx.now()), cx);
+                    self.enter(Phase::Provisional, cx);
                 }
                 None
             }
@@ -262,23 +274,36 @@ impl Roles {
     /// Decides whether an automatic node outside of the view asks for a place, or observes (R4).
     fn as_outsider(&mut self, origin: Option<u64>, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
         let now = cx.now();
-        if matches!(self.phase, Phase::Member | Phase::Retiring) {
-            self.enter(Phase::Joining(now), cx);
+        match self.phase {
+            Phase::Member => self.enter(Phase::Joining(now), cx),
+            Phase::Retiring => self.enter(Phase::Provisional, cx),
+            _ => {}
         }
 
         let Some(plan) = self.plan().cloned() else {
-            if self.is_starting() && fleet.has_old_member() {
-                self.enter(Phase::Joining(now), cx);
+            if self.phase == Phase::Starting && fleet.has_old_member() {
+                self.enter(Phase::Provisional, cx);
             }
             return;
         };
 
+        if self.may_be_listed(&plan) {
+            if !matches!(self.phase, Phase::Joining(_)) {
+                self.enter(Phase::Provisional, cx);
+            }
+            return;
+        }
+
+        let is_accepted = plan.accepts(self.me.instance);
+        let plan = fleet.remains_of(&plan).filter(|_| is_accepted).map_or(plan, Arc::new);
         let wants_place = match self.phase {
-            _ if self.may_be_listed(&plan) => true,
             Phase::Starting if fleet.is_incomplete() => return,
-            Phase::Starting => fleet.fits(&plan),
+            Phase::Starting | Phase::Provisional => {
+                fleet.fits(&plan) && (is_accepted || !self.observes)
+            }
             Phase::Joining(since) => {
-                let has_chance = plan.vacancies() > 0 || plan.gains_from(&self.me);
+                let has_opening = Opening::of(&plan, &self.me, now.since(self.started)).is_some();
+                let has_chance = has_opening || (plan.vacancies() > 0 && !self.observes);
                 fleet.fits(&plan) || (has_chance && now.since(since) < JOIN_TIMEOUT)
             }
             _ if origin.is_some_and(|origin| origin != plan.origin) => false,
@@ -286,7 +311,7 @@ impl Roles {
         };
 
         match self.phase {
-            Phase::Joining(_) if wants_place => {}
+            Phase::Provisional | Phase::Joining(_) if wants_place => {}
             _ if wants_place => self.enter(Phase::Joining(now), cx),
             Phase::Observing(_) => {}
             _ => {
@@ -316,12 +341,17 @@ impl Roles {
     }
 
     /// Whether this node is the first founder, all expected nodes run, and none knows of a group (R9).
-    fn may_create(&self, fleet: Fleet<'_>) -> bool {
+    fn may_create(&mut self, fleet: Fleet<'_>, is_waiting: impl Fn(NodeId) -> bool) -> bool {
         let is_first = self.expected > 0 && self.founders.first() == Some(&self.me.name);
-        is_first
-            && self.plan().is_none()
-            && fleet.len() >= self.expected
-            && fleet.has_no_members_but(&self.founders)
+        if !is_first || self.plan().is_some() || fleet.len() < self.expected {
+            return false;
+        }
+
+        // A node that takes part without being a founder is in a group, or is a fixed member that waits for one.
+        let others: Vec<NodeId> = fleet.members_but(&self.founders).collect();
+        let all_wait = others.iter().copied().all(is_waiting);
+        self.waiting_beats = if all_wait { self.waiting_beats.saturating_add(1) } else { 0 };
+        others.is_empty() || self.waiting_beats > WAITING_BEATS
     }
 
     /// The zone of this node, if the plan lacks it.
@@ -335,7 +365,7 @@ impl Roles {
         let observes = match phase {
             Phase::Observing(_) | Phase::Retiring => true,
             Phase::Member => false,
-            Phase::Starting | Phase::Joining(_) => self.observes,
+            Phase::Starting | Phase::Provisional | Phase::Joining(_) => self.observes,
         };
         self.phase = phase;
 

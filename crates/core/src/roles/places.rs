@@ -11,6 +11,7 @@ use crate::{
     branch::Branch,
     holds,
     id::{InstanceId, Name, NodeId},
+    rules,
     view::{MEMBERS_MAX, Member, Value, View},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -27,13 +28,19 @@ pub(crate) struct Places {
     pub(super) wanted_size: Option<usize>,
     /// The zones of this node and of its peers.
     pub(super) zones: BTreeMap<NodeId, Name>,
+    /// Whether the rules of this node precede roles. Like those versions, it then drops the size.
+    ignores_size: bool,
 }
 
 impl Places {
+    pub(crate) fn of(instance: InstanceId) -> Self {
+        Self { ignores_size: rules::known_to(instance) < rules::ROLES, ..Self::default() }
+    }
+
     /// Returns the plan of a value.
     pub(crate) fn plan(&self, group_id: u64, value: &Value) -> Plan {
         let view = &value.view;
-        let stored = decode(holds::after_table(value), view.len());
+        let stored = decode(holds::after_table(value), view.len()).filter(|_| !self.ignores_size);
         let (size, zones) = stored.unzip();
 
         let mut zones = zones.into_iter().flatten();

@@ -3,6 +3,7 @@
 use super::storage::{Storage, storage_of};
 use crate::{
     id::{InstanceId, Name},
+    rules,
     view::MEMBERS_MAX,
 };
 use alloc::vec::Vec;
@@ -59,6 +60,10 @@ impl Voter {
 
     pub(super) fn is_automatic(&self) -> bool {
         storage_of(self.instance).is_some()
+    }
+
+    pub(super) fn knows_roles(&self) -> bool {
+        rules::known_to(self.instance) >= rules::ROLES
     }
 }
 
@@ -122,7 +127,7 @@ impl Plan {
     /// Returns whether a full view would be better with this node in place of a member (R6).
     pub fn gains_from(&self, candidate: &Voter) -> bool {
         let is_full = self.size == Some(self.voters.len()) && self.voters.len() < MEMBERS_MAX;
-        if !is_full || !self.accepts(candidate.instance) {
+        if !is_full || !self.keeps_zones() || !self.accepts(candidate.instance) {
             return false;
         }
 
@@ -155,6 +160,11 @@ impl Plan {
         self.voters.split_off(staying)
     }
 
+    /// Returns whether every proposer stores the zones. Otherwise, each replacement could call for another one.
+    pub(super) fn keeps_zones(&self) -> bool {
+        self.size.is_some() && self.voters.iter().all(Voter::knows_roles)
+    }
+
     /// Returns whether another zone has fewer members than this one.
     pub(super) fn is_crowded(&self, zone: Option<&Name>) -> bool {
         let own = self.members_in(zone);
@@ -183,6 +193,9 @@ impl Plan {
 
     /// Returns the position of the automatic member that the view misses least. Among equals, it is the last one.
     fn least_needed(&self) -> Option<usize> {
+        // One member has to remember the size, and send the plans.
+        self.voters.iter().filter(|voter| voter.knows_roles()).nth(1)?;
+
         let storage = self.storage();
         let rank =
             |voter: &Voter| (lacks_storage(voter, storage), self.members_in(voter.zone.as_ref()));

@@ -96,7 +96,7 @@ impl Stack {
     pub(super) fn on_table_changed(&mut self, cx: &mut Cx<'_>) {
         let Some(role) = &self.role else { return };
 
-        if role.roles.machine.is_starting() {
+        if role.roles.machine.depends_on_table() {
             self.update_role(cx);
         }
         if self.group.is_some() && !self.is_dormant() {
@@ -114,7 +114,8 @@ impl Stack {
             for peer in self.group.iter().flat_map(Group::peers_up) {
                 roles.introduce(peer, cx);
             }
-            action = roles.on_beat(standing, &gossip.machine, cx);
+            let is_waiting = |peer| self.group.as_ref().is_some_and(|group| group.is_waiting(peer));
+            action = roles.on_beat(standing, &gossip.machine, is_waiting, cx);
         });
 
         self.perform(action, cx);

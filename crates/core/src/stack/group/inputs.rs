@@ -38,6 +38,9 @@ impl Group {
         if self.observes
             && let Some(refusal) = Self::refusal_of_observer(&command)
         {
+            if let Command::Lock(tokenring::Command::Relock { lock, ticket, .. }) = command {
+                self.drive_lock(Input::Command(tokenring::Command::Unlock { lock, ticket }), cx);
+            }
             return cx.emit(refusal);
         }
 

@@ -29,6 +29,11 @@ impl Group {
         self.up.iter().copied()
     }
 
+    /// Returns whether a peer is up, and has not said that it is in a group.
+    pub(in crate::stack) fn is_waiting(&self, peer: NodeId) -> bool {
+        self.up.contains(&peer) && !self.bootstrap.machine.is_active(peer)
+    }
+
     /// Sets whether clients have to use another node. Those that wait for a lock are dismissed, and guards stay.
     pub(in crate::stack) fn set_observing(&mut self, observes: bool, cx: &mut Cx<'_>) {
         if observes && !self.observes {
@@ -63,6 +68,7 @@ impl Group {
     pub(super) fn refusal_of_observer(command: &Command) -> Option<Event> {
         match command {
             Command::Lock(tokenring::Command::Lock { lock, ticket, .. })
+            | Command::Lock(tokenring::Command::Relock { lock, next: ticket, .. })
             | Command::Holds(holds::Command::Return { lock, ticket, .. }) => {
                 let reason = tokenring::Refusal::Leaving;
                 Some(
