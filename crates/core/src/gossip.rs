@@ -44,7 +44,7 @@ pub(crate) mod tests;
 mod topic;
 mod types;
 
-pub use membership::Roster;
+pub use membership::{Roster, SharedTables};
 pub use state::Gossip;
 pub use topic::{TOPIC_BYTES_MAX, Topic};
 pub use types::{

@@ -10,6 +10,7 @@
 mod group;
 mod rivals;
 mod role;
+mod simulated;
 #[cfg(test)]
 pub(crate) mod tests;
 mod types;

@@ -22,6 +22,7 @@ mod links;
 mod load;
 mod members;
 mod pacing;
+mod sharing;
 mod table;
 mod topology;
 mod watch;
@@ -50,6 +51,7 @@ use load::{LARGE, Load};
 pub(super) use members::Members;
 use members::Refutation;
 use pacing::{ALERT_INTERVAL, Pacing};
+pub use sharing::SharedTables;
 pub use table::Roster;
 use topology::Topology;
 
@@ -87,6 +89,10 @@ impl Membership {
     pub(super) fn use_roster(&mut self, roster: &Roster, latency: Duration) {
         self.members.use_roster(roster);
         self.topology.adapt_width(latency);
+    }
+
+    pub(super) fn share_table(&mut self, tables: &mut SharedTables) {
+        self.members.share_table(tables);
     }
 
     pub(super) fn start(&mut self, cx: &mut Cx<'_>) {
@@ -171,6 +177,9 @@ impl Membership {
         neighbors: &NeighborTable,
         cx: &mut Cx<'_>,
     ) {
+        if self.members.own().in_group == in_group {
+            return;
+        }
         self.members.set_in_group(in_group);
 
         let own = self.members.own().clone();

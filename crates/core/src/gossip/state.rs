@@ -1,7 +1,8 @@
 //! The gossip protocol of one node: its parts, and what drivers can ask it.
 
 use super::{
-    Config, Member, MemberState, Neighbors, Origin, PIECE_BYTES_MIN, Roster, Rumor, Status,
+    Config, Member, MemberState, Neighbors, Origin, PIECE_BYTES_MIN, Roster, Rumor, SharedTables,
+    Status,
     anti_entropy::AntiEntropy,
     delivery::Delivery,
     effects::Cx,
@@ -63,10 +64,20 @@ impl Gossip {
     /// Creates a simulated node that knows all members and the latency between them from the start.
     pub fn within(config: Config, roster: &Roster, latency: Duration) -> Self {
         let mut gossip = Self::new(config);
-        if let Some(membership) = &mut gossip.membership {
+        gossip.use_roster(roster, latency);
+        gossip
+    }
+
+    pub(crate) fn use_roster(&mut self, roster: &Roster, latency: Duration) {
+        if let Some(membership) = &mut self.membership {
             membership.use_roster(roster, latency);
         }
-        gossip
+    }
+
+    pub(crate) fn share_table(&mut self, tables: &mut SharedTables) {
+        if let Some(membership) = &mut self.membership {
+            membership.share_table(tables);
+        }
     }
 
     // ---- Rumors ----

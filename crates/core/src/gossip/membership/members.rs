@@ -2,6 +2,7 @@
 
 use super::{
     identity::Identity,
+    sharing::SharedTables,
     table::{Departed, Roster, Table},
 };
 use crate::{
@@ -93,6 +94,10 @@ impl Members {
         self.table = roster.table.clone();
         self.is_fixed = roster.is_fixed;
         assert!(self.is_live(self.me), "a node is a member of its own network");
+    }
+
+    pub(super) fn share_table(&mut self, tables: &mut SharedTables) {
+        tables.share(&mut self.table);
     }
 
     // ---- Look-ups ----
