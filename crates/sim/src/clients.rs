@@ -24,7 +24,7 @@ use roundelay_core::{
     holds::{self, Answer, HoldId, Holds, Refusal},
     id::NodeId,
     protocol::{self, Effect},
-    stack::{Command, Event, Message},
+    stack::{Command, Event, Message, Stack},
     time::Time,
     tokenring::{self, Ticket},
 };
@@ -202,7 +202,11 @@ impl<'a> Clients<'a> {
         let now = sim.now();
         let Some((.., due)) = self.world.queue.pop(now) else { return Ok(false) };
         self.world.now = now;
-        self.world.members = sim.running().map(|(node, _)| node).collect();
+        // In a fleet, an agent passes the calls of its clients to a member.
+        let is_fleet = self.scenario.fleet.is_some();
+        let serves = |node: &Stack| node.view().is_some() && node.holds().is_some();
+        let members = sim.running().filter(|(_, machine)| !is_fleet || serves(machine.node()));
+        self.world.members = members.map(|(node, _)| node).collect();
 
         match due {
             Due::Client(number, input) => {
@@ -232,7 +236,8 @@ impl<'a> Clients<'a> {
         &mut self,
         step: &Step<'_, P>,
     ) -> Result<(), Failure> {
-        if self.scenario.holds.is_empty() && !self.scenario.fault_plan.drills {
+        let gets_clients = self.scenario.fault_plan.drills || self.scenario.fleet.is_some();
+        if self.scenario.holds.is_empty() && !gets_clients {
             return Ok(());
         }
 

@@ -13,6 +13,7 @@ mod observe;
 mod stuck;
 
 pub use background::is_background;
+pub(crate) use background::is_search_of_old_member;
 pub use counts::Counts;
 
 use crate::invariant::Instance;
@@ -71,6 +72,14 @@ pub(crate) const JOINED: Goal = goal("members_agree", "docs/protocols/gossip.md:
 /// In a stable network, prefix delegation must send one copy to each node.
 pub(crate) const ONE_COPY: Goal = goal("one_copy", "docs/protocols/gossip.md: prefix delegation");
 
+pub(crate) const FILLED: Goal = goal("view_filled", "docs/protocols/roles.md: promotion");
+pub(crate) const RETIRED: Goal = goal("surplus_retired", "docs/protocols/roles.md: retirement");
+pub(crate) const BALANCED: Goal = goal("zones_balanced", "docs/protocols/roles.md: replacement");
+pub(crate) const PLAN_KNOWN: Goal = goal("plan_known", "docs/protocols/roles.md: plans");
+pub(crate) const RESIZED: Goal = goal("resized", "docs/protocols/roles.md: size");
+pub(crate) const STABLE: Goal = goal("views_stable", "docs/protocols/roles.md: promotion");
+pub(crate) const SURVIVES: Goal = goal("records_survive", "docs/protocols/jobs.md: records");
+
 /// Tracks what the applications still wait for. It observes a run like an invariant, and
 /// [`unmet`](Self::unmet) lists the goals that are not reached yet.
 #[derive(Debug, Default)]
@@ -104,6 +113,8 @@ pub(crate) struct Goals {
     followed: BTreeSet<(Instance, u64)>,
     leaving: BTreeSet<Instance>,
     left: BTreeSet<Instance>,
+    /// The automatic instances that observe.
+    observers: BTreeSet<Instance>,
     last_grant: Option<Instance>,
     pub(crate) counts: Counts,
 }

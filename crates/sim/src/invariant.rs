@@ -14,6 +14,7 @@ macro_rules! ensure {
 }
 
 mod active_majority;
+mod admission;
 mod answers;
 mod arrivals;
 mod bounded_turns;
@@ -36,6 +37,8 @@ mod one_token;
 mod peer_states;
 mod reach;
 mod recorded;
+mod recovery;
+mod retirement;
 mod ring_order;
 mod rumors_in_order;
 #[cfg(test)]
@@ -221,6 +224,11 @@ impl Invariants {
         all
     }
 
+    /// Names a node that only observes.
+    pub(crate) fn add_observer(&mut self, node: NodeId) {
+        self.table.admission.never_members.insert(node);
+    }
+
     /// From now on, checks only properties that also hold in an incomplete history.
     pub(crate) fn expect_gaps(&mut self) {
         self.facts.has_gaps = true;
@@ -320,6 +328,9 @@ table! {
     one_group: one_group::OneGroup,
     consent: consent::Consent,
     active_majority: active_majority::ActiveMajority,
+    admission: admission::Admission,
+    retirement: retirement::Retirement,
+    recovery: recovery::Recovery,
     one_token: one_token::OneToken,
     exclusion: exclusion::Exclusion,
     fences: fences::Fences,

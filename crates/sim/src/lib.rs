@@ -16,6 +16,7 @@
 //! * [`trace`] prints each step of a run as one line.
 //! * [`gossip`] spreads rumors among thousands of nodes, and compares our strategy with published
 //!   ones.
+//! * [`fleet`] runs thousands of whole nodes, and measures how their group replaces a member.
 //!
 //! Nothing here uses a real clock, a thread or a socket: the same seed always gives the same run.
 
@@ -26,6 +27,7 @@ mod clients;
 mod cron;
 pub mod dice;
 pub mod fault;
+pub mod fleet;
 pub mod goal;
 pub mod gossip;
 pub mod invariant;

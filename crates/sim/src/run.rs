@@ -3,6 +3,7 @@
 //! Safety is checked after every step. After the faults, all goals must be reached within the
 //! scenario's patience. Then the group must stop sending, except for heartbeats.
 
+mod fleet;
 mod instances;
 mod links;
 mod operator;
@@ -12,12 +13,12 @@ use crate::{
     clients::Clients,
     dice::{Dice, ms},
     fault::Fault,
-    goal::{EMPTIED, Goals, Unmet, is_background},
+    goal::{EMPTIED, Goals, Unmet, is_background, is_search_of_old_member},
     invariant::{Instance, Invariants, Seen},
     limits::{self, Meter},
     network::Partition,
     queue::Queue,
-    scenario::{NodePlan, Outage, Scenario, Split},
+    scenario::{Intervention, NodePlan, Outage, Scenario, Split},
     sim::{Simulator, Step},
     system::SystemUnderTest,
     work::Application,
@@ -26,7 +27,7 @@ use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
-use roundelay_core::{gossip, holds, id::NodeId, protocol::Input, stack, time::Time};
+use roundelay_core::{change, gossip, holds, id::NodeId, protocol::Input, stack, time::Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run with more steps than this counts as endless.
@@ -55,12 +56,13 @@ pub fn run<P: SystemUnderTest>(
     run.advance(Time::ZERO + scenario.fault_time)?;
     run.sim.heal();
     let healing = run.reach_goals()?;
-    run.finish_joining()?;
-    run.advance(run.sim.now() + settling_time(scenario))?;
-    run.quiet = true;
-    run.advance(run.sim.now() + QUIET)?;
-    run.expect_nothing_left()?;
-    run.expect_one_copy_each()?;
+    if !run.stuck {
+        run.overcome_incidents()?;
+    }
+    // The observers of a group that has stopped for good go on volunteering.
+    if !run.stuck || scenario.fleet.is_none() {
+        run.expect_silence()?;
+    }
 
     if !run.stuck {
         let operator = Operator::new(scenario, &mut run.sim, &mut run.clients, run.watch);
@@ -96,6 +98,7 @@ fn settling_time(scenario: &Scenario) -> Duration {
     if scenario.gossip_retains() { longest } else { longest.max(SETTLE_WITH_DROPS) }
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Run<'a, P: SystemUnderTest> {
     scenario: &'a Scenario,
     watch: &'a mut dyn FnMut(&Step<'_, P>),
@@ -117,6 +120,10 @@ struct Run<'a, P: SystemUnderTest> {
     quiet: bool,
     /// Whether the group has stopped for good, as specified.
     stuck: bool,
+    /// Whether the incidents of a fleet have begun. They decide which machines run.
+    has_incidents: bool,
+    /// Whether the operator of a fleet has used `force`, which ends the single chain of views.
+    has_forced: bool,
     /// Nodes that will crash at the next opportunity.
     crashing: BTreeSet<NodeId>,
     /// Instances that were asked to leave.
@@ -142,6 +149,8 @@ enum Control {
     PowerCut(usize),
     /// A node restarts, with or without its disk.
     Restart(NodeId, bool),
+    /// The operator of a fleet acts.
+    Intervene(Intervention),
     /// A peer notices that a node is gone.
     Notice { peer: NodeId, gone: NodeId },
     /// A node dials another one in a gossip network.
@@ -182,6 +191,8 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             planned_until,
             quiet: false,
             stuck: false,
+            has_incidents: false,
+            has_forced: false,
             crashing: BTreeSet::new(),
             leavers: BTreeSet::new(),
             crashed_early: 0,
@@ -190,6 +201,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             steps_max: STEPS_MAX * (pairs / STEPS_MAX_NODES.pow(2)).max(1),
         };
         run.plan_faults();
+        run.plan_fleet();
         run
     }
 
@@ -259,6 +271,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 let mut unmet = self.goals.unmet(self.scenario, &self.running());
                 unmet.extend(self.clients.unmet(&self.sim));
                 if unmet.is_empty() {
+                    unmet = self.unmet_roles();
+                }
+                if unmet.is_empty() {
                     unmet = self.unmet_members();
                 }
                 let waited = now.since(self.planned_until);
@@ -269,7 +284,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                     let record = |node| self.sim.disk(node).record();
                     let is_stuck =
                         self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
-                    if !is_stuck {
+                    if !is_stuck || self.has_incidents {
                         return Err(Failure::Unreached(unmet));
                     }
                     self.stuck = true;
@@ -277,8 +292,21 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                     return Ok(waited);
                 }
             }
-            self.advance(now + POLL_INTERVAL)?;
+            // A fleet waits much longer, and checking costs more than its steps.
+            let is_fleet = self.scenario.fleet.is_some();
+            self.advance(now + POLL_INTERVAL * if is_fleet { 10 } else { 1 })?;
         }
+    }
+
+    /// Checks that the nodes become idle.
+    fn expect_silence(&mut self) -> Result<(), Failure> {
+        self.finish_joining()?;
+        self.advance(self.sim.now() + settling_time(self.scenario))?;
+
+        self.quiet = true;
+        self.advance(self.sim.now() + QUIET)?;
+        self.expect_nothing_left()?;
+        self.expect_one_copy_each()
     }
 
     /// Whether the group may have stopped for good. There are three causes: a disk was lost, the
@@ -330,8 +358,8 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         (self.watch)(&step);
         let (node, time, who) = (step.node, step.time, self.instances[&step.node]);
         let name = || self.scenario.name(node).into();
-        self.invariants
-            .check(who, &step)
+        let checked = if self.has_forced { Ok(()) } else { self.invariants.check(who, &step) };
+        checked
             .and_then(|()| self.meter.measure(self.scenario, &step))
             .map_err(|violation| Failure::Violation { violation, name: name() })?;
         self.clients.observe(&step)?;
@@ -340,7 +368,10 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             self.goals.see(who, seen);
             let Seen::Sent(to, message) = seen else { continue };
             self.links.count_copies(to, message);
-            if self.quiet && !is_background(message, self.scenario, self.stuck) {
+            if self.quiet
+                && !is_background(message, self.scenario, self.stuck)
+                && !is_search_of_old_member(who, message)
+            {
                 let message = format!("{message:?}");
                 return Err(Failure::Restless { time, name: name(), message });
             }
@@ -356,7 +387,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     fn react(&mut self, who: Instance, reaction: Reaction) {
-        let Reaction { commands, links, saves, has_started, has_left } = reaction;
+        let Reaction { commands, links, saves, has_started, has_left, gives_way } = reaction;
         let (node, now) = (who.node, self.sim.now());
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
@@ -375,6 +406,11 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         for event in &links {
             self.on_link_event(node, event);
         }
+        if gives_way && self.has_forced {
+            // An agent restarts, and joins the group that has replaced its own.
+            self.control(now, Control::Stop(who));
+            self.control(now + ms(100), Control::Restart(node, true));
+        }
         if has_left && !self.scenario.all_leave {
             // The process sends its remaining messages before it ends.
             let linger = self.dice_of(node).span(ms(1), ms(500));
@@ -392,6 +428,8 @@ struct Reaction {
     saves: Vec<holds::Save>,
     has_started: bool,
     has_left: bool,
+    /// Whether the node gives way to a group that `force` has created without it.
+    gives_way: bool,
 }
 
 impl Reaction {
@@ -409,6 +447,16 @@ impl Reaction {
             stack::Event::Holds(holds::Event::Save(save)) => Some(holds::Save::clone(save)),
             _ => None,
         });
-        Self { commands, links: links.collect(), saves: saves.collect(), has_started, has_left }
+        let gives_way = step
+            .events()
+            .any(|event| matches!(event, stack::Event::Change(change::Event::GaveWay { .. })));
+        Self {
+            commands,
+            links: links.collect(),
+            saves: saves.collect(),
+            has_started,
+            has_left,
+            gives_way,
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 mod drawing;
 mod fault_plan;
+mod fleet;
 mod holds;
 mod instances;
 mod part;
@@ -15,6 +16,7 @@ mod workload;
 pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
+pub(crate) use fleet::{Fleet, Incident, Intervention, Machine};
 pub use holds::HoldTask;
 pub(crate) use holds::{Habit, HoldAction, Usage};
 pub use instances::set_instance;
@@ -61,6 +63,8 @@ pub struct Scenario {
     pub edges: Vec<(usize, usize)>,
     /// The work of the machines that use holds.
     pub holds: Vec<HoldTask>,
+    /// The roles and incidents, if the nodes are a fleet.
+    pub(crate) fleet: Option<Fleet>,
     /// The faults of the network and the machines.
     pub fault_plan: FaultPlan,
     /// The timing of the simulator.
@@ -235,7 +239,9 @@ impl Scenario {
     /// Whether the group can complete all work. It cannot begin if its ring is not closed, or if no
     /// node starts it.
     pub fn group_can_start(&self) -> bool {
-        self.group && self.ring.is_some() && self.nodes.iter().any(NodePlan::starts_group)
+        let is_expected = self.fleet.as_ref().is_some_and(|fleet| fleet.expected() > 0);
+        let starts = is_expected || self.nodes.iter().any(NodePlan::starts_group);
+        self.group && self.ring.is_some() && starts
     }
 
     /// Whether every message gets its position in the total order.
@@ -252,6 +258,11 @@ impl Scenario {
     /// Whether messages are on disk before they are acknowledged. All nodes have the same setting.
     pub fn is_durable(&self) -> bool {
         self.group_config().and_then(|group| group.order.as_ref()).is_some_and(|it| it.durable)
+    }
+
+    /// Whether joiners ask for snapshots. All nodes have the same setting.
+    pub(crate) fn has_snapshots(&self) -> bool {
+        self.group_config().and_then(|group| group.order.as_ref()).is_some_and(|it| it.snapshots)
     }
 
     /// Returns the number of grants in one turn. All nodes of a group have the same setting.

@@ -176,7 +176,7 @@ pub(crate) fn access_text(access: Access) -> String {
 }
 
 /// Turns an identifier of the code into words.
-fn lower(what: &impl Debug) -> String {
+pub(crate) fn lower(what: &impl Debug) -> String {
     let mut text = String::new();
     for c in format!("{what:?}").chars() {
         if c.is_uppercase() && text.ends_with(|last: char| last.is_lowercase()) {

@@ -119,6 +119,12 @@ impl Application {
         self.reply(event).into_iter().collect()
     }
 
+    /// Returns the commands for further tasks, whose times count from now.
+    pub(crate) fn add(&mut self, tasks: Vec<(Duration, Task)>, now: Time) -> Agenda {
+        self.now = now;
+        self.agenda(tasks)
+    }
+
     fn reply(&mut self, event: &Event) -> Option<(Duration, Command)> {
         let read = |payload: &Bytes| {
             let bytes = payload.len() + multicast::DELIVERY_OVERHEAD;

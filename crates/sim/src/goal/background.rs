@@ -1,8 +1,8 @@
 //! The messages that a group may still send once it has reached its goals.
 
-use crate::scenario::Scenario;
+use crate::{invariant::Instance, scenario::Scenario};
 use roundelay_core::{
-    change, gossip, stack,
+    change, gossip, rules, stack,
     tokenring::{self, Mode},
 };
 
@@ -41,4 +41,9 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
         }
         _ => false,
     }
+}
+
+/// Whether a member with older rules asks a peer for its group. It asks observers again and again.
+pub(crate) fn is_search_of_old_member(sender: Instance, message: &stack::Message) -> bool {
+    rules::known_to(sender.id) < rules::ROLES && matches!(message, stack::Message::Bootstrap(_))
 }

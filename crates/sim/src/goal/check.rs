@@ -45,11 +45,15 @@ impl Goals {
         }
     }
 
-    /// All running nodes must be in one view, and have delivered the same messages.
+    /// All running nodes but observers must be in one view, and have delivered the same messages.
     fn check_view(&self, running: &[Instance], unmet: &mut UnmetList<'_>) {
+        let scenario = unmet.scenario;
         let staying = running.iter().filter(|who| !self.left.contains(who));
         // The group ends with its last member.
         let Some(first) = staying.clone().next() else { return };
+        let staying = staying.filter(|who| {
+            !self.observers.contains(who) && scenario.node(who.node).config.group.is_some()
+        });
         let Some(View { number, members, .. }) = &self.newest else {
             return unmet.add(BOOTSTRAPPED, first, "is in no group");
         };

@@ -35,6 +35,12 @@ pub struct Counts {
     pub views: u64,
     /// Instances that joined an existing group.
     pub joins: u64,
+    /// Observers that became members.
+    pub promoted: u64,
+    /// Members that became observers.
+    pub retired: u64,
+    /// Machines of a fleet that new ones have replaced.
+    pub replaced: u64,
     /// Members that were removed because they were too slow.
     pub evicted: u64,
     /// Lost guards.
@@ -64,6 +70,9 @@ impl Counts {
         self.refused_starts += other.refused_starts;
         self.views += other.views;
         self.joins += other.joins;
+        self.promoted += other.promoted;
+        self.retired += other.retired;
+        self.replaced += other.replaced;
         self.evicted += other.evicted;
         self.lost += other.lost;
         self.regenerated += other.regenerated;

@@ -8,7 +8,7 @@ use roundelay_core::{
     id::mix64,
     multicast,
     protocol::Input,
-    stack, tokenring,
+    roles, stack, tokenring,
     view::View,
 };
 
@@ -90,6 +90,14 @@ impl Goals {
             stack::Event::Lock(event) => self.on_lock(who, event),
             stack::Event::Order(event) => self.on_order(who, event),
             stack::Event::Gossip(event) => self.on_gossip(who, event),
+            stack::Event::Roles(roles::Event::Role { observes: true }) => {
+                self.counts.retired += u64::from(self.views.contains_key(&who));
+                self.observers.insert(who);
+            }
+            stack::Event::Roles(roles::Event::Role { observes: false }) => {
+                self.counts.promoted += 1;
+                self.observers.remove(&who);
+            }
             stack::Event::LeaveDone => {
                 self.counts.leaves += 1;
                 self.leaving.remove(&who);

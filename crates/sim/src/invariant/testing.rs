@@ -8,7 +8,7 @@ use roundelay_core::{
     id::{InstanceId, Name, NodeId},
     multicast,
     protocol::{EffectOf, Input, InputOf, To},
-    rules, stack,
+    roles, rules, stack,
     time::Time,
     tokenring::{self, Access, Kind, LockName, Mode, Token},
     view::{Ballot, Member, Record, Value},
@@ -93,9 +93,14 @@ pub(super) fn id(n: u64) -> NodeId {
     name(n).id()
 }
 
-/// Returns the first instance of node `n`.
+/// Returns the first instance of node `n`. Nodes from 11 are automatic, and those from 21 have no data directory.
 pub(crate) fn who(n: u64) -> Instance {
-    Instance { node: id(n), id: rules::current(InstanceId(1)) }
+    let instance = match n {
+        ..=10 => rules::current(InstanceId(1)),
+        11..=20 => roles::automatic(InstanceId(1), roles::Storage::DataDir),
+        21.. => roles::automatic(InstanceId(1), roles::Storage::Memory),
+    };
+    Instance { node: id(n), id: instance }
 }
 
 pub(super) fn origin(n: u64) -> gossip::Origin {
@@ -223,6 +228,19 @@ pub(super) fn promises() -> Line {
 /// Reports the state of node `peer`.
 pub(super) fn peer(peer: u64, state: detector::State) -> Line {
     emits(stack::Event::Peer { peer: id(peer), state })
+}
+
+// Roles.
+
+/// Learns the plan of this view, with three places.
+pub(super) fn has_plan(view: &View) -> Line {
+    let voters = view.members.iter().map(|it| roles::Voter::new(it.name.clone(), it.life, None));
+    let plan = roles::Plan::new(1, 1, view.number, Some(3), voters.collect());
+    emits(stack::Event::Roles(roles::Event::Plan(plan.into())))
+}
+
+pub(super) fn observes(observes: bool) -> Line {
+    emits(stack::Event::Roles(roles::Event::Role { observes }))
 }
 
 // The lock.

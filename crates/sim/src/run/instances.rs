@@ -4,12 +4,12 @@ use super::{Control, POLL_INTERVAL, Run};
 use crate::{
     dice::{Dice, ms},
     invariant::Instance,
-    scenario::Outage,
+    scenario::{Machine, Outage},
     system::SystemUnderTest,
     work::{Application, Plan},
 };
 use roundelay_core::{
-    gossip::Neighbors, id::NodeId, protocol::Input, stack, time::Time, view::View,
+    gossip::Neighbors, id::NodeId, protocol::Input, roles::Storage, stack, time::Time, view::View,
 };
 
 impl<P: SystemUnderTest> Run<'_, P> {
@@ -17,7 +17,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let now = self.sim.now();
         match control {
             Control::Leave(who) => {
-                if self.is_alive(who) && self.may_leave(who) {
+                if self.is_alive(who) && self.may_leave(who) && !self.has_incidents {
                     self.leavers.insert(who);
                     self.sim.command(who.node, stack::Command::Leave);
                 }
@@ -31,8 +31,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 let fault_time = self.scenario.fault_time;
                 let dice = self.dice_of(node);
                 let (returns, after) = (dice.chance(300), dice.span(POLL_INTERVAL, fault_time));
-                if returns {
-                    self.control(now + after, Control::Restart(node, false));
+                if returns && !self.has_incidents {
+                    let keeps_disk =
+                        self.scenario.fleet.is_some() && self.dice_of(node).chance(500);
+                    self.control(now + after, Control::Restart(node, keeps_disk));
                 }
             }
             Control::Crash(outage) if self.may_crash(outage.node) => self.crash(outage),
@@ -43,6 +45,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 }
             }
             Control::PowerCut(number) => self.cut_power(number),
+            Control::Intervene(intervention) => self.intervene(intervention),
             Control::Dial { from, to } => self.dial(from, to),
             Control::Search { node, contact } => self.search(node, contact),
             Control::Break { from, to } => self.close(from, to),
@@ -58,11 +61,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
     }
 
-    fn is_alive(&self, who: Instance) -> bool {
+    pub(super) fn is_alive(&self, who: Instance) -> bool {
         self.sim.runs(who.node) && self.instances[&who.node] == who
     }
 
-    fn newest_view(&self) -> Option<&View> {
+    pub(super) fn newest_view(&self) -> Option<&View> {
         let views = self.sim.running().filter_map(|(_, machine)| machine.node().view());
         views.max_by_key(|view| view.number)
     }
@@ -75,7 +78,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return true;
         }
         let Some(newest) = self.newest_view() else {
-            return self.crashed_early < (self.scenario.nodes.len() - 1) / 2;
+            let fleet = self.scenario.fleet.as_ref();
+            let founders = fleet.map_or(self.scenario.nodes.len(), |fleet| fleet.founders);
+            return self.crashed_early < (founders - 1) / 2;
         };
         let mut members = newest.members.iter().map(Instance::of);
         let is_settled = |who: Instance| {
@@ -101,7 +106,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.scenario.all_leave || others.any(|other| self.stays(other))
     }
 
-    fn stays(&self, who: Instance) -> bool {
+    pub(super) fn stays(&self, who: Instance) -> bool {
         self.is_alive(who) && !self.crashing.contains(&who.node) && !self.leavers.contains(&who)
     }
 
@@ -143,25 +148,35 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Ends an instance of a node.
-    fn on_end(&mut self, node: NodeId) {
+    pub(super) fn on_end(&mut self, node: NodeId) {
         let now = self.sim.now();
         self.crashing.remove(&node);
         self.end_links(node);
         self.clients.on_end(node, now);
         self.goals.on_end(self.instances[&node]);
+        // The last member of a fleet has only seconds for its successors, so it matters that a process closes its links.
+        let closes_links = self.has_incidents && self.leavers.contains(&self.instances[&node]);
         for peer in self.scenario.others(node) {
             // A machine without power does not close its links, so the others notice later.
             let dice = self.dice_of(node);
-            let late = ms(dice.pick(&[1, 100, 3000]));
+            let late = ms(if closes_links { 100 } else { dice.pick(&[1, 100, 3000]) });
             let at = now + dice.up_to(late);
             self.control(at, Control::Notice { peer, gone: node });
         }
     }
 
-    fn restart(&mut self, node: NodeId, keeps_disk: bool) {
+    /// Starts a spare machine.
+    pub(super) fn start(&mut self, node: NodeId) {
+        self.sim.start_stack(node);
+        self.configure(node, self.sim.now());
+    }
+
+    pub(super) fn restart(&mut self, node: NodeId, keeps_disk: bool) {
         let scenario = self.scenario;
         let mut config = scenario.draw_next_instance(node, self.dice_of(node));
-        let keeps_disk = keeps_disk || !self.others_know_newest(node);
+        let has_disk = Machine::of(&config) != Machine::Automatic(Storage::Memory);
+        let is_last_copy = !self.has_incidents && !self.others_know_newest(node);
+        let keeps_disk = (keeps_disk && has_disk) || is_last_copy;
         // A data directory also lists the members of the last view.
         if let Some(record) = self.sim.disk(node).record().filter(|_| keeps_disk)
             && let Some(gossip) = &mut config.gossip
@@ -177,6 +192,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let plan = Plan::draw_after_restart(self.dice_of(node), scenario.protocols, starts);
         self.applications.insert(node, Application::new(config.name.as_str(), plan));
         self.sim.restart_stack(config, keeps_disk);
+        self.configure(node, self.sim.now());
     }
 
     /// Whether the disk of another node has the newest view on any disk. Otherwise, a restarted

@@ -92,7 +92,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Tries the next node if the contact has led to no group: it may be a newcomer itself.
     pub(super) fn search(&mut self, node: NodeId, contact: NodeId) {
         self.links.searching.remove(&node);
-        let bootstrap = self.sim.machine(node).and_then(|it| it.node().status().founding);
+        let machine = self.sim.machine(node).map(P::node).filter(|it| !it.observes());
+        let bootstrap = machine.and_then(|it| it.status().founding);
         let others = || self.scenario.others(node);
         let mut next = others().skip_while(|other| *other != contact).skip(1).chain(others());
         if bootstrap.is_some_and(|bootstrap| bootstrap.run.is_none())

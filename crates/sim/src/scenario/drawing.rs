@@ -81,6 +81,7 @@ impl Scenario {
             joined: shape.joined,
             edges,
             holds: Vec::new(),
+            fleet: None,
             fault_plan,
             settings: settings::simulator(&mut dice),
             all_leave,

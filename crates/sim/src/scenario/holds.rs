@@ -148,7 +148,7 @@ impl Scenario {
     }
 
     /// Sets the timing for which a holder is promised to outlast a failure.
-    fn use_defaults_of_agents(&mut self) {
+    pub(super) fn use_defaults_of_agents(&mut self) {
         for node in &mut self.nodes {
             node.config.detector = detector::Config { heartbeat: ms(1000), suspect_min: ms(3000) };
             let Some(group) = &mut node.config.group else { continue };

@@ -1,17 +1,24 @@
 //! The ids of the instances in a run.
 
-use super::Scenario;
+use super::{Machine, Scenario};
 use crate::dice::Dice;
 use roundelay_core::{
     id::{InstanceId, NodeId},
-    rules, stack,
+    roles, rules, stack,
 };
 
 impl Scenario {
     /// Returns the settings of a node for a new instance.
     pub(crate) fn draw_next_instance(&self, node: NodeId, dice: &mut Dice) -> stack::Config {
         let mut config = self.node(node).config.clone();
-        set_instance(&mut config, draw_instance(dice));
+        let drawn = draw_instance(dice);
+        let instance = match Machine::of(&config) {
+            Machine::Automatic(storage) => roles::automatic(drawn, storage),
+            Machine::Old if self.fleet.is_some() => rules::instance(drawn),
+            _ => drawn,
+        };
+
+        set_instance(&mut config, instance);
         config
     }
 }

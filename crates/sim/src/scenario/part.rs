@@ -40,6 +40,10 @@ pub(crate) enum Kind {
     Force,
     Restore,
     Drill,
+    /// The actions of the operator of a fleet, during the faults.
+    Intervention,
+    /// The incidents of a fleet, after the faults.
+    Incident,
     /// The tasks of the machines that use holds.
     Hold,
     /// The tasks of the application on the node with this index.
@@ -64,7 +68,7 @@ impl fmt::Display for Unknown {
 impl core::error::Error for Unknown {}
 
 impl Kind {
-    const FAULTS: [(Self, &str); 19] = [
+    const FAULTS: [(Self, &str); 21] = [
         (Self::Reordering, "reordering"),
         (Self::Skew, "skew"),
         (Self::Lateness, "lateness"),
@@ -83,6 +87,8 @@ impl Kind {
         (Self::Force, "force"),
         (Self::Restore, "restore"),
         (Self::Drill, "drill"),
+        (Self::Intervention, "intervention"),
+        (Self::Incident, "incident"),
         (Self::Hold, "hold"),
     ];
 
@@ -128,6 +134,8 @@ impl Kind {
             Self::Force => usize::from(fault_plan.forces),
             Self::Restore => usize::from(fault_plan.restores),
             Self::Drill => usize::from(fault_plan.drills),
+            Self::Intervention => scenario.fleet.as_ref().map_or(0, |it| it.interventions.len()),
+            Self::Incident => scenario.fleet.as_ref().map_or(0, |it| it.incidents.len()),
             Self::Hold => scenario.holds.len(),
             Self::Task(node) => scenario.nodes[node].plan.tasks().count(),
         }
@@ -183,6 +191,10 @@ impl Scenario {
         retain(&mut fault_plan.outages, |number| !gone(Kind::Outage, number));
         retain(&mut fault_plan.power_cuts, |number| !gone(Kind::PowerCut, number));
         retain(&mut scenario.holds, |number| !gone(Kind::Hold, number));
+        if let Some(fleet) = &mut scenario.fleet {
+            retain(&mut fleet.interventions, |number| !gone(Kind::Intervention, number));
+            retain(&mut fleet.incidents, |number| !gone(Kind::Incident, number));
+        }
         for task in scenario.holds.iter_mut().filter(|_| gone(Kind::Skew, 1)) {
             if let HoldAction::Use(usage) = &mut task.action {
                 usage.clock.slow_ppm = 0;

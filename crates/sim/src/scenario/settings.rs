@@ -168,6 +168,12 @@ pub(super) fn retains_all(config: &gossip::Config) -> bool {
     config.retention_bytes == RETENTION_BYTES && config.retention_age == RETENTION_AGE
 }
 
+/// Lets gossip keep all rumors.
+pub(super) fn retain_all(config: &mut gossip::Config) {
+    config.retention_bytes = RETENTION_BYTES;
+    config.retention_age = RETENTION_AGE;
+}
+
 fn draw_gossip(dice: &mut Dice, names: &[Name]) -> gossip::Config {
     let forgets = dice.chance(100);
     let (bytes, age) = (dice.pick(&[2_000, 20_000, RETENTION_BYTES]), dice.span(ms(100), ms(5000)));

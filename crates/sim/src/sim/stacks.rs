@@ -3,7 +3,10 @@
 use super::{Clock, Event, Simulator};
 use crate::system::SystemUnderTest;
 use core::time::Duration;
-use roundelay_core::{holds, id::NodeId, stack, time::Time};
+use roundelay_core::{
+    gossip::SharedTables, holds, id::NodeId, protocol::Input, recording::Header, rules, stack,
+    stack::Stack, time::Time,
+};
 
 impl<P: SystemUnderTest> Simulator<P> {
     /// Like [`Self::add`], for a stack that saves its holds.
@@ -20,6 +23,12 @@ impl<P: SystemUnderTest> Simulator<P> {
         self.load_holds(node, self.now);
     }
 
+    /// Starts the first instance of a stack that was stopped before its start.
+    pub(crate) fn start_stack(&mut self, node: NodeId) {
+        self.input(node, Input::Start(None));
+        self.load_holds(node, self.now);
+    }
+
     /// Begins a save of holds, and tells the node when it is durable.
     pub(crate) fn save_holds(&mut self, node: NodeId, save: holds::Save) {
         let (number, longest) = (save.number, self.settings.save_max);
@@ -32,7 +41,13 @@ impl<P: SystemUnderTest> Simulator<P> {
     }
 
     fn create(&self, config: stack::Config) -> P {
-        let mut machine = P::new(config);
+        // A new stack would follow the current rules. With its id unchanged, it is the stack within a `Node`.
+        let mut machine = if config.life == rules::instance(config.life) {
+            P::for_replay(&Header { version: String::new(), config, seed: [0; 32], started: 0 })
+        } else {
+            P::new(config)
+        };
+
         if let Some(mutation) = self.settings.hold_mutation {
             machine.omit(mutation);
         }
@@ -42,5 +57,12 @@ impl<P: SystemUnderTest> Simulator<P> {
     fn load_holds(&mut self, node: NodeId, start: Time) {
         let saved = Box::new(self.disk(node).holds().clone());
         self.command_at(start, node, stack::Command::Holds(holds::Command::Load(saved)));
+    }
+}
+
+impl Simulator<Stack> {
+    /// Lets a node use the member table of others if its own is equal.
+    pub(crate) fn share_table(&mut self, node: NodeId, tables: &mut SharedTables) {
+        self.slot(node).machine.share_table(tables);
     }
 }

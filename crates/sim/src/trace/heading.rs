@@ -1,11 +1,13 @@
 //! The heading of a run: its settings, faults and tasks.
 
+mod fleet;
+
 use super::{Span, Timestamp};
 use crate::{
     network::{Bursts, Jam, Path, Shape, Slowness},
     scenario::{
-        Blackout, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut, Protocols,
-        Scenario, ScenarioPart, Split,
+        Blackout, Fleet, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut,
+        Protocols, Scenario, ScenarioPart, Split,
     },
     sim::CrashPoint,
     words::access_text,
@@ -90,7 +92,9 @@ fn settings(scenario: &Scenario) -> Vec<String> {
     let (faults, (min, max)) = (Span(scenario.fault_time), scenario.fault_plan.latency);
     let (min, max) = (Span(min), Span(max));
     let mut lines = vec![format!("faults for {faults}, messages take {min} to {max}")];
-    if scenario.group {
+    if let Some(plan) = &scenario.fleet {
+        lines.extend(fleet::settings(scenario, plan));
+    } else if scenario.group {
         let ring = scenario.ring.as_ref().map_or("no closed ring".into(), |ring| {
             let names = ring.iter().map(|at| scenario.nodes[usize::from(*at)].config.name.as_str());
             format!("ring {}", names.collect::<Vec<_>>().join(" → "))
@@ -132,6 +136,9 @@ fn settings(scenario: &Scenario) -> Vec<String> {
 fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) -> String {
     let fault_plan = &scenario.fault_plan;
     let settings = &scenario.settings;
+    let of_fleet = |text: fn(&Fleet, usize) -> String| {
+        scenario.fleet.as_ref().map_or_else(String::new, |fleet| text(fleet, number))
+    };
     match kind {
         Kind::Reordering => "messages overtake each other".into(),
         Kind::Skew => {
@@ -192,6 +199,8 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
         Kind::Force => "at the end, an operator uses force during partitions".into(),
         Kind::Restore => "at the end, an operator restores backups during partitions".into(),
         Kind::Drill => "at the end, members fail one at a time while clients have holds".into(),
+        Kind::Intervention => of_fleet(fleet::intervention),
+        Kind::Incident => of_fleet(fleet::incident),
         Kind::Hold => hold_task(&scenario.holds[number - 1]),
         Kind::PowerCut => power_cut(scenario, number),
         Kind::Task(node) => task(&scenario.nodes[node], number),

@@ -1,0 +1,148 @@
+//! The goals of a fleet: its view is full, has no surplus member, and is the best one that its machines can form.
+
+use crate::{
+    goal::{BALANCED, FILLED, PLAN_KNOWN, RETIRED, Unmet},
+    run::Run,
+    scenario::Machine,
+    system::SystemUnderTest,
+};
+use roundelay_core::{
+    id::NodeId,
+    roles::{self, Plan, Voter},
+    rules,
+};
+
+impl<P: SystemUnderTest> Run<'_, P> {
+    /// Lists what is wrong with the roles of a fleet.
+    pub(in crate::run) fn unmet_roles(&self) -> Vec<Unmet> {
+        if self.scenario.fleet.is_none() {
+            return Vec::new();
+        }
+
+        let mut unmet = self.unmet_places();
+        let Some(plan) = self.newest_plan() else { return unmet };
+
+        for (node, machine) in self.sim.running() {
+            let known = machine.node().plan().map_or(0, |known| known.view);
+            if known != plan.view && self.scenario.machine(node) != Machine::Old {
+                let name = self.scenario.name(node);
+                let what = format!("{name} has the plan of view {known}, not {}", plan.view);
+                unmet.push(PLAN_KNOWN.unmet(what));
+            }
+        }
+
+        // The rules of the plan may find further improvements, and the views go on changing until there are none.
+        let members = self.members().into_iter().map(|node| self.voter(node)).collect();
+        let actual = Plan::new(plan.group_id, plan.origin, plan.view, plan.size, members);
+        for candidate in self.candidates().into_iter().map(|node| self.voter(node)) {
+            if improves(&actual, &candidate) || plan.gains_from(&candidate) {
+                let what = format!("{} would improve view {}", candidate.name, plan.view);
+                unmet.push(BALANCED.unmet(what));
+            }
+        }
+        unmet
+    }
+
+    /// Lists a free place that an observer could take, or a member that should retire.
+    pub(super) fn unmet_places(&self) -> Vec<Unmet> {
+        let Some(plan) = self.newest_plan() else { return self.unmet_among_old_members() };
+        let members = plan.voters.len();
+        let places = plan.places();
+        let state = || format!("view {} has {members} members in {places} places", plan.view);
+
+        if members < places
+            && let Some(candidate) = self.candidates().first()
+        {
+            let name = self.scenario.name(*candidate);
+            vec![FILLED.unmet(format!("{}, although {name} could join", state()))]
+        } else if members > places && plan.storage().is_some() && count_new(plan) > 1 {
+            vec![RETIRED.unmet(state())]
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Members with older rules send no plans, but must not stay too few beside an observer.
+    fn unmet_among_old_members(&self) -> Vec<Unmet> {
+        let is_suitable = |(_, machine): &(NodeId, &P)| {
+            let node = machine.node();
+            node.plan().is_some_and(|plan| plan.accepts(node.instance()))
+        };
+
+        let is_small = self.newest_view().is_some_and(|view| view.len() < roles::SIZE_MIN);
+        let suitable = self.sim.running().find(is_suitable).filter(|_| is_small);
+        let name = suitable.map(|(node, _)| self.scenario.name(node));
+        name.map(|name| FILLED.unmet(format!("{name} does not join the older members")))
+            .into_iter()
+            .collect()
+    }
+
+    /// Returns the plan of the newest view, unless all its members have older rules.
+    pub(super) fn newest_plan(&self) -> Option<&Plan> {
+        let number = self.newest_view()?.number;
+
+        let members = self.members().into_iter();
+        let plans = members.filter_map(|node| self.sim.machine(node)?.node().plan());
+        plans.filter(|plan| plan.view == number).max_by_key(|plan| plan.size).map(|plan| &**plan)
+    }
+
+    /// Returns the running machines outside of the view that have the storage of the group.
+    pub(super) fn candidates(&self) -> Vec<NodeId> {
+        let Some(plan) = self.newest_plan() else { return Vec::new() };
+        let members = self.members();
+
+        let running = self.running().into_iter().filter(|who| self.stays(*who));
+        let suitable = running.filter(|who| plan.accepts(who.id)).map(|who| who.node);
+        suitable.filter(|node| !members.contains(node)).collect()
+    }
+
+    /// Describes a machine with its true zone.
+    fn voter(&self, node: NodeId) -> Voter {
+        let name = self.scenario.node(node).config.name.clone();
+        let zone = self.scenario.fleet.as_ref().and_then(|fleet| fleet.zones.get(&node));
+        Voter::new(name, self.instances[&node].id, zone.cloned())
+    }
+}
+
+/// Whether a group with a size and only new members has an automatic member with less storage than it needs, or with two more members in its
+/// zone than the candidate.
+fn improves(plan: &Plan, candidate: &Voter) -> bool {
+    let in_zone_of = |voter: &Voter| plan.voters.iter().filter(|it| it.zone == voter.zone).count();
+    let is_worse = |member: &Voter| {
+        !plan.accepts(member.instance) || in_zone_of(member) >= in_zone_of(candidate) + 2
+    };
+
+    let mut automatic = plan.voters.iter().filter(|it| roles::storage_of(it.instance).is_some());
+    plan.size.is_some() && count_new(plan) == plan.voters.len() && automatic.any(is_worse)
+}
+
+/// Counts the members that know roles.
+fn count_new(plan: &Plan) -> usize {
+    plan.voters.iter().filter(|voter| rules::known_to(voter.instance) >= rules::ROLES).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_core::{
+        id::{InstanceId, Name},
+        roles::Storage::{self, DataDir, Memory},
+    };
+
+    fn voter(zone: &str, storage: Storage) -> Voter {
+        let instance = roles::automatic(InstanceId(1), storage);
+        Voter::new(Name::new("p").unwrap(), instance, Name::new(zone).ok())
+    }
+
+    #[test]
+    fn candidate_improves_crowded_zones_and_lacking_storage() {
+        let is_improved = |last: Voter, zone| {
+            let members = vec![voter("a", DataDir), voter("a", DataDir), last];
+            improves(&Plan::new(1, 1, 1, Some(3), members), &voter(zone, DataDir))
+        };
+
+        assert!(is_improved(voter("b", DataDir), "c"));
+        assert!(is_improved(voter("b", Memory), "b"));
+        assert!(!is_improved(voter("b", DataDir), "b"));
+    }
+}

@@ -1,0 +1,330 @@
+//! The incidents that a working fleet must overcome, one at a time.
+//!
+//! An incident is left out if the fleet lacks what the rules need for it, such as a steady observer. After each one, the
+//! stopped machines return together, and all goals must be reached again.
+
+use crate::{
+    dice::{Dice, ms},
+    fault::Fault,
+    goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
+    network::Rule,
+    run::{Failure, Run},
+    scenario::{Habit, HoldAction, HoldTask, Incident, Machine, Protocols, Usage},
+    system::SystemUnderTest,
+    work::{Plan, Task},
+};
+use core::time::Duration;
+use roundelay_core::{
+    holds,
+    id::NodeId,
+    stack::Command,
+    tokenring::{Access, LockName},
+};
+
+/// The name of the random stream.
+const INCIDENTS: u64 = 0x696e_6369_6465_6e74;
+/// The interval between two checks of a condition.
+const TICK: Duration = Duration::from_millis(250);
+/// After this time, an instance counts as steady by the slowest clock.
+const STEADY: Duration = Duration::from_secs(37);
+/// The time within which a dead member is replaced.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(15);
+
+type Outcome = Result<(), Failure>;
+
+impl<P: SystemUnderTest> Run<'_, P> {
+    pub(in crate::run) fn overcome_incidents(&mut self) -> Outcome {
+        let Some(fleet) = &self.scenario.fleet else { return Ok(()) };
+        let mut machines: Vec<NodeId> = self.scenario.ids().take(fleet.machines).collect();
+        let dice = &mut Dice::new(self.scenario.seed ^ INCIDENTS);
+        self.has_incidents = true;
+
+        for incident in &fleet.incidents {
+            match incident {
+                Incident::Resize(size) => self.resize_under_load(*size, dice)?,
+                Incident::CrashLoop => self.kill_beside_crash_loop(dice)?,
+                Incident::Departure => self.let_members_leave(dice)?,
+                Incident::RestartOfObservers => self.stop_observers(),
+                Incident::Replacement => self.replace_all(&mut machines, dice)?,
+                Incident::LostMajority => self.lose_majority(&mut machines, dice)?,
+            }
+
+            let keeps_disks = dice.chance(600);
+            for node in &machines {
+                if !self.sim.runs(*node) {
+                    self.restart(*node, keeps_disks);
+                }
+            }
+            self.planned_until = self.planned_until.max(self.sim.now() + TICK);
+            self.reach_goals()?;
+        }
+        Ok(())
+    }
+
+    /// Changes the size while the members have work, and the network is unreliable.
+    fn resize_under_load(&mut self, size: usize, dice: &mut Dice) -> Outcome {
+        let has_size = |run: &Self| run.newest_plan().is_none_or(|plan| plan.size == Some(size));
+        if has_size(self) {
+            return Ok(());
+        }
+
+        let faults = &self.scenario.fault_plan;
+        self.sim.network.add([Rule::loss(faults.loss), Rule::duplication(faults.duplication)]);
+        self.add_work(dice);
+        self.pass(dice.up_to(ms(2000)))?;
+        self.resize(size);
+        self.pass(ms(3000))?;
+        self.sim.heal();
+
+        // The first request may have ended with the view of its member.
+        self.await_working_group()?;
+        self.resize(size);
+        self.expect(RESIZED, "the group does not take its new size", has_size)
+    }
+
+    /// A steady observer must get the place of a dead member, and the view must then stay as it is.
+    fn kill_beside_crash_loop(&mut self, dice: &mut Dice) -> Outcome {
+        let candidates = self.candidates();
+        let is_full = self.newest_plan().is_some_and(|plan| plan.size == Some(plan.voters.len()));
+        if candidates.len() < 2 || !is_full || !self.has_equal_storage() {
+            return Ok(());
+        }
+
+        self.pass(STEADY)?;
+        let looping = dice.pick(&candidates);
+        let period = dice.pick(&[ms(1000), ms(3000), ms(6000)]);
+        let mut crash_for = |run: &mut Self, span: Duration| {
+            let until = run.sim.now() + span;
+            while run.sim.now() < until {
+                run.kill(looping);
+                run.pass(dice.up_to(ms(500)))?;
+                run.restart(looping, true);
+                run.pass(period)?;
+            }
+            Ok(())
+        };
+
+        crash_for(self, TICK)?;
+        let members = self.members();
+        self.kill(members[self.scenario.seed as usize / 10 % members.len()]);
+        crash_for(self, REPLACEMENT_TIME)?;
+        let is_replaced = self.members().len() == members.len();
+        self.ensure(FILLED, "a dead member is not replaced in time", is_replaced)?;
+
+        // Another observer may yet replace a member for the sake of the zones, with two views.
+        let before = self.view_number();
+        crash_for(self, REPLACEMENT_TIME)?;
+        let is_stable = self.view_number() <= before + 2 && !self.members().contains(&looping);
+        self.ensure(STABLE, "the views change beside a crash loop", is_stable)
+    }
+
+    /// The observers must take over the group, with its holds and the records of its jobs.
+    fn let_members_leave(&mut self, dice: &mut Dice) -> Outcome {
+        // The last member alone determines the storage of its successors. It does not wait for one that is still looking
+        // for a snapshot.
+        let is_simple = self.has_equal_storage() && !self.scenario.has_snapshots();
+        if self.candidates().is_empty() || self.has_old_machine() || !is_simple {
+            return Ok(());
+        }
+
+        self.keeping_state(dice, |run, dice| {
+            let members = run.members();
+            run.add_work(dice);
+            run.pass(dice.up_to(ms(1000)))?;
+            for node in &members {
+                run.leave(*node);
+            }
+
+            let have_left = |run: &Self| members.iter().all(|node| !run.sim.runs(*node));
+            run.expect(ONE_VIEW, "the members do not leave", have_left)?;
+            run.await_working_group()
+        })
+    }
+
+    fn stop_observers(&mut self) {
+        let members = self.members();
+        for who in self.running() {
+            if !members.contains(&who.node) {
+                self.kill(who.node);
+            }
+        }
+    }
+
+    /// Starts a spare for each machine, which then leaves or dies.
+    fn replace_all(&mut self, machines: &mut [NodeId], dice: &mut Dice) -> Outcome {
+        let spares = self.scenario.spares();
+        let kills = dice.pick(&[0, 500, 1000]);
+
+        self.keeping_state(dice, |run, dice| {
+            for at in dice.shuffled(0..machines.len()) {
+                let node = core::mem::replace(&mut machines[at], spares[at].id());
+                run.start(spares[at].id());
+                run.pass(dice.up_to(ms(1000)))?;
+                run.await_working_group()?;
+                if !run.sim.runs(node) {
+                    continue;
+                }
+
+                if dice.chance(kills) && run.members().len() >= 3 {
+                    run.kill(node);
+                } else {
+                    run.leave(node);
+                }
+                run.expect(ONE_VIEW, "a machine does not leave", |run| !run.sim.runs(node))?;
+                run.await_working_group()?;
+                run.goals.counts.replaced += 1;
+            }
+            Ok(())
+        })
+    }
+
+    /// The observers must wait for the operator, and then fill the view.
+    fn lose_majority(&mut self, machines: &mut Vec<NodeId>, dice: &mut Dice) -> Outcome {
+        let members = dice.shuffled(self.members());
+        if members.len() < 3 {
+            return Ok(());
+        }
+
+        let (dead, survivors) = members.split_at(members.len() / 2 + 1);
+        let before = self.view_number();
+        machines.retain(|node| !dead.contains(node));
+        for node in dead {
+            self.kill(*node);
+        }
+        self.pass(REPLACEMENT_TIME)?;
+        self.ensure(STABLE, "the view changes without a quorum", self.view_number() == before)?;
+
+        self.has_forced = true;
+        let names = dead.iter().map(|node| self.scenario.node(*node).config.name.clone());
+        self.sim.count(Fault::Force);
+        self.sim.command(survivors[0], Command::Force(names.collect()));
+        self.await_working_group()
+    }
+
+    /// Checks that a healthy holder and the record of a job outlast an incident. The invariants check the fences.
+    fn keeping_state(
+        &mut self,
+        dice: &mut Dice,
+        incident: impl FnOnce(&mut Self, &mut Dice) -> Outcome,
+    ) -> Outcome {
+        self.assign(self.members()[0], vec![(Duration::ZERO, Task::Job(Duration::ZERO))]);
+        self.pass(ms(1000))?;
+        if !self.has_old_machine() {
+            self.add_holder(dice)?;
+        }
+
+        let before = self.oldest_job_record();
+        incident(self, dice)?;
+        self.expect(SURVIVES, "the record of a job is lost", |run| {
+            run.oldest_job_record() >= before
+        })?;
+
+        // A renewal that the incident has lost would show within one time to live.
+        self.pass(holds::default_ttl(self.scenario.lease()))?;
+        self.clients.counts().outlasted += u64::from(self.clients.count_healthy().1 > 0);
+        self.clients.dismiss(self.sim.now());
+        Ok(())
+    }
+
+    fn add_holder(&mut self, dice: &mut Dice) -> Outcome {
+        let lease = self.scenario.lease();
+        let lock = (LockName::new("alone").expect("a short name"), Access::Exclusive);
+        let usage = Usage::draw(dice, lock, lease, Duration::ZERO);
+        let usage = Usage { habit: Habit::Healthy, ttl: holds::default_ttl(lease), ..usage };
+
+        // The first part of the run may have turned holds off.
+        self.clients.protect_holders(true);
+        for action in [HoldAction::Switch(true), HoldAction::Use(usage)] {
+            let task = HoldTask { at: Duration::ZERO, seed: dice.number(), action };
+            self.clients.add(task, self.sim.now());
+        }
+        self.expect(HOLD_ANSWERED, "a client gets no hold", |run| {
+            run.clients.count_healthy().1 == 1
+        })
+    }
+
+    /// Returns the number of the last run of the job, at the member that knows the least.
+    fn oldest_job_record(&self) -> Option<u64> {
+        let last_run = |node: NodeId| {
+            let record = self.sim.machine(node)?.node().jobs()?.records().next()?;
+            Some(record.last.as_ref()?.number)
+        };
+        self.members().into_iter().map(last_run).min().flatten()
+    }
+
+    /// Gives each member locks and messages for the next seconds.
+    fn add_work(&mut self, dice: &mut Dice) {
+        for node in self.members() {
+            self.assign(node, Plan::draw_after_restart(dice, Protocols::ALL, false).from_install);
+        }
+    }
+
+    fn assign(&mut self, node: NodeId, tasks: Vec<(Duration, Task)>) {
+        let now = self.sim.now();
+        let application = self.applications.get_mut(&node).expect("one for each node");
+
+        for (after, command) in application.add(tasks, now) {
+            self.planned_until = self.planned_until.max(now + after);
+            self.sim.command_at(now + after, node, command);
+        }
+    }
+
+    fn kill(&mut self, node: NodeId) {
+        self.sim.crash(node);
+        self.on_end(node);
+    }
+
+    fn has_old_machine(&self) -> bool {
+        self.sim.running().any(|(node, _)| self.scenario.machine(node) == Machine::Old)
+    }
+
+    /// Whether the storage of the group stays the same, whichever member dies.
+    fn has_equal_storage(&self) -> bool {
+        let kinds = self.members().into_iter().map(|node| self.scenario.machine(node));
+        let automatic: Vec<Machine> =
+            kinds.filter(|kind| matches!(kind, Machine::Automatic(_))).collect();
+        automatic.windows(2).all(|pair| pair[0] == pair[1])
+    }
+
+    fn view_number(&self) -> u64 {
+        self.newest_view().map_or(0, |view| view.number)
+    }
+
+    /// Waits until all members run and have caught up, and their number is right.
+    fn await_working_group(&mut self) -> Outcome {
+        self.expect(FILLED, "the group does not become whole", |run| {
+            let Some(view) = run.newest_view() else { return false };
+            let works = |node: &NodeId| {
+                let status = run.sim.machine(*node).and_then(|it| it.node().brief_status().change);
+                status.is_some_and(|it| it.complete && !it.wedged && it.view.as_ref() == Some(view))
+            };
+
+            let members = run.members();
+            members.len() == view.len()
+                && run.unmet_places().is_empty()
+                && members.iter().all(works)
+        })
+    }
+
+    fn expect(&mut self, goal: Goal, what: &str, is_met: impl Fn(&Self) -> bool) -> Outcome {
+        let until = self.sim.now() + self.scenario.patience;
+        while !is_met(self) && self.sim.now() < until {
+            self.pass(TICK)?;
+        }
+        self.ensure(goal, what, is_met(self))
+    }
+
+    fn ensure(&self, goal: Goal, what: &str, is_met: bool) -> Outcome {
+        if is_met {
+            return Ok(());
+        }
+
+        let members = self.scenario.names(&self.members());
+        let what = format!("{what} (view {} with {members})", self.view_number());
+        Err(Failure::Unreached(vec![goal.unmet(what)]))
+    }
+
+    fn pass(&mut self, span: Duration) -> Outcome {
+        self.advance(self.sim.now() + span)
+    }
+}

@@ -1,0 +1,48 @@
+//! The lines of a heading that describe a fleet.
+
+use crate::{
+    scenario::{Fleet, Incident, Intervention, Machine, NodePlan, Scenario},
+    trace::Timestamp,
+    words::lower,
+};
+
+/// Describes the machines, and how they create the group.
+pub(super) fn settings(scenario: &Scenario, fleet: &Fleet) -> Vec<String> {
+    let describe = |(node, spare): (&NodePlan, &NodePlan)| {
+        let kind = match Machine::of(&node.config) {
+            Machine::Automatic(storage) => format!("automatic, with {}", lower(&storage)),
+            Machine::Observer => "an observer".into(),
+            Machine::Fixed => "a fixed member".into(),
+            Machine::Old => "a member with older rules".into(),
+        };
+        let zone = fleet.zones.get(&node.id()).map(|zone| format!(", in zone {zone}"));
+        let (name, zone) = (&node.config.name, zone.unwrap_or_default());
+        format!("{name} is {kind}{zone}; its spare is {}", spare.config.name)
+    };
+
+    let creation = match fleet.founders {
+        1 => "a fleet: the first machine creates the group".into(),
+        founders => format!("a fleet: {founders} machines create the group once all run"),
+    };
+    let machines = scenario.nodes.iter().zip(scenario.spares()).map(describe);
+    [creation].into_iter().chain(machines).collect()
+}
+
+pub(super) fn intervention(fleet: &Fleet, number: usize) -> String {
+    match fleet.interventions[number - 1] {
+        (at, Intervention::Resize(size)) => format!("{}  resize to {size}", Timestamp(at)),
+        (at, Intervention::Departure) => format!("{}  all members leave", Timestamp(at)),
+    }
+}
+
+pub(super) fn incident(fleet: &Fleet, number: usize) -> String {
+    let text = match fleet.incidents[number - 1] {
+        Incident::Resize(size) => &format!("the group is resized to {size}"),
+        Incident::CrashLoop => "a member dies while an observer is in a crash loop",
+        Incident::Departure => "all members leave, and return together",
+        Incident::RestartOfObservers => "all observers restart together",
+        Incident::Replacement => "spares replace all machines",
+        Incident::LostMajority => "a majority dies, and an operator uses force",
+    };
+    format!("after the faults, {text}")
+}
