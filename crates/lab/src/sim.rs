@@ -4,6 +4,7 @@ mod case;
 mod counts;
 mod diagram;
 mod export;
+mod fleet;
 mod gossip;
 mod play;
 mod progress;
@@ -33,6 +34,7 @@ pub async fn run(command: SimCommand, shutdown: Shutdown) -> anyhow::Result<Exit
         SimCommand::Sweep(args) => spawn_blocking(move || sweep::run(&args, &stop)),
         SimCommand::Replay(args) => spawn_blocking(move || replay::run(&args, &stop)),
         SimCommand::Export(args) => spawn_blocking(move || export::run(&args, &stop)),
+        SimCommand::Fleet(args) => spawn_blocking(move || fleet::run(&args, &stop)),
         SimCommand::Gossip(args) => spawn_blocking(move || gossip::run(&args, &stop)),
     };
     let interrupted = async {

@@ -23,6 +23,8 @@ Examples:
       repeat and check a recorded run of real nodes
   roundelay sim gossip --nodes 10000 --kill 50%
       measure rumors among ten thousand nodes while half of them die
+  roundelay sim fleet --machines 10000
+      replace dead members in a fleet of ten thousand machines
 
 The simulator runs the same protocol code as real nodes, in virtual time. The seed determines the \
 work, the clocks and the faults: lost, duplicated and delayed messages, broken links, paused and \
@@ -37,6 +39,8 @@ pub enum SimCommand {
     Replay(Replay),
     /// Simulate gossip among thousands of nodes, and compare strategies
     Gossip(Box<Gossip>),
+    /// Simulate a fleet of thousands of machines whose members die, and measure their load
+    Fleet(Fleet),
     /// Run a scripted scenario with a few nodes, and print what they do
     Story(Story),
     /// Open a playground in the browser: kill, pause and disconnect nodes, and rewind
@@ -199,7 +203,8 @@ Examples:
 
 The sweep stops at the first seed that violates a guarantee. It prints the command that reproduces the \
 run, and then reduces the run to the faults and tasks that are needed. The hash covers every event of \
-every run; it is the same on every machine and with any --jobs.
+every run; it is the same on every machine and with any --jobs. Without --protocol and --nodes, a seed \
+that ends in 9 is a fleet: it has more machines than members, and its group keeps its own voters.
 
 Exit codes: 0 all guarantees held; 1 a guarantee was violated; 2 invalid usage; 130 interrupted.")]
 pub struct Sweep {
@@ -249,6 +254,35 @@ pub struct Replay {
     #[command(flatten)]
     pub output: OutputArgs,
 }
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay sim fleet
+  roundelay sim fleet --machines 10000
+
+Each machine runs the protocols of an agent, with its default timing. Seven are members, in three zones. \
+One member is killed, and another one loses power. The machines know each other from the start, and a \
+message takes 0.2 to 0.8 ms. The agents themselves are not simulated, so the load lacks their clients and \
+the calls from observers to members.
+
+Exit codes: 0 both members were replaced; 1 one was not; 2 invalid usage; 130 interrupted.")]
+pub struct Fleet {
+    /// Number of machines
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(MACHINES))]
+    pub machines: u32,
+
+    /// Seed that determines the whole run
+    #[arg(long, value_name = "S", default_value_t = 1)]
+    pub seed: u64,
+
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// The sizes of a simulated fleet. The time of a run grows with their square.
+#[expect(clippy::cast_possible_wrap, reason = "a small constant")]
+const MACHINES: Range<i64> = roundelay_sim::fleet::MACHINES_MIN as i64..20_001;
 
 /// Flags that restrict the random scenarios.
 #[derive(Debug, Args)]

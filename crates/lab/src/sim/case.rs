@@ -22,7 +22,7 @@ pub(super) struct Case {
 impl Case {
     /// The complete scenario of a seed.
     pub(super) fn new(seed: u64, selection: Selection) -> Self {
-        let whole = Scenario::with(seed, selection);
+        let whole = Scenario::of_sweep(seed, selection);
         Self { seed, selection, whole, removed: BTreeSet::new(), fault_time: None }
     }
 

@@ -49,7 +49,7 @@ pub(super) fn run(args: &Sweep, stop: &Shutdown) -> anyhow::Result<ExitCode> {
         meter.bar.set_message(grouped(rate));
         meter.line(|| format!("{done} of {count} seeds, {rate} per second, {left} s left"));
     };
-    let try_seed = |seed| attempt(&Scenario::with(seed, selection), &mut |_| ());
+    let try_seed = |seed| attempt(&Scenario::of_sweep(seed, selection), &mut |_| ());
     let outcome = sweep(&args.seeds, jobs, stop, progress, try_seed);
     drop(meter);
     if let Some((seed, failure)) = &outcome.failure {
