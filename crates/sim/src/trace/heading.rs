@@ -6,8 +6,8 @@ use super::{Span, Timestamp};
 use crate::{
     network::{Bursts, Jam, Path, Shape, Slowness},
     scenario::{
-        Blackout, Fleet, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut,
-        Protocols, Scenario, ScenarioPart, Split,
+        Blackout, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut, Protocols,
+        Scenario, ScenarioPart, Split,
     },
     sim::CrashPoint,
     words::access_text,
@@ -136,9 +136,6 @@ fn settings(scenario: &Scenario) -> Vec<String> {
 fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) -> String {
     let fault_plan = &scenario.fault_plan;
     let settings = &scenario.settings;
-    let of_fleet = |text: fn(&Fleet, usize) -> String| {
-        scenario.fleet.as_ref().map_or_else(String::new, |fleet| text(fleet, number))
-    };
     match kind {
         Kind::Reordering => "messages overtake each other".into(),
         Kind::Skew => {
@@ -199,8 +196,8 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
         Kind::Force => "at the end, an operator uses force during partitions".into(),
         Kind::Restore => "at the end, an operator restores backups during partitions".into(),
         Kind::Drill => "at the end, members fail one at a time while clients have holds".into(),
-        Kind::Intervention => of_fleet(fleet::intervention),
-        Kind::Incident => of_fleet(fleet::incident),
+        Kind::Intervention => fleet::intervention(scenario, number),
+        Kind::Incident => fleet::incident(scenario, number),
         Kind::Hold => hold_task(&scenario.holds[number - 1]),
         Kind::PowerCut => power_cut(scenario, number),
         Kind::Task(node) => task(&scenario.nodes[node], number),

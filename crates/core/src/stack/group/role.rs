@@ -67,8 +67,10 @@ impl Group {
     /// Returns the refusal of a command that would make a client depend on an observer (R7).
     pub(super) fn refusal_of_observer(command: &Command) -> Option<Event> {
         match command {
-            Command::Lock(tokenring::Command::Lock { lock, ticket, .. })
-            | Command::Lock(tokenring::Command::Relock { lock, next: ticket, .. })
+            Command::Lock(
+                tokenring::Command::Lock { lock, ticket, .. }
+                | tokenring::Command::Relock { lock, next: ticket, .. },
+            )
             | Command::Holds(holds::Command::Return { lock, ticket, .. }) => {
                 let reason = tokenring::Refusal::Leaving;
                 Some(

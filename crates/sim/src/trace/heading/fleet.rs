@@ -28,14 +28,16 @@ pub(super) fn settings(scenario: &Scenario, fleet: &Fleet) -> Vec<String> {
     [creation].into_iter().chain(machines).collect()
 }
 
-pub(super) fn intervention(fleet: &Fleet, number: usize) -> String {
+pub(super) fn intervention(scenario: &Scenario, number: usize) -> String {
+    let fleet = scenario.fleet.as_ref().expect("only a fleet has such parts");
     match fleet.interventions[number - 1] {
         (at, Intervention::Resize(size)) => format!("{}  resize to {size}", Timestamp(at)),
         (at, Intervention::Departure) => format!("{}  all members leave", Timestamp(at)),
     }
 }
 
-pub(super) fn incident(fleet: &Fleet, number: usize) -> String {
+pub(super) fn incident(scenario: &Scenario, number: usize) -> String {
+    let fleet = scenario.fleet.as_ref().expect("only a fleet has such parts");
     let text = match fleet.incidents[number - 1] {
         Incident::Resize(size) => &format!("the group is resized to {size}"),
         Incident::CrashLoop => "a member dies while an observer is in a crash loop",
