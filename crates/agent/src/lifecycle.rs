@@ -1,4 +1,4 @@
-//! `roundelay agent`: a member of a group that serves the programs of its machine.
+//! `roundelay agent`: a node of a group that serves the programs of its machine.
 
 mod bootstrap_plan;
 mod dns_bootstrap;
@@ -393,7 +393,9 @@ impl Daemon<'_> {
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
 
-        let are_released = end_locks(&state, rejoins, &mut deliveries).await;
+        // The clients of an observer have their holds from the branch that works, even if its node gives way (V12).
+        let keeps_group = node.observes() && winning_branch(&node).is_some();
+        let are_released = end_locks(&state, rejoins && !keeps_group, &mut deliveries).await;
         // A node that has given way has no locks left that a late client could rely on.
         if !are_released && winning_branch(&node).is_none() {
             // Leaving or dropping the guards would release locks that clients still rely on. The

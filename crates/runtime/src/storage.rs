@@ -44,6 +44,8 @@ const FILE: &str = "view.redb";
 const UNFINISHED: &str = "view.redb.new";
 /// This file is locked while a process uses the directory.
 const LOCK: &str = "lock";
+/// This empty file says that an automatic node has observed a group. Such a node may have no record.
+const OBSERVED: &str = "observed";
 /// The names of the subdirectories with former data begin with this.
 const SET_ASIDE: &str = "set-aside-";
 
@@ -303,6 +305,16 @@ impl Storage {
         Envelope::decode(&bytes).map_err(|error| self.unreadable(error))
     }
 
+    /// Remembers that this node belongs to a group, so that a later instance creates none.
+    pub(crate) fn note_observed(&self) -> Result<()> {
+        let path = self.path.with_file_name(OBSERVED);
+        if path.exists() {
+            return Ok(());
+        }
+
+        file::replace(&path, &[]).map_err(failed("write", &path))
+    }
+
     fn unreadable(&self, error: Unreadable) -> StorageError {
         let path = self.path.clone();
         match error {
@@ -324,7 +336,8 @@ impl Storage {
 /// The directory cannot be used, for example because the node is running.
 pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
     let record = Storage::open(dir, node)?.load()?;
-    Ok(record.is_some_and(|record| !record.is_blank() || record.gave_way()))
+    let was_member = record.is_some_and(|record| !record.is_blank() || record.gave_way());
+    Ok(was_member || dir.join(OBSERVED).exists())
 }
 
 /// Removes the group from the data directory of a node that is not running. The next start then begins without
@@ -336,6 +349,11 @@ pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
 pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     // Checks that the node is not running, and that the directory belongs to it.
     let storage = Storage::open(dir, node)?;
+
+    let observed = dir.join(OBSERVED);
+    if observed.exists() {
+        fs::remove_file(&observed).map_err(failed("remove", &observed))?;
+    }
 
     fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))?;
     sync(dir)
@@ -407,7 +425,8 @@ fn is_set_aside(name: &str) -> bool {
 
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    [FILE, LOCK, addresses::FILE, jobs::FILE, members::ADDRESSES, members::NAMES].contains(&name)
+    [FILE, LOCK, OBSERVED, addresses::FILE, jobs::FILE, members::ADDRESSES, members::NAMES]
+        .contains(&name)
         || log::first_entry(name).is_some()
 }
 

@@ -53,7 +53,9 @@ impl Metrics {
         self.fleet(registry).await;
         self.lock(registry, &status);
         self.holds(registry).await;
-        jobs::register(registry, &self.node.jobs().await);
+        // The records of a former member are no longer updated.
+        let records = if self.node.observes() { Vec::new() } else { self.node.jobs().await };
+        jobs::register(registry, &records);
         self.order(registry, &status);
         gossip(registry, &status);
         self.links(registry, self.node.links().await);

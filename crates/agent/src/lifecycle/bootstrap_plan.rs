@@ -146,12 +146,14 @@ impl Plan {
         let own = self.peers.named(self.name.as_str())?;
         let reached = self.advertise.as_ref().unwrap_or(&own.address);
         // An agent that is to join a group never creates one by itself.
-        let joins = !self.contacts.is_empty() || rejoin::addresses().is_some();
+        let joins = !self.contacts.is_empty() || knows_group(args, &self.name)?;
+        // Its next instance would create a group, unless the members find it. They look only for former members.
+        let must_be_found = joins && args.join.is_empty() && args.data_dir.is_none();
 
         let mut group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
             .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
             .open(true)
-            .automatic(can_observe(args, reached))
+            .automatic(can_observe(args, reached) && !must_be_found)
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
 

@@ -106,6 +106,17 @@ impl Service {
         Ok(Response::new(renewed?.into_hold()))
     }
 
+    async fn jobs_here(&self) -> Result<v1::JobsResponse, Status> {
+        let Calls { node, group, table, .. } = &*self.calls;
+
+        if node.view().is_none() && group.stray.problem().is_none() {
+            return Err(unavailable(
+                "the agent is not in a group yet, so it does not know the jobs",
+            ));
+        }
+        Ok(jobs::list(table).await)
+    }
+
     async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
         let Calls { node, group, table, .. } = &*self.calls;
 
@@ -265,7 +276,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {
-        let own = |_| async { Ok(jobs::list(&self.calls.table).await) };
+        let own = |_| self.jobs_here();
         let relayed = |mut member: Client, request| async move { member.jobs(request).await };
         self.route().call(Effect::Read, request.into_inner(), own, relayed).await
     }

@@ -183,6 +183,10 @@ impl DataDir {
         self.storage.as_deref().map(Storage::set_aside).transpose()
     }
 
+    pub(super) fn note_observed(&self) -> Result<(), StorageError> {
+        self.storage.as_deref().map_or(Ok(()), Storage::note_observed)
+    }
+
     pub(super) fn append(&mut self, entry: &LogEntry, labels: &[Label]) {
         if let Some(journal) = &mut self.journal {
             journal.batch.push_labeled(entry, labels);

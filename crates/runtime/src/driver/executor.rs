@@ -443,6 +443,10 @@ impl Executor {
                 self.save_members(Vec::new());
             }
             roles::Event::Role { observes } => {
+                if observes && let Err(error) = self.data_dir.note_observed() {
+                    return self.on_storage_error(error);
+                }
+
                 self.shared.observes.send_replace(observes);
                 self.save_members(Vec::new());
             }

@@ -96,6 +96,44 @@ fn group_of_an_earlier_version_keeps_all_its_members() {
 }
 
 #[test]
+fn former_observer_creates_no_group() {
+    let mut group = Group::new(4);
+    let joining = format!("{DATA} --join {}", group.address(0));
+    group.start(0, DATA).wait_view_size(1);
+    (1..3).for_each(|index| _ = group.start(index, &joining));
+    group[0].wait_view_size(3);
+    group.wait_ok(0, "resize 3");
+    group.start(3, &joining);
+    let fence = assert_one_group(&group, 3..4, 0);
+
+    group.kill(&[0, 1, 2, 3]);
+    group.start(3, DATA).wait_stderr("waiting for a member of the group");
+
+    (0..3).for_each(|index| _ = group.start(index, DATA));
+    assert_one_group(&group, 0..4, fence);
+}
+
+#[test]
+fn first_agent_without_data_finds_its_fleet_after_each_restart() {
+    let mut group = Group::new(4);
+    let joining = format!("--join {}", group.address(0));
+    group.start(0, "").wait_view_size(1);
+    (1..4).for_each(|index| _ = group.start(index, &joining));
+    group[0].wait_view_size(4);
+    group.wait_ok(0, "resize 3");
+
+    for _ in 0..2 {
+        group.remove(0).stop();
+        retry("three other members", || {
+            (members(&group, 1) == (1..4).map(Group::name).collect()).then_some(())
+        });
+
+        group.start(0, "");
+        retry("its return", || members(&group, 1).contains(&Group::name(0)).then_some(()));
+    }
+}
+
+#[test]
 fn dns_name_creates_one_group() {
     let mut group = Group::new(10);
     group.ports.sort_unstable();
