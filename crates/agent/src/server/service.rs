@@ -318,7 +318,8 @@ impl v1::agent_server::Agent for Service {
 
         match self.route().call(Effect::Read, request.into_inner(), own, relayed).await {
             // Like any agent outside of its group, an observer without a member lists the nodes that it knows.
-            Err(_) => Ok(Response::new(status.members().await)),
+            // View 0 tells clients that the list may be out of date.
+            Err(_) => Ok(Response::new(v1::MembersResponse { view: 0, ..status.members().await })),
             listed => listed,
         }
     }

@@ -11,13 +11,16 @@ use std::process::ExitCode;
 
 pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
+        // The list from before the change shows who will be promoted or retire.
+        let list = calls::members(agent).await?;
         let status = AgentStatus::from(calls::status(agent).await?);
         if let Some(problem) = status.stray_problem() {
             bail!(problem);
         }
 
-        // The list from before the change shows who will be promoted or retire.
-        let list = calls::members(agent).await?;
+        if list.view == 0 && status.view.is_some() {
+            bail!("no member of the group has answered; `roundelay doctor` shows why");
+        }
         if list.view == 0 {
             bail!("the agent is not in a group yet; `roundelay doctor` shows why");
         }
@@ -29,6 +32,9 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
         if let Some(size) = size {
             let reply = agent.calls.clone().resize(v1::ResizeRequest { size }).await;
             response(agent, reply).context("cannot resize the group")?;
+        } else if !status.quorum {
+            // The majority may have changed the size.
+            bail!("no majority of the group is reachable; `roundelay doctor` says what to do");
         }
 
         let line = SizeLine::new(size.unwrap_or(current.size), &list.members);

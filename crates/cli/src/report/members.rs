@@ -93,8 +93,12 @@ impl MemberList {
     fn heading(&self) -> String {
         let view = self.view;
         let has_observers = self.members.iter().any(|node| node.role == Role::Observer);
+        let has_members = self.members.iter().any(|node| node.role == Role::Member);
 
         match self.size {
+            _ if view == 0 && has_members => {
+                "no member answers; this list may be out of date".into()
+            }
             _ if view == 0 => "no view yet".into(),
             Some(size) if has_observers => format!("view {view}; the group keeps {size} members"),
             _ => format!("view {view}"),

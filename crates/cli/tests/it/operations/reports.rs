@@ -101,7 +101,9 @@ fn every_agent_explains_a_lost_majority() {
         for command in ["doctor", "members"] {
             group.wait_output(index, command, "roundelay force --dead web2,web3 (run it on web1)");
         }
-        group.run(index, "resize 5").reports(1, "no majority of the group is reachable");
+        for command in ["resize", "resize 5"] {
+            group.run(index, command).reports(1, "no majority of the group is reachable");
+        }
     }
     group.run(4, "force --dead web2,web3").reports(1, "is an observer; run the command on web1");
     group.run(0, "forget --dead").reports(1, "cannot forget web2, web3");
@@ -116,5 +118,6 @@ fn every_agent_explains_a_lost_majority() {
         group.run(index, "members").prints(0, "no majority without web1, web2, web3");
         group.run(index, "force --dead web2,web3").reports(1, "run the command on a member");
     }
+    group.run(3, "resize").reports(1, "no member of the group has answered");
     group.stop();
 }
