@@ -36,6 +36,8 @@ const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(100);
 const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The longest pause of an observer that has a member.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(20);
+/// The delay before a move is shorter by this factor if the current member has no majority.
+const URGENCY: u32 = 10;
 /// The observer reports that it has no member after this time.
 const REPORT_DELAY: Duration = Duration::from_secs(3);
 /// How long a node of `--join` may take to name its group. It may be gone for good.
@@ -160,9 +162,12 @@ impl Upstream {
 
             plan = self.node.plan();
             let candidates = Candidates::of(&self.node).await;
-            let delay =
-                if candidates.is_voter(current) { candidates.delay } else { Duration::ZERO };
             let has_majority = self.current.borrow().as_ref().is_some_and(|it| it.status.quorum);
+            let delay = match (candidates.is_voter(current), has_majority) {
+                (true, true) => candidates.delay,
+                (true, false) => candidates.delay / URGENCY,
+                (false, _) => Duration::ZERO,
+            };
 
             let mut better = candidates.into_all();
             match better.iter().position(|member| member.name == *current) {
@@ -174,8 +179,11 @@ impl Upstream {
                 continue;
             }
 
-            // All observers of a fleet would call the same member at once.
-            sleep(delay).await;
+            // All observers of a fleet would call the same member at once. News outdates the choice.
+            if timeout(delay, self.news(plan.as_deref())).await.is_ok() {
+                pause = SEARCH_PAUSE_MIN;
+                continue;
+            }
             if let Some(session) = self.open_first(better, true).await {
                 return session;
             }
