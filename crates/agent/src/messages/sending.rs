@@ -4,7 +4,7 @@
 
 use super::{Messages, send_error};
 use crate::group::{
-    observer::{UpstreamMember, relay_error},
+    observer::{ANSWER_TIMEOUT, UpstreamMember, relay_error},
     route::{Hop, RETRY_DELAY, is_temporary},
 };
 use bytes::Bytes;
@@ -19,7 +19,10 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{sleep, timeout},
+};
 use tonic::{Code, Status};
 
 /// The most messages of a call that were passed to the node and are not answered yet.
@@ -28,6 +31,13 @@ pub(super) const WINDOW: usize = 4096;
 const BATCH_BYTES: usize = 1 << 20;
 /// The interval between checks of a member without a majority. It may be the last one of a large fleet.
 const MAJORITY_POLL: Duration = Duration::from_secs(1);
+/// The interval between checks of a former member that has not answered all messages.
+const FORMER_POLL: Duration = Duration::from_secs(1);
+/// How long a member may take to end a call after its last answer.
+const END_TIMEOUT: Duration = Duration::from_secs(1);
+
+const GIVEN_UP: &str =
+    "the member that this observer used does not respond, and is no longer in the group";
 
 /// Receives the position of each message.
 pub(super) type Positions = mpsc::Sender<Result<u64, Status>>;
@@ -59,7 +69,14 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 continue;
             };
 
-            match Box::pin(self.relay(&member, positions)).await {
+            let messages = Arc::clone(&self.messages);
+            let relayed = tokio::select! {
+                biased;
+                relayed = Box::pin(self.relay(&member, positions)) => relayed,
+                () = Box::pin(messages.given_up(&member)) => Err(unknown(GIVEN_UP)),
+            };
+
+            match relayed {
                 Err(error) if is_temporary(&error) => {
                     self.messages.pause_after(&member, RETRY_DELAY).await
                 }
@@ -186,7 +203,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         }
 
         // A call that is dropped before its end is reset, and a member allows only few resets.
-        let _ = answers.message().await;
+        drop(timeout(END_TIMEOUT, answers.message()).await);
         Ok(())
     }
 
@@ -269,6 +286,21 @@ impl Messages {
             biased;
             hop = hop => Ok(hop),
             () = self.shutdown.requested() => Err(send_error(SendError::Leaving)),
+        }
+    }
+
+    /// Waits until neither this observer nor the group uses a member, and the member is silent. A member that has
+    /// retired still answers its messages.
+    async fn given_up(&self, member: &UpstreamMember) {
+        self.group.route.standby().replaced(member).await;
+        let mut calls = member.calls.clone();
+
+        loop {
+            self.node.wait_plan(|plan| plan.voter(&member.name).is_none()).await;
+            if timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await.is_err() {
+                return;
+            }
+            sleep(FORMER_POLL).await;
         }
     }
 
