@@ -28,6 +28,8 @@ pub(super) struct Survey<'a> {
     listen: SocketAddr,
     /// The addresses of `--advertise`.
     advertised: Vec<SocketAddr>,
+    /// The own address in the last answer. With a wildcard address, a search for it opens a socket per address.
+    own: Option<SocketAddr>,
     credentials: Option<Credentials>,
     /// The position of the next agent to ask, modulo their number.
     turn: usize,
@@ -42,13 +44,13 @@ impl<'a> Survey<'a> {
         credentials: Option<Credentials>,
     ) -> Self {
         let turn = usize::from(name.id().raw() as u16);
-        Self { dns, listen, advertised, credentials, turn }
+        Self { dns, listen, advertised, own: None, credentials, turn }
     }
 
     /// Decides with these sorted addresses. Fails with the reason why the agent has to wait.
     pub(super) async fn look(&mut self, addresses: Vec<SocketAddr>) -> Result<Found, String> {
         let addresses = of_one_family(addresses, self.listen);
-        let own = addresses.iter().position(|address| self.is_own(*address));
+        let own = self.find_own(&addresses);
         if own.is_none() && self.dns.needs_own_address {
             return Err(NOT_LISTED.into());
         }
@@ -85,6 +87,15 @@ impl<'a> Survey<'a> {
             )),
             Ordering::Equal => own.map(drop).ok_or_else(|| NOT_LISTED.into()),
         }
+    }
+
+    /// Returns the position of the own address, and remembers the address.
+    fn find_own(&mut self, addresses: &[SocketAddr]) -> Option<usize> {
+        let known = addresses.iter().position(|address| Some(*address) == self.own);
+        let position = known.or_else(|| addresses.iter().position(|it| self.is_own(*it)))?;
+
+        self.own = Some(addresses[position]);
+        Some(position)
     }
 
     fn is_own(&self, address: SocketAddr) -> bool {
