@@ -431,10 +431,11 @@ pub enum ForgetError {
     /// The member is running. Call [`Node::leave`](crate::Node::leave) there instead.
     #[error("the member is running; use `leave` on its machine instead")]
     Alive,
-    /// Without the member, the group has no majority. Start the member. If that is impossible, see
+    /// The node is still a member. A majority removes it within seconds. Otherwise start it, or see
     /// [`Node::force`](crate::Node::force).
     #[error(
-        "the group has no majority without this member; start it. Only if it is switched off for good, use `force`"
+        "it is still a member; if the group has no majority without this member, start it. Only if it is switched \
+         off for good, use `force`"
     )]
     Needed,
     /// This node is not in a group at the moment. Ask another one.

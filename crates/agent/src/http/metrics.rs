@@ -88,7 +88,7 @@ impl Metrics {
         let help = "1 while the agent waits for commands to end before it leaves, else 0";
         gauge(registry, "draining", help, self.drain.is_active());
 
-        // A peer that has left properly or was replaced is not missing, nor is one to which an observer needs no link.
+        // A peer is not missing if it has left properly or was replaced, or if an observer needs no link to it.
         let missing = self.status.roster.missing(status);
         let is_outside = voters.is_none() && !self.node.observes();
         let is_shown = |(peer, state): &&(NodeId, PeerState)| match state {

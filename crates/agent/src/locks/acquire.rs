@@ -269,7 +269,7 @@ impl Acquirer {
         }
     }
 
-    /// Requests the lock from the node, until that observes. It would wait for its first view in vain.
+    /// Requests the lock from the node. Gives up when the node observes, because it then gets no view.
     async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
         tokio::select! {
             biased;

@@ -55,7 +55,7 @@ async fn forget_dead(agent: &Agent, output: &Output) -> anyhow::Result<()> {
 
     anyhow::ensure!(
         needed.is_empty(),
-        "cannot forget {}: the group has no majority without them; `roundelay doctor` says what to do",
+        "cannot forget {}: they are still members; `roundelay doctor` says what to do",
         needed.join(", ")
     );
     Ok(())

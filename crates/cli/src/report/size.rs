@@ -62,7 +62,7 @@ impl SizeLine {
         } else if expected > size {
             lines.push(format!(
                 "{expected} members stay, because they cannot observe: they run without a key on a network, or are \
-                 no agents"
+                 not agents"
             ));
         }
 

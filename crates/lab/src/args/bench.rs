@@ -358,7 +358,7 @@ pub struct BenchHolds {
 #[command(after_help = "\
 Examples:
   roundelay bench fleet
-  roundelay bench fleet --agents 500 --assert 'start_s<60' --assert 'replace_s<10'
+  roundelay bench fleet --agents 500 --assert 'replace_s<10'
 
 The benchmark starts its own agents on this machine, all with the same command line and a group key. Each needs about \
 25 MB. It measures the start, a join, an idle observer, a job, ordered messages, and the replacement of a dead member.
