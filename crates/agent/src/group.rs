@@ -104,7 +104,7 @@ impl GroupState {
 
     /// Whether calls reach a majority now, through the own node or through a member.
     pub(crate) fn reaches_majority(&self) -> bool {
-        match self.route.upstream() {
+        match self.route.upstream_if_observing() {
             Some(upstream) => upstream.current().is_some_and(|member| member.status.quorum),
             None => !self.is_cut_off(),
         }
@@ -179,7 +179,7 @@ impl GroupState {
 
         // A promoted observer has heard the answer from its member, which may have left since.
         let plan = self.node.plan().filter(|plan| plan.view == view.number);
-        if let Some(heard) = plan.and_then(|plan| self.route.standby().embargo_of(plan.group_id)) {
+        if let Some(heard) = plan.and_then(|plan| self.route.upstream().embargo_of(plan.group_id)) {
             self.forgotten_until.send_replace(Some(until.min(heard)));
             return;
         }
@@ -206,16 +206,14 @@ impl GroupState {
     async fn wait_of(&self, member: &Name) -> Option<Duration> {
         let known = self.node.members().await.into_iter().find(|known| known.name == *member)?;
         let has_key = self.node.credentials().is_some();
-        let mut calls = match Agent::reach_member(&MemberTarget::new(&self.node, known.address))
-            .await
-        {
-            Ok(agent) => agent.calls,
+        let status = match status_at(&MemberTarget::new(&self.node, known.address)).await {
+            Ok(status) => status,
             // Without a key, agents on different machines cannot call each other. Every restart would have to wait.
             Err(error) if !has_key && error.is::<Misconfigured>() => return Some(Duration::ZERO),
             Err(_) => return None,
         };
 
-        match calls.status(v1::StatusRequest {}).await.ok()?.into_inner().holds {
+        match status.holds {
             Some(holds) => holds.wait_ms.map(Duration::from_millis),
             // A group with a member of an earlier version has no holds.
             None => Some(Duration::ZERO),
@@ -239,6 +237,12 @@ impl GroupState {
         let failed = self.node.failed_links().into_iter();
         failed.filter(move |link| is_alone && link.peer.is_none() && link.is_refused)
     }
+}
+
+/// Connects to another agent, and reads its status. The caller sets the time limit.
+pub(crate) async fn status_at(target: &MemberTarget) -> anyhow::Result<v1::StatusResponse> {
+    let mut calls = Box::pin(Agent::reach_member(target)).await?.calls;
+    Ok(calls.status(v1::StatusRequest {}).await?.into_inner())
 }
 
 /// The nodes that do not respond, whether or not they are still members. All messages about them

@@ -118,7 +118,7 @@ pub async fn run(
 
 /// Connects the agent to a member whenever it observes. Never returns.
 async fn follow(group: Arc<GroupState>, output: Output) {
-    match group.route.standby().follow(&output).await {}
+    match group.route.upstream().follow(&output).await {}
 }
 
 /// The addresses of the other branch, if the node has given way to it (V12).

@@ -190,7 +190,7 @@ impl Messages {
     async fn wait_members_known(&self) {
         let observing = async {
             self.node.wait_role(true).await;
-            self.group.route.standby().connected().await
+            self.group.route.upstream().connected().await
         };
         tokio::select! {
             _ = observing => return,

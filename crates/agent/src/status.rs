@@ -42,7 +42,7 @@ impl StatusSource {
     /// The state of this agent.
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
         let node = &self.node;
-        let member = self.group.route.standby().refreshed().await;
+        let member = self.group.route.upstream().refreshed().await;
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = self.missing(&status);
@@ -97,7 +97,7 @@ impl StatusSource {
 
     /// The view number, and whether there is a quorum. An observer reports those of its member.
     pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
-        if let Some(upstream) = self.group.route.upstream() {
+        if let Some(upstream) = self.group.route.upstream_if_observing() {
             let last_known = || (self.roster.voters().map_or(0, |voters| voters.view), false);
             return upstream
                 .current()
@@ -131,7 +131,7 @@ impl StatusSource {
             return Err("the node does not respond".into());
         };
 
-        if let Some(upstream) = self.group.route.upstream() {
+        if let Some(upstream) = self.group.route.upstream_if_observing() {
             let member =
                 upstream.refreshed().await.ok_or("cannot reach any member of the group")?;
             if !member.status.quorum {

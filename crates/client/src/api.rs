@@ -64,6 +64,11 @@ pub fn topic(text: &str) -> Result<Topic, String> {
         .ok_or_else(|| "a topic must have 1 to 255 bytes and no control characters".into())
 }
 
+/// How many of the running members may still fail without stopping the group.
+pub fn spare_members(members: usize, running: usize) -> usize {
+    running.saturating_sub(members / 2 + 1)
+}
+
 /// The error for a request that was not carried out, and will not be.
 pub fn refused(code: Code, reason: impl Display) -> Status {
     with_outcome(code, reason, REFUSED)

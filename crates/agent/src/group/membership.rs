@@ -46,7 +46,7 @@ pub(crate) async fn forget_dead(
 
 /// Tells the caller of `force` at an observer where to run it.
 pub(crate) async fn force_elsewhere(status: &StatusSource) -> Status {
-    let survivor = if let Some(member) = status.group.route.standby().refreshed().await {
+    let survivor = if let Some(member) = status.group.route.upstream().refreshed().await {
         Some(member.name.to_string())
     } else {
         let mut nodes = status.members().await.members.into_iter();

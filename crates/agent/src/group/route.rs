@@ -51,12 +51,12 @@ impl Route {
     }
 
     /// The connection to a member, while this agent observes.
-    pub(crate) fn upstream(&self) -> Option<&Upstream> {
+    pub(crate) fn upstream_if_observing(&self) -> Option<&Upstream> {
         self.node.observes().then_some(&self.upstream)
     }
 
     /// The connection to a member in any role. It has no member unless this agent observes.
-    pub(crate) fn standby(&self) -> &Upstream {
+    pub(crate) fn upstream(&self) -> &Upstream {
         &self.upstream
     }
 

@@ -21,7 +21,10 @@ use prometheus_client::{
 use roundelay::{
     LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::node::Status,
 };
-use roundelay_client::api::v1::{Promotion, member::State};
+use roundelay_client::api::{
+    spare_members,
+    v1::{Promotion, member::State},
+};
 use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
@@ -115,7 +118,7 @@ impl Metrics {
         let list = self.status.roster.list().await;
         let running = || list.members.iter().filter(|node| node.state() == State::Up);
         let members = list.members.iter().filter(|node| node.member).count();
-        let spare = running().filter(|node| node.member).count().saturating_sub(members / 2 + 1);
+        let spare = spare_members(members, running().filter(|node| node.member).count());
         let promotable = running().filter(|node| node.promotion() == Promotion::Possible).count();
 
         let help = "Members that may still fail without stopping the group";

@@ -120,7 +120,9 @@ impl Acquirer {
 
     /// Whether the group can store holds. An observer asks its member, and assumes so while it has none.
     pub(crate) async fn holds_status(&self) -> v1::HoldsStatus {
-        let Some(upstream) = self.group.route.upstream() else { return self.holds.status().await };
+        let Some(upstream) = self.group.route.upstream_if_observing() else {
+            return self.holds.status().await;
+        };
 
         upstream.check().await;
         upstream.current().map(|member| holds_status(&member.status)).unwrap_or_default()
@@ -153,7 +155,7 @@ impl Acquirer {
         hold: &str,
         first: FirstGrant,
     ) -> Option<Grant> {
-        match self.group.route.upstream() {
+        match self.group.route.upstream_if_observing() {
             Some(upstream) => {
                 let lock = RelayedLock::replace(upstream, call, hold, first).await.ok()?;
                 Some(Grant::Relayed(Box::new(lock)))
@@ -221,7 +223,7 @@ impl Acquirer {
         let Some(job) = &call.request.job else { return Ok(()) };
         let Ok(job_call) = jobs::call(job, &self.node) else { return Ok(()) };
 
-        let success = match self.group.route.upstream() {
+        let success = match self.group.route.upstream_if_observing() {
             Some(upstream) => Box::pin(jobs::success_at(upstream, &call.lock)).await,
             None => jobs::record(&call.lock, &self.node)
                 .await

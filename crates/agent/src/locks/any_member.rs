@@ -143,7 +143,7 @@ impl AnyMember {
             return self.usual_member();
         }
 
-        let mut others = self.own.group.route.standby().other_members().await;
+        let mut others = self.own.group.route.upstream().other_members().await;
         let Some(place) = (turn as usize % (others.len() + 1)).checked_sub(1) else {
             return self.usual_member();
         };
@@ -154,7 +154,7 @@ impl AnyMember {
     }
 
     fn usual_member(&self) -> Option<Member> {
-        match self.own.group.route.upstream() {
+        match self.own.group.route.upstream_if_observing() {
             Some(upstream) => upstream.current().map(|member| Member::Other(member.calls)),
             None => self.own.is_ready().then(|| Member::Own(self.own.clone())),
         }

@@ -57,7 +57,7 @@ pub(super) async fn acquire(
     group: &GroupState,
     call: &LockCall,
 ) -> Result<Option<RelayedLock>, NotGranted> {
-    let upstream = group.route.standby();
+    let upstream = group.route.upstream();
     let started = Instant::now();
     if call.wait().is_some() {
         call.announce_delay(SLOW_TIMEOUT);

@@ -292,7 +292,7 @@ impl Messages {
     /// Waits until neither this observer nor the group uses a member, and the member is silent. A member that has
     /// retired still answers its messages.
     async fn given_up(&self, member: &UpstreamMember) {
-        self.group.route.standby().replaced(member).await;
+        self.group.route.upstream().replaced(member).await;
         let mut calls = member.calls.clone();
 
         loop {
@@ -306,7 +306,7 @@ impl Messages {
 
     /// Waits after a member could not take messages, unless another one is available.
     async fn pause_after(&self, member: &UpstreamMember, pause: Duration) {
-        let upstream = self.group.route.standby();
+        let upstream = self.group.route.upstream();
         let pause = async {
             sleep(pause).await;
             upstream.refreshed().await;

@@ -67,30 +67,30 @@ impl Roster {
 
     /// Notes that a view has begun, so that the roster misses no change of the members.
     pub(crate) fn note_view(&self) {
-        self.voters();
+        if let Some(voters) = self.voters() {
+            self.note_voters(&voters);
+        }
     }
 
-    /// Returns the members of the own view, or those of the plan on an observer, and notes the changes.
+    /// Returns the members of the own view, or those of the plan on an observer.
     pub(crate) fn voters(&self) -> Option<Voters> {
         let plan = self.node.plan();
-        let voters = if let Some(view) = self.node.view() {
+        if let Some(view) = self.node.view() {
             let ids = view.members.iter().map(|member| member.id).collect();
-            Voters { view: view.number, ids, plan, is_own: true }
+            Some(Voters { view: view.number, ids, plan, is_own: true })
         } else {
             let plan = plan.filter(|_| self.node.observes())?;
             let ids = plan.voters.iter().map(|voter| voter.name.id()).collect();
-            Voters { view: plan.view, ids, plan: Some(plan), is_own: false }
-        };
-
-        let places = voters.plan.as_ref().map_or(MEMBERS_MAX, |plan| plan.places());
-        lock(&self.vacancies).note_view(&voters.ids, places);
-        Some(voters)
+            Some(Voters { view: plan.view, ids, plan: Some(plan), is_own: false })
+        }
     }
 
     /// The members that do not respond, and the former ones that nobody has replaced. This does not read the member
     /// table, so its cost does not grow with the fleet.
     pub(crate) fn missing(&self, status: &Status) -> BTreeSet<NodeId> {
         let Some(voters) = self.voters() else { return BTreeSet::new() };
+        self.note_voters(&voters);
+
         let alive = |id: NodeId| {
             status.gossip.iter().flat_map(|gossip| &gossip.group).find(|it| it.name.id() == id)
         };
@@ -163,6 +163,11 @@ impl Roster {
         let own = async || Some(self.records().await.get(&self.node.name().id())?.life);
         let instance = *self.instance.get_or_init(own).await;
         instance.map_or(Promotion::Unspecified, |it| promotion(it, self.node.plan().as_deref()))
+    }
+
+    fn note_voters(&self, voters: &Voters) {
+        let places = voters.plan.as_ref().map_or(MEMBERS_MAX, |plan| plan.places());
+        lock(&self.vacancies).note_view(&voters.ids, places);
     }
 
     async fn records(&self) -> Records {

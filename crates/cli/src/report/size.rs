@@ -16,7 +16,8 @@ pub(crate) struct SizeLine {
     members: usize,
     /// The number of running observers that can be promoted.
     promotable: usize,
-    /// The number of members after all promotions and retirements.
+    /// The number of members after all promotions and retirements. `GroupSize::wanted` can be larger, because it also
+    /// counts observers that need other flags.
     expected: usize,
 }
 

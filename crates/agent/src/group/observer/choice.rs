@@ -3,7 +3,10 @@
 //! Each observer has its own order of all names. So observers spread evenly without any coordination, and a change of
 //! the members moves only the share of one member.
 
-use roundelay::{MemberState, Name, Node, core::gossip::Member};
+use roundelay::{
+    MemberState, Name, Node,
+    core::{gossip::Member, id::mix64},
+};
 use std::time::Duration;
 
 /// A fleet spreads its optional connections over this time per node. A member needs a fraction of it for the handshakes.
@@ -54,14 +57,7 @@ impl Candidates {
 
 /// The place of a member in the order of an observer. Smaller is better.
 fn rank(observer: &Name, member: &Name) -> u64 {
-    mix(mix(observer.id().raw()) ^ member.id().raw())
-}
-
-/// The finalizer of `SplitMix64`: each bit of the input changes half of the output.
-fn mix(value: u64) -> u64 {
-    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ (value >> 31)
+    mix64(mix64(observer.id().raw()) ^ member.id().raw())
 }
 
 #[cfg(test)]

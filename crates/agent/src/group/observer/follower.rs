@@ -4,7 +4,7 @@
 //! its own handle of the old connection, so a move does not end it.
 
 use super::{ANSWER_TIMEOUT, Upstream, UpstreamMember, choice::Candidates};
-use crate::{messages::message_log::GroupOfLog, systemd};
+use crate::{group::status_at, messages::message_log::GroupOfLog, systemd};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::{
     Name, Standing,
@@ -296,7 +296,7 @@ impl Upstream {
 
         let mut has_other = false;
         while let Some(answer) = answers.next().await {
-            let Ok(Some(status)) = answer else { continue };
+            let Ok(Ok(status)) = answer else { continue };
             if status.group == member.group {
                 return false;
             }
@@ -304,11 +304,6 @@ impl Upstream {
         }
         has_other
     }
-}
-
-async fn status_at(target: &MemberTarget) -> Option<v1::StatusResponse> {
-    let mut calls = Agent::reach_member(target).await.ok()?.calls;
-    Some(calls.status(v1::StatusRequest {}).await.ok()?.into_inner())
 }
 
 /// Reads the status of a member. An error means that the observer should use another one. A member without a majority

@@ -5,16 +5,16 @@
 //! other. An agent that has to wait also asks a few others whether a group exists already.
 
 use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, NOT_LISTED, address_of, ask};
-use crate::lifecycle::{
-    fleet::{FOUNDERS, Fleet, Machine},
-    identity::source_ip,
+use crate::{
+    group::status_at,
+    lifecycle::{
+        fleet::{FOUNDERS, Fleet, Machine},
+        identity::source_ip,
+    },
 };
 use futures_util::future::join_all;
 use roundelay::{Credentials, Name};
-use roundelay_client::{
-    api::v1,
-    connection::{Agent, MemberTarget},
-};
+use roundelay_client::{api::v1, connection::MemberTarget};
 use roundelay_program::files::Peer;
 use std::{cmp::Ordering, net::SocketAddr};
 use tokio::time::timeout;
@@ -120,12 +120,7 @@ impl<'a> Survey<'a> {
     async fn status_of(&self, address: SocketAddr) -> Option<v1::StatusResponse> {
         let credentials = self.credentials.clone();
         let target = MemberTarget { address: address.to_string(), credentials };
-
-        let status = async {
-            let mut calls = Agent::reach_member(&target).await.ok()?.calls;
-            Some(calls.status(v1::StatusRequest {}).await.ok()?.into_inner())
-        };
-        timeout(ANSWER_TIMEOUT, Box::pin(status)).await.ok()?
+        timeout(ANSWER_TIMEOUT, status_at(&target)).await.ok()?.ok()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Verdict, probe::Probe};
 use crate::report::{AgentStatus, Role, first_names, shell_word};
-use roundelay_client::api::v1;
+use roundelay_client::api::{spare_members, v1};
 
 const NO_MAJORITY: &str =
     "cannot reach a majority of the group; locks and messages wait until it can";
@@ -100,7 +100,7 @@ impl Evidence<'_> {
         let members = self.members().count();
         let running = members.saturating_sub(self.unheard().count());
 
-        match running.saturating_sub(members / 2 + 1) {
+        match spare_members(members, running) {
             0 => "the loss of one member can stop it".into(),
             spare => format!("{spare} of its {members} members may still fail"),
         }
