@@ -157,7 +157,9 @@ impl Roles {
     pub(crate) fn group_to_join(&self, gossip: &Gossip) -> Option<u64> {
         let is_joiner = self.me.is_automatic() && self.founders.is_empty();
         let plan = self.plan().filter(|plan| is_joiner && !Fleet(gossip).has_outlived(plan))?;
-        Some(plan.group_id)
+
+        // Members of earlier versions send no plan after a recovery, which changes the id.
+        Fleet(gossip).remains_of(plan).is_none().then_some(plan.group_id)
     }
 
     /// Returns whether an observer could take the place of this node.

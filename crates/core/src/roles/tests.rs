@@ -16,7 +16,7 @@ fn voter(node: usize, zone: char, storage: Storage) -> Voter {
 }
 
 fn fixed(node: usize) -> Voter {
-    Voter::new(name(node), instance_id(node as u128), None)
+    Voter::new(name(node), crate::rules::current(instance_id(node as u128)), None)
 }
 
 /// Returns a plan with one member in each of these zones.
@@ -111,4 +111,16 @@ fn value_stores_size_and_zones() {
         value.later = [&history, &stored[..end]].concat().into();
         assert_eq!(Places::default().plan(1, &value).size, None);
     }
+}
+
+#[test]
+fn older_members_keep_one_that_knows_roles_and_get_no_replacements() {
+    let old = |node| Voter::new(name(node), crate::rules::instance(instance_id(1)), None);
+
+    let mut mixed = plan(3, "aa");
+    mixed.voters.push(old(10));
+    assert!(!mixed.gains_from(&voter(20, 'b', DataDir)));
+
+    mixed.voters.extend([old(11), old(12)]);
+    assert_eq!(zones(&mixed.without_surplus().voters), "a");
 }
