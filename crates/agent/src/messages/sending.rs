@@ -78,7 +78,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
             match relayed {
                 Err(error) if is_temporary(&error) => {
-                    self.messages.pause_after(&member, RETRY_DELAY).await
+                    self.messages.pause_after(&member, RETRY_DELAY).await;
                 }
                 relayed => relayed?,
             }
@@ -275,7 +275,7 @@ impl Messages {
             loop {
                 match self.group.route.next_hop().await {
                     Hop::Member(member) if !member.status.quorum => {
-                        self.pause_after(&member, MAJORITY_POLL).await
+                        self.pause_after(&member, MAJORITY_POLL).await;
                     }
                     hop => return hop,
                 }

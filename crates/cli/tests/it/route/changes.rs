@@ -48,7 +48,8 @@ impl Traffic {
 
         for line in 1..=self.lines {
             let event = self.reader.wait("a message", |_| true);
-            let is_expected = event["position"] == line && event["text"] == line.to_string();
+            let text = line.to_string();
+            let is_expected = event["position"] == line && event["text"] == text;
             assert!(is_expected && event["sender"] == self.machine, "line {line}: {event}");
         }
     }

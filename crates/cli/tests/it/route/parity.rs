@@ -88,7 +88,9 @@ fn results_are_the_same_without_a_majority() {
 
     // Messages wait until the majority is back.
     let senders = [MEMBER, OBSERVER].map(|index| group.spawn(index, "send late"));
-    senders.iter().for_each(|sender| sender.wait_stderr("cannot reach a majority"));
+    for sender in &senders {
+        sender.wait_stderr("cannot reach a majority");
+    }
     for index in 1..3 {
         group.start(index, &format!("{DATA} --durable"));
     }
