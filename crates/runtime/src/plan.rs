@@ -63,6 +63,7 @@ pub(crate) struct GroupPlan {
 
 /// The settings of a group that need no conversion. [`Group`](crate::Group) documents them.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the settings are independent")]
 pub(crate) struct GroupOptions {
     pub(crate) trigger: Trigger,
     pub(crate) mode: Mode,
