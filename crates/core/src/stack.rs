@@ -246,10 +246,11 @@ impl Stack {
         has_room || self.observes()
     }
 
-    /// Returns whether ordered messages are arriving slowly at some member. The view cannot change
-    /// until they have arrived (V10), so a node that is leaving has to stay.
+    /// Returns whether ordered messages are arriving slowly at some member, or at the successor of the last one. The
+    /// view cannot change until they have arrived (V10, R8), so a node that is leaving has to stay.
     pub fn has_slow_transfers(&self) -> bool {
         self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
+            || self.is_handing_over()
     }
 
     /// Returns whether gossip accepts another rumor.

@@ -1,6 +1,6 @@
 //! Decides when an observer volunteers (R4).
 //!
-//! In each round, an observer volunteers with a chance that starts at one in the size of the fleet, and then doubles.
+//! In each round, an observer volunteers with a chance that starts at the number of places over that of nodes, and doubles.
 //! So few volunteer among thousands, and a single suitable one is found within a few seconds.
 
 use super::{

@@ -167,6 +167,11 @@ impl Roles {
         self.plan().is_some_and(|plan| Fleet(gossip).has_candidate(plan))
     }
 
+    /// Returns whether an observer is on its way into the view.
+    pub(crate) fn has_volunteer(&self, gossip: &Gossip) -> bool {
+        self.plan().is_some_and(|plan| Fleet(gossip).volunteers(plan) > 0)
+    }
+
     /// Tells a peer of the group the zone of this node, unless the plan has it.
     pub(crate) fn introduce(&self, peer: NodeId, cx: &mut Cx<'_>) {
         if let Some(zone) = self.unlisted_zone() {

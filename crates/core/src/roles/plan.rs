@@ -79,9 +79,11 @@ impl Plan {
         Self { group_id, origin, view, size, voters }
     }
 
-    /// Returns the number of members up to which automatic nodes are admitted.
+    /// Returns the number of members up to which automatic nodes are admitted. Fixed members never take all places,
+    /// because they may neither serve observers nor remember the size.
     pub fn places(&self) -> usize {
-        self.size.unwrap_or(MEMBERS_MAX)
+        let fixed = self.voters.iter().filter(|voter| !voter.is_automatic()).count();
+        self.size.map_or(MEMBERS_MAX, |size| size.max(fixed + 1).min(MEMBERS_MAX))
     }
 
     /// Returns the number of free places.
@@ -89,12 +91,16 @@ impl Plan {
         self.places().saturating_sub(self.voters.len())
     }
 
-    /// Returns the storage of the group: the best one that half of its automatic members have.
+    /// Returns the storage of the group: the best one that half of its automatic members have. Free places count as
+    /// the least storage among them, so that a failure cannot raise it above that of the observers.
     pub fn storage(&self) -> Option<Storage> {
         let mut kinds: Vec<Storage> =
             self.voters.iter().filter_map(|voter| storage_of(voter.instance)).collect();
         kinds.sort_unstable();
-        kinds.get(kinds.len() / 2).copied()
+
+        let vacancies = self.vacancies();
+        let middle = usize::midpoint(kinds.len(), vacancies);
+        kinds.get(middle.saturating_sub(vacancies)).copied()
     }
 
     /// Returns whether this instance can be promoted: it is automatic, and has the storage of the group.
@@ -126,7 +132,7 @@ impl Plan {
 
     /// Returns whether a full view would be better with this node in place of a member (R6).
     pub fn gains_from(&self, candidate: &Voter) -> bool {
-        let is_full = self.size == Some(self.voters.len()) && self.voters.len() < MEMBERS_MAX;
+        let is_full = self.voters.len() == self.places() && self.voters.len() < MEMBERS_MAX;
         if !is_full || !self.keeps_zones() || !self.accepts(candidate.instance) {
             return false;
         }
@@ -193,9 +199,6 @@ impl Plan {
 
     /// Returns the position of the automatic member that the view misses least. Among equals, it is the last one.
     fn least_needed(&self) -> Option<usize> {
-        // One member has to remember the size, and send the plans.
-        self.voters.iter().filter(|voter| voter.knows_roles()).nth(1)?;
-
         let storage = self.storage();
         let rank =
             |voter: &Voter| (lacks_storage(voter, storage), self.members_in(voter.zone.as_ref()));

@@ -59,7 +59,7 @@ fn surplus_retires_from_the_fullest_zone() {
 
     let mut mixed = plan(3, "ab");
     mixed.voters.extend((10..14).map(fixed));
-    assert_eq!(mixed.without_surplus().voters, (10..14).map(fixed).collect::<Vec<_>>());
+    assert_eq!(zones(&mixed.without_surplus().voters), "a", "observers need one automatic member");
 }
 
 #[test]
@@ -72,6 +72,17 @@ fn promotion_needs_the_storage_of_the_group() {
     plan.voters[0] = voter(0, 'a', Memory);
     assert!(!accepts(&plan, Memory), "one member does not lower the storage");
     assert!(plan.gains_from(&voter(9, 'b', DataDir)), "storage matters more than zones");
+}
+
+#[test]
+fn failures_do_not_raise_the_storage() {
+    let mut plan = plan(7, "aaaa");
+    plan.voters.extend((4..7).map(|node| voter(node, 'a', Durable)));
+
+    for _ in 0..3 {
+        plan.voters.remove(0);
+        assert_eq!(plan.storage(), Some(DataDir));
+    }
 }
 
 /// Returns the value of a view of these voters, all of which joined in this view.

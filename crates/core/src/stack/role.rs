@@ -16,6 +16,9 @@ use crate::{
 };
 use alloc::collections::BTreeSet;
 
+/// The last member waits at most this number of heartbeats for a volunteer to catch up.
+const HANDOVER_BEATS_MAX: u32 = 48;
+
 /// The role of a node, and its effect on the group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RoleState {
@@ -26,6 +29,8 @@ pub(super) struct RoleState {
     hidden: BTreeSet<NodeId>,
     /// The group and the view whose plan the roles have got.
     planned: Option<(u64, u64)>,
+    /// The number of heartbeats in a row at which this node, leaving as the last member, has had a volunteer.
+    handover_beats: u32,
 }
 
 impl RoleState {
@@ -40,7 +45,13 @@ impl RoleState {
 
         let listed = bootstrap.map_or(&[][..], |bootstrap| &bootstrap.list);
         let roles = Child::new(Roles::new(config.name.clone(), config.life, listed));
-        Some(Self { roles, takes_part: true, hidden: BTreeSet::new(), planned: None })
+        Some(Self {
+            roles,
+            takes_part: true,
+            hidden: BTreeSet::new(),
+            planned: None,
+            handover_beats: 0,
+        })
     }
 }
 
@@ -121,6 +132,25 @@ impl Stack {
         self.perform(action, cx);
         self.update_role(cx);
         self.on_table_changed(cx);
+        self.continue_handover(cx);
+    }
+
+    /// Returns whether the last member stays for a volunteer that catches up (R8).
+    pub(super) fn is_handing_over(&self) -> bool {
+        self.role
+            .as_ref()
+            .is_some_and(|role| (1..=HANDOVER_BEATS_MAX).contains(&role.handover_beats))
+    }
+
+    fn continue_handover(&mut self, cx: &Cx<'_>) {
+        let is_last = self.leaving && self.view().is_some_and(|view| view.len() == 1);
+        let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
+
+        let waits = is_last && role.roles.machine.has_volunteer(&gossip.machine);
+        role.handover_beats = if waits { role.handover_beats.saturating_add(1) } else { 0 };
+        if self.is_handing_over() {
+            self.await_successors(cx);
+        }
     }
 
     /// Lets the last member wait for observers that can take over the group (R8).

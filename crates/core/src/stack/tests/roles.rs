@@ -194,6 +194,32 @@ fn group_outlives_all_of_its_members() {
 }
 
 #[test]
+fn last_member_waits_for_a_slow_volunteer() {
+    let mut fleet = fleet(4, 1);
+    fleet.resize(3);
+    let observer = fleet.observers()[0];
+    let members = fleet.voters();
+    for i in &members {
+        fleet.command(*i, Command::Leave);
+    }
+
+    let is_volunteer = |fleet: &Group<Stack>, i: usize| {
+        fleet.node(i).gossip().unwrap().member(id(observer)).unwrap().in_group
+    };
+    fleet.run_until(|fleet| matches!(fleet.voters()[..], [last] if is_volunteer(fleet, last)));
+    let last = fleet.voters()[0];
+
+    fleet.cut.insert((last, observer));
+    fleet.run(2500 * MS);
+    assert!(!fleet.events.contains(&(last, Event::LeaveDone)));
+    assert!(fleet.node(last).has_slow_transfers());
+
+    fleet.cut.clear();
+    fleet.run(5000 * MS);
+    assert_eq!(fleet.members(observer), [observer]);
+}
+
+#[test]
 fn observers_never_replace_a_majority() {
     let mut fleet = fleet(6, 1);
     fleet.resize(3);

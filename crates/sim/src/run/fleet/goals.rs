@@ -55,7 +55,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         {
             let name = self.scenario.name(*candidate);
             vec![FILLED.unmet(format!("{}, although {name} could join", state()))]
-        } else if members > places && plan.storage().is_some() && count_new(plan) > 1 {
+        } else if members > places {
             vec![RETIRED.unmet(state())]
         } else {
             Vec::new()
