@@ -304,7 +304,8 @@ impl Roles {
         let is_accepted = plan.accepts(self.me.instance);
         let plan = fleet.remains_of(&plan).filter(|_| is_accepted).map_or(plan, Arc::new);
         let wants_place = match self.phase {
-            Phase::Starting if fleet.is_incomplete() => return,
+            // The rest of the table only matters while the known nodes fit.
+            Phase::Starting if fleet.is_incomplete() && fleet.fits(&plan) => return,
             Phase::Starting | Phase::Provisional => {
                 fleet.fits(&plan) && (is_accepted || !self.observes)
             }
