@@ -234,9 +234,7 @@ impl Membership {
         });
         let news = records;
 
-        if self.members.live().len() > size {
-            self.load.on_arrival(self.members.live().len(), cx.now());
-        }
+        self.note_arrivals(size, cx.now());
 
         let has_more = is_full && !news.is_empty();
         if is_table && let Some(delay) = self.links.await_table(from, has_more) {
@@ -254,6 +252,20 @@ impl Membership {
 
         if is_table {
             self.on_table_complete(from, cx);
+        }
+    }
+
+    /// Counts the members that have arrived since the network had this size.
+    fn note_arrivals(&mut self, before: usize, now: Time) {
+        let size = self.members.live().len();
+        if size <= before {
+            return;
+        }
+
+        if self.is_joining() {
+            self.load.on_first_table(size, now);
+        } else {
+            self.load.on_arrivals(size - before, size, now);
         }
     }
 
@@ -346,7 +358,7 @@ impl Membership {
         let was_dead =
             |before: &Member| before.state == MemberState::Dead && before.life == member.life;
         if member.is_alive() && before.is_some_and(was_dead) {
-            self.load.on_false_report(self.members.live().len(), cx.now());
+            self.load.on_false_report(self.members.known(), cx.now());
         }
 
         let has_moved = before.is_some_and(|before| before.address != member.address);
@@ -459,7 +471,19 @@ impl Membership {
     /// Adapts the links to the member table.
     pub(super) fn relink(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
         let is_linked = |id| neighbors.is_active(id);
-        let needed = self.needed_links(neighbors);
+        let mut needed = self.needed_links(neighbors);
+
+        // The links of a group never wait, because its view needs all of them.
+        let in_group = |id| self.members.get(id).is_some_and(|member| member.in_group);
+        let may_wait = |id| {
+            let is_of_group = in_group(id) && self.members.own().in_group;
+            self.members.is_live(id)
+                && !is_linked(id)
+                && !is_of_group
+                && self.contact.id() != Some(id)
+        };
+        let dials_max = self.load.dials_max(cx.now());
+        self.links.defer(&mut needed, self.members.me(), dials_max, may_wait, is_linked);
 
         let change = self.links.change(needed, is_linked, self.load.patience(cx.now()), cx.now());
         self.delegation.reset();
@@ -603,6 +627,9 @@ impl Membership {
             self.alert(shared, cx);
         }
         self.look_for_members(is_alone, cx);
+        if self.links.has_deferred() {
+            self.relink_soon(cx);
+        }
 
         let next_comparison = self.pacing.alert_interval(self.load.is_rush(now), cx);
         next_comparison.into_iter().chain(self.links.next_answer(now)).min()

@@ -38,6 +38,8 @@ pub(super) struct Links {
     changed_at: Time,
     /// How often the delay before the next change has doubled.
     doublings: u32,
+    /// Whether the last change has left out links, because too many were being dialled.
+    has_deferred: bool,
 }
 
 /// A wanted link that is down.
@@ -146,6 +148,40 @@ impl Links {
         } else {
             None
         }
+    }
+
+    /// Removes new links that `may_wait` from the needed ones, so that at most `dials_max` are dialled at once. Until
+    /// all are up, the working links stay, so that this node remains connected.
+    pub(super) fn defer(
+        &mut self,
+        needed: &mut BTreeSet<NodeId>,
+        me: NodeId,
+        dials_max: usize,
+        may_wait: impl Fn(NodeId) -> bool,
+        is_linked: impl Fn(NodeId) -> bool,
+    ) {
+        let missing = needed.iter().copied().filter(|id| may_wait(*id));
+        let (dialled, new): (Vec<NodeId>, Vec<NodeId>) =
+            missing.partition(|id| self.is_wanted(*id));
+        let dialled = dialled.into_iter().filter(|id| !self.is_replaced(*id)).count();
+
+        // Each node begins after its own id, so that they do not all dial the same members.
+        let start = new.partition_point(|id| *id < me);
+        let in_turn = new[start..].iter().chain(&new[..start]);
+
+        self.has_deferred = false;
+        for id in in_turn.skip(dials_max.saturating_sub(dialled)) {
+            needed.remove(id);
+            self.has_deferred = true;
+        }
+
+        if self.has_deferred {
+            needed.extend(self.wanted().filter(|id| is_linked(*id)));
+        }
+    }
+
+    pub(super) fn has_deferred(&self) -> bool {
+        self.has_deferred
     }
 
     /// Performs the scheduled change: these links are wanted from now on. `patience` multiplies the time for a dial.
@@ -305,5 +341,29 @@ impl Links {
         let mut live_links = self.down.iter().filter(|(id, _)| live.contains(id)).peekable();
         let is_over = |link: &DownLink| link.until <= now || link.answer == Answer::Reachable;
         live_links.peek().is_some() && live_links.all(|(_, link)| is_over(link))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_links_are_dialled_at_once_and_old_ones_stay_meanwhile() {
+        let mut links = Links::default();
+        let mut relink = |needed: &[u64], up: &[u64]| -> Vec<u64> {
+            let is_linked = |id: NodeId| up.contains(&id.raw());
+            let mut needed = needed.iter().copied().map(NodeId::from_raw).collect();
+
+            links.defer(&mut needed, NodeId::from_raw(5), 2, |id| !is_linked(id), is_linked);
+            links.change(needed, is_linked, 1, Time::ZERO);
+            links.wanted().map(NodeId::raw).collect()
+        };
+
+        assert_eq!(relink(&[9], &[9]), [9]);
+        assert_eq!(relink(&[1, 2, 6, 7], &[9]), [6, 7, 9]);
+        assert_eq!(relink(&[1, 2, 6, 7], &[9]), [6, 7, 9]);
+        assert_eq!(relink(&[1, 2, 6, 7], &[6, 9]), [1, 6, 7, 9]);
+        assert_eq!(relink(&[1, 2, 6, 7], &[1, 6, 7, 9]), [1, 2, 6, 7]);
     }
 }

@@ -7,10 +7,10 @@ use crate::time::Time;
 use core::time::Duration;
 
 /// A network with more members is large. In a smaller one, all reactions are cheap.
-pub(super) const LARGE: usize = 64;
+pub(super) const LARGE: usize = 32;
 
-/// A rush begins when this many messages bring new members within [`WINDOW`], and lasts for [`RUSH`] after that.
-const ARRIVALS: u32 = 8;
+/// A rush begins when this many new members arrive within [`WINDOW`], and lasts for [`RUSH`] after that.
+const ARRIVALS: usize = 8;
 const WINDOW: Duration = Duration::from_secs(2);
 const RUSH: Duration = Duration::from_secs(4);
 /// The time between two comparisons of the member table that a node begins during a rush.
@@ -19,14 +19,16 @@ const RUSH_COMPARISON: Duration = Duration::from_millis(700);
 /// After a rush or a false report, a node waits this many times longer for answers, for [`PATIENT`].
 const PATIENCE: u32 = 8;
 const PATIENT: Duration = Duration::from_secs(20);
+/// In that time, it dials this many new links at once. More handshakes would share the processor until all time out.
+const DIALS_MAX: usize = 3;
 
 /// How long after the last arrival the measured latency may still show the load.
 const AFTERMATH: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Load {
-    /// The number of messages with new members since `window_began`.
-    arrivals: u32,
+    /// The number of new members since `window_began`.
+    arrivals: usize,
     window_began: Time,
     rush_until: Time,
     patient_until: Time,
@@ -37,13 +39,21 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// A message has brought new members to a network of this size.
-    pub(super) fn on_arrival(&mut self, size: usize, now: Time) {
+    /// This node has got the table of a network of this size. It cannot tell how many others are joining.
+    pub(super) fn on_first_table(&mut self, size: usize, now: Time) {
+        if size > LARGE {
+            self.quiet_from = now + AFTERMATH;
+            self.patient_until = now + PATIENT;
+        }
+    }
+
+    /// A message has brought `count` new members to a network of this size.
+    pub(super) fn on_arrivals(&mut self, count: usize, size: usize, now: Time) {
         if now.since(self.window_began) >= WINDOW {
             self.window_began = now;
             self.arrivals = 0;
         }
-        self.arrivals = self.arrivals.saturating_add(1);
+        self.arrivals = self.arrivals.saturating_add(count);
 
         if size <= LARGE {
             return;
@@ -78,6 +88,11 @@ impl Load {
         if now < self.patient_until { PATIENCE } else { 1 }
     }
 
+    /// The number of new links that may be dialled at the same time.
+    pub(super) fn dials_max(&self, now: Time) -> usize {
+        if now < self.patient_until { DIALS_MAX } else { usize::MAX }
+    }
+
     /// Returns whether a comparison of the member table may begin now. During a rush, any two tables differ.
     pub(super) fn admits_comparison(&mut self, now: Time) -> bool {
         if self.is_rush(now) && now < self.compare_at {
@@ -98,7 +113,7 @@ mod tests {
         let mut now = Time::ZERO;
         for _ in 0..4 * ARRIVALS {
             now = now + gap;
-            load.on_arrival(size, now);
+            load.on_arrivals(1, size, now);
         }
         (load, now)
     }

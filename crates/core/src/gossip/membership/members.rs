@@ -110,6 +110,11 @@ impl Members {
         self.is_fixed
     }
 
+    /// The number of live and former members.
+    pub(super) fn known(&self) -> usize {
+        self.table.records().len()
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.live().len() >= MEMBERS_MAX
     }

@@ -44,6 +44,14 @@ fn links_wait_for_the_whole_table() {
             node.input(Input::LinkDown(contact));
         }
         node.run(Timer::Relink, Duration::from_secs(3));
+
+        // The links are dialled a few at a time.
+        for _ in 0..50 {
+            for id in node.wanted.clone() {
+                node.input(Input::LinkUp(id));
+            }
+            node.run(Timer::Relink, Duration::from_secs(3));
+        }
         assert!((15..150).contains(&node.wanted.len()), "{} links", node.wanted.len());
     }
 }

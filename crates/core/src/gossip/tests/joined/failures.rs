@@ -115,6 +115,7 @@ fn forgotten_member_can_return() {
 fn silent_members_are_dead_within_seconds() {
     for seed in 0..20 {
         let mut network = settled_at_any_phase(seed, 50);
+        network.run(21_000); // Nodes are patient after many have joined.
         let count = 1 + seed as usize % 15;
         let step = 1 + seed as usize % 3;
         network.faults.silent = (0..count).map(|n| 1 + n * step).collect();
