@@ -86,7 +86,7 @@ impl Credentials {
     ///
     /// The system provided no random numbers.
     pub fn new_group_key() -> io::Result<String> {
-        let key = KeyPair::generate().map_err(io::Error::other)?;
+        let key = new_key().map_err(io::Error::other)?;
         Ok(format!(
             "Key of a Roundelay group. Keep it secret: anybody who has it can act as any member.\n{}",
             key.serialize_pem()
@@ -263,7 +263,7 @@ fn issue(
     authority: &CertifiedIssuer<'static, KeyPair>,
     name: &str,
 ) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), rcgen::Error> {
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
 
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name(name);
@@ -278,6 +278,11 @@ fn issue(
     let certificate = params.signed_by(&key, authority)?;
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
     Ok((certificate.der().clone(), key.into()))
+}
+
+/// Creates a key on the curve P-256. The default, P-384, makes each handshake several times as expensive.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 fn common_name(name: &str) -> DistinguishedName {
