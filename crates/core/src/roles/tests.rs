@@ -8,7 +8,7 @@ use crate::{
     view::{MEMBERS_MAX, Member, Value},
 };
 use Storage::{DataDir, Durable, Memory};
-use alloc::{string::ToString as _, vec::Vec};
+use alloc::string::ToString as _;
 
 fn voter(node: usize, zone: char, storage: Storage) -> Voter {
     let instance = automatic(InstanceId(node as u128), storage);
