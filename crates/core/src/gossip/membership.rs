@@ -358,7 +358,7 @@ impl Membership {
         let was_dead =
             |before: &Member| before.state == MemberState::Dead && before.life == member.life;
         if member.is_alive() && before.is_some_and(was_dead) {
-            self.load.on_false_report(self.members.known(), cx.now());
+            self.load.on_strain(self.members.known(), cx.now());
         }
 
         let has_moved = before.is_some_and(|before| before.address != member.address);
@@ -463,6 +463,7 @@ impl Membership {
 
         let is_distorted = self.load.distorts_latency(cx.now());
         if self.topology.follow_latency(latency, is_distorted) {
+            self.load.on_strain(self.members.known(), cx.now());
             self.delegation.reset();
             self.relink_soon(cx);
         }

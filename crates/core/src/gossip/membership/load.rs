@@ -16,7 +16,7 @@ const RUSH: Duration = Duration::from_secs(4);
 /// The time between two comparisons of the member table that a node begins during a rush.
 const RUSH_COMPARISON: Duration = Duration::from_millis(700);
 
-/// After a rush or a false report, a node waits this many times longer for answers, for [`PATIENT`].
+/// After a rush or a strain, a node waits this many times longer for answers, for [`PATIENT`].
 const PATIENCE: u32 = 8;
 const PATIENT: Duration = Duration::from_secs(20);
 /// In that time, it dials this many new links at once. More handshakes would share the processor until all time out.
@@ -66,8 +66,8 @@ impl Load {
         }
     }
 
-    /// A member of a network of this size has refuted its death.
-    pub(super) fn on_false_report(&mut self, size: usize, now: Time) {
+    /// A member of a network of this size has refuted its death, or this node is about to change most of its links.
+    pub(super) fn on_strain(&mut self, size: usize, now: Time) {
         if size > LARGE {
             self.patient_until = now + PATIENT;
         }
@@ -142,7 +142,7 @@ mod tests {
         assert!(!load.distorts_latency(later));
         assert_eq!(load.patience(later), 1);
 
-        load.on_false_report(LARGE + 1, later);
+        load.on_strain(LARGE + 1, later);
         assert_eq!(load.patience(later), PATIENCE);
     }
 }

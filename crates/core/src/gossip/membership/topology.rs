@@ -31,7 +31,7 @@ pub(super) struct Topology {
     /// The fan-out. See [`prefix::width`].
     width: usize,
     latency_samples: u32,
-    /// Whether the next reliable latency may increase the fan-out.
+    /// Whether the next latency may increase the fan-out.
     may_widen: bool,
     /// The former members that are dialled, to find out whether they are back.
     probes: Vec<NodeId>,
@@ -66,9 +66,10 @@ impl Topology {
     /// Adapts the fan-out to a measured latency. Returns whether it has changed.
     ///
     /// Load only makes the latency look higher, and a larger fan-out would add to the load. So the fan-out shrinks at
-    /// once, but grows only with a sample that is due and not distorted.
+    /// once, but grows only with a sample that is due and not distorted. A distorted sample is not made up for: idle
+    /// links are rarely measured, so the following ones would repeat it.
     pub(super) fn follow_latency(&mut self, latency: Duration, is_distorted: bool) -> bool {
-        let may_widen = !is_distorted && core::mem::take(&mut self.may_widen);
+        let may_widen = core::mem::take(&mut self.may_widen) && !is_distorted;
         let is_narrower = prefix::width(latency, self.width) < self.width;
 
         (may_widen || is_narrower) && self.adapt_width(latency)
@@ -202,6 +203,9 @@ mod tests {
 
         for _ in 0..2 * FIRST_SAMPLES {
             assert_eq!(report(5000, true), WIDTH_MIN);
+        }
+        for _ in 2 * FIRST_SAMPLES + 1..NEXT_SAMPLES {
+            assert_eq!(report(5000, false), WIDTH_MIN);
         }
         assert_eq!(report(5000, false), WIDTH_MAX);
         assert_eq!(report(50, true), WIDTH_MIN);
