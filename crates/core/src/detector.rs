@@ -15,7 +15,7 @@ use crate::{
     view::MEMBERS_MAX,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
-use core::{ops::RangeInclusive, time::Duration};
+use core::time::Duration;
 
 /// Above this number, peers without a link are forgotten.
 const PEERS_MAX: usize = 4096;
@@ -24,8 +24,6 @@ const PEERS_MAX: usize = 4096;
 const PROBE_BEATS: u64 = 5;
 /// The number of heartbeat intervals between these measurements.
 const PROBE_INTERVAL: u64 = 1024;
-/// The heartbeats of an additional measurement. Links are often created in a busy moment, which distorts the first one.
-const SECOND_PROBE: RangeInclusive<u64> = 15..=18;
 
 /// The most microseconds that one clock can gain on another within a heartbeat.
 const CLOCK_GAIN_MAX: u32 = 20_000;
@@ -363,7 +361,7 @@ impl Peer {
     /// Returns whether the peer gets a heartbeat now. An exempt peer gets only a few in each probe interval.
     fn needs_heartbeat(&self, now: Time, heartbeat: Duration) -> bool {
         let beats = nanos(now.since(self.linked_at)) / nanos(heartbeat).max(1);
-        let is_probed = beats % PROBE_INTERVAL <= PROBE_BEATS || SECOND_PROBE.contains(&beats);
+        let is_probed = beats % PROBE_INTERVAL <= PROBE_BEATS;
         self.has_link && (!self.is_exempt || is_probed)
     }
 

@@ -9,7 +9,7 @@ use roundelay_sim::{
 };
 use std::time::Duration;
 
-const FLEETS: u64 = 60;
+const FLEETS: u64 = 80;
 
 #[test]
 fn random_fleets_pass_and_change_their_roles() {

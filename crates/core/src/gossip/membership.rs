@@ -457,12 +457,13 @@ impl Membership {
 
     /// The driver reports the median latency, which determines the fan-out.
     pub(super) fn on_latency(&mut self, latency: Duration, cx: &mut Cx<'_>) {
-        if self.topology.count_sample() {
-            self.detector.set_latency(latency);
+        if !self.topology.count_sample() {
+            return;
         }
+        self.detector.set_latency(latency);
 
-        let is_distorted = self.load.distorts_latency(cx.now());
-        if self.topology.follow_latency(latency, is_distorted) {
+        // Load makes the latency look higher, and a larger fan-out would add to the load.
+        if !self.load.distorts_latency(cx.now()) && self.topology.adapt_width(latency) {
             self.load.on_strain(self.members.known(), cx.now());
             self.delegation.reset();
             self.relink_soon(cx);

@@ -52,7 +52,7 @@ pub struct Roles {
     /// Whether an earlier instance has left a record, so that a view may need this one to vote (V6).
     has_record: bool,
     beats: u64,
-    /// The number of heartbeats in a row at which all who take part were waiting for a group.
+    /// Counts the heartbeats since all nodes that take part have been waiting for a group.
     waiting_beats: u32,
     /// Whether [`Timer::Round`] is set. The next step waits for it.
     is_round_set: bool,

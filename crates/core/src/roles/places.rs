@@ -1,4 +1,4 @@
-//! The part of roles that the view change uses: whom a proposer admits, and what it stores in a value (R2, R5).
+//! The part of roles that the view change uses. It admits joiners, and stores the plan in a value (R2, R5).
 //!
 //! Size and zones follow the holds in [`Value::later`]: the word `plan`, the size in one byte, and the zone of each
 //! member. A zone has its length in one byte, and an empty one stands for none. Later versions may append data.

@@ -144,9 +144,11 @@ impl Stack {
 
     fn continue_handover(&mut self, cx: &Cx<'_>) {
         let is_last = self.leaving && self.view().is_some_and(|view| view.len() == 1);
+        // Gossip may also list the members of another group, which have no link to this one.
+        let has_peer = self.group.iter().flat_map(Group::peers_up).next().is_some();
         let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
 
-        let waits = is_last && role.roles.machine.has_volunteer(&gossip.machine);
+        let waits = is_last && has_peer && role.roles.machine.has_volunteer(&gossip.machine);
         role.handover_beats = if waits { role.handover_beats.saturating_add(1) } else { 0 };
         if self.is_handing_over() {
             self.await_successors(cx);

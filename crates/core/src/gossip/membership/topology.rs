@@ -31,8 +31,6 @@ pub(super) struct Topology {
     /// The fan-out. See [`prefix::width`].
     width: usize,
     latency_samples: u32,
-    /// Whether the next latency may increase the fan-out.
-    may_widen: bool,
     /// The former members that are dialled, to find out whether they are back.
     probes: Vec<NodeId>,
     probed_until: Time,
@@ -40,13 +38,7 @@ pub(super) struct Topology {
 
 impl Topology {
     pub(super) fn new() -> Self {
-        Self {
-            width: WIDTH_MIN,
-            latency_samples: 0,
-            may_widen: false,
-            probes: Vec::new(),
-            probed_until: Time::ZERO,
-        }
+        Self { width: WIDTH_MIN, latency_samples: 0, probes: Vec::new(), probed_until: Time::ZERO }
     }
 
     pub(super) fn width(&self) -> usize {
@@ -56,23 +48,7 @@ impl Topology {
     /// Counts a report of the latency. Returns whether this one should be used.
     pub(super) fn count_sample(&mut self) -> bool {
         self.latency_samples = self.latency_samples.wrapping_add(1);
-        let is_due = self.latency_samples == FIRST_SAMPLES
-            || self.latency_samples.is_multiple_of(NEXT_SAMPLES);
-
-        self.may_widen |= is_due;
-        is_due
-    }
-
-    /// Adapts the fan-out to a measured latency. Returns whether it has changed.
-    ///
-    /// Load only makes the latency look higher, and a larger fan-out would add to the load. So the fan-out shrinks at
-    /// once, but grows only with a sample that is due and not distorted. A distorted sample is not made up for: idle
-    /// links are rarely measured, so the following ones would repeat it.
-    pub(super) fn follow_latency(&mut self, latency: Duration, is_distorted: bool) -> bool {
-        let may_widen = core::mem::take(&mut self.may_widen) && !is_distorted;
-        let is_narrower = prefix::width(latency, self.width) < self.width;
-
-        (may_widen || is_narrower) && self.adapt_width(latency)
+        self.latency_samples == FIRST_SAMPLES || self.latency_samples.is_multiple_of(NEXT_SAMPLES)
     }
 
     /// Chooses the fan-out for this latency. Returns whether it has changed.
@@ -190,26 +166,6 @@ mod tests {
 
         members.replace(&Member { in_group: true, ..member(7, 0, Left) });
         assert!(needed_links(&members, false).contains(&id(7)), "it may restart at once");
-    }
-
-    #[test]
-    fn fan_out_does_not_follow_the_latency_of_a_busy_network() {
-        let mut topology = Topology::new();
-        let mut report = |micros, is_distorted| {
-            topology.count_sample();
-            topology.follow_latency(Duration::from_micros(micros), is_distorted);
-            topology.width()
-        };
-
-        for _ in 0..2 * FIRST_SAMPLES {
-            assert_eq!(report(5000, true), WIDTH_MIN);
-        }
-        for _ in 2 * FIRST_SAMPLES + 1..NEXT_SAMPLES {
-            assert_eq!(report(5000, false), WIDTH_MIN);
-        }
-        assert_eq!(report(5000, false), WIDTH_MAX);
-        assert_eq!(report(50, true), WIDTH_MIN);
-        assert_eq!(report(5000, false), WIDTH_MIN, "the next sample is not due yet");
     }
 
     #[test]
