@@ -7,6 +7,7 @@ use crate::{
     view::MEMBERS_MAX,
 };
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 /// The number of members of a new group. It survives three failures at once.
 pub const SIZE_DEFAULT: usize = 7;
@@ -200,8 +201,11 @@ impl Plan {
     /// Returns the position of the automatic member that the view misses least. Among equals, it is the last one.
     fn least_needed(&self) -> Option<usize> {
         let storage = self.storage();
-        let rank =
-            |voter: &Voter| (lacks_storage(voter, storage), self.members_in(voter.zone.as_ref()));
+        let rank = |voter: &Voter| {
+            // Storage beyond that of the group does not count.
+            let useful_storage = storage_of(voter.instance).min(storage);
+            (Reverse(useful_storage), self.members_in(voter.zone.as_ref()))
+        };
 
         let automatic = self.voters.iter().enumerate().filter(|(_, voter)| voter.is_automatic());
         automatic.max_by_key(|(_, voter)| rank(voter)).map(|(position, _)| position)

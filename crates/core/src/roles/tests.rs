@@ -75,6 +75,13 @@ fn promotion_needs_the_storage_of_the_group() {
 }
 
 #[test]
+fn member_with_the_least_storage_retires_first() {
+    let voters = [voter(0, 'a', Durable), voter(1, 'a', Memory), voter(2, 'a', DataDir)];
+    let plan = Plan::new(1, 1, 1, Some(3), voters.into());
+    assert!(plan.gains_from(&voter(3, 'a', Durable)));
+}
+
+#[test]
 fn failures_do_not_raise_the_storage() {
     let mut plan = plan(7, "aaaa");
     plan.voters.extend((4..7).map(|node| voter(node, 'a', Durable)));
