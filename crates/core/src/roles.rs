@@ -30,6 +30,7 @@ pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
+pub(crate) use storage::knows_roles;
 pub use storage::{Storage, automatic, storage_of};
 
 use crate::id::Name;

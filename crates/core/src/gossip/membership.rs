@@ -9,6 +9,7 @@
 //! | `delegation` | the members that get a rumor from this node, and the rumors that they got |
 //! | `topology` | which links this node needs |
 //! | `links` | which links it has requested, and which of them are down |
+//! | `relinking` | when it changes them |
 //! | `contact` | the node through which it joins |
 //! | `pacing` | how often it compares with neighbours |
 //! | `load` | whether a large network is too busy for the usual pace |
@@ -22,6 +23,7 @@ mod links;
 mod load;
 mod members;
 mod pacing;
+mod relinking;
 mod sharing;
 mod table;
 mod topology;
@@ -39,7 +41,7 @@ use crate::{
     id::{Name, NodeId},
     time::Time,
 };
-use alloc::{collections::BTreeSet, string::String, sync::Arc, vec::Vec};
+use alloc::{string::String, sync::Arc, vec::Vec};
 use contact::Contact;
 use core::time::Duration;
 pub(super) use delegation::Delegates;
@@ -424,106 +426,6 @@ impl Membership {
     /// Discards the cached delegates, because a link goes up or down.
     pub(super) fn reset_routes(&mut self) {
         self.delegation.reset();
-    }
-
-    // ---- Links ----
-
-    /// A link is up: both ends compare their member tables.
-    pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
-        self.contact.end_search();
-        self.links.on_up(peer);
-
-        if !self.members.is_live(peer) {
-            // One of the two is new to the other.
-            let members = alloc::vec![self.members.own().clone()];
-            cx.send(peer, Message::Members { level: 0, members });
-        }
-
-        cx.send(peer, self.members.report(None, self.watcher() == Some(peer)));
-        self.relink_soon(cx);
-    }
-
-    /// A link is down. If it is wanted, other members take the place of this one.
-    pub(super) fn on_link_down(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
-        self.detector.forget(peer);
-
-        if self.links.is_wanted(peer) {
-            self.links.on_down(peer, cx.now());
-            self.delegation.redirect(peer, &self.members, shared, cx);
-            self.alert(shared, cx);
-            self.relink_soon(cx);
-        }
-    }
-
-    /// The driver reports the median latency, which determines the fan-out.
-    pub(super) fn on_latency(&mut self, latency: Duration, cx: &mut Cx<'_>) {
-        if !self.topology.count_sample() {
-            return;
-        }
-        self.detector.set_latency(latency);
-
-        // Load makes the latency look higher, and a larger fan-out would add to the load.
-        if !self.load.distorts_latency(cx.now()) && self.topology.adapt_width(latency) {
-            self.load.on_strain(self.members.known(), cx.now());
-            self.delegation.reset();
-            self.relink_soon(cx);
-        }
-    }
-
-    /// Adapts the links to the member table.
-    pub(super) fn relink(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
-        let is_linked = |id| neighbors.is_active(id);
-        let mut needed = self.needed_links(neighbors);
-
-        // The links of a group never wait, because its view needs all of them.
-        let in_group = |id| self.members.get(id).is_some_and(|member| member.in_group);
-        let may_wait = |id| {
-            let is_of_group = in_group(id) && self.members.own().in_group;
-            self.members.is_live(id)
-                && !is_linked(id)
-                && !is_of_group
-                && self.contact.id() != Some(id)
-        };
-        let dials_max = self.load.dials_max(cx.now());
-        self.links.defer(&mut needed, self.members.me(), dials_max, may_wait, is_linked);
-
-        let change = self.links.change(needed, is_linked, self.load.patience(cx.now()), cx.now());
-        self.delegation.reset();
-
-        for id in change.removed {
-            cx.emit(Event::LinkUnwanted(id));
-        }
-        for id in change.added {
-            // For the contact, the table may be out of date.
-            let known = self.contact.address(id).or_else(|| self.members.address(id));
-            let (name, address) = known.expect("links lead to known members");
-            cx.emit(Event::LinkWanted { name, address });
-        }
-
-        if change.needs_replacements {
-            self.relink_soon(cx);
-        }
-        self.detector.choose_watcher(&self.members, neighbors, cx);
-    }
-
-    fn needed_links(&self, neighbors: &NeighborTable) -> BTreeSet<NodeId> {
-        let is_linked = |id| neighbors.is_active(id);
-        let mut needed = self.topology.needed_links(&self.members, &self.links, is_linked);
-        needed.extend(self.contact.id());
-        needed
-    }
-
-    /// Sets the timer only if the links have to change. Waking up for it costs more than this check.
-    fn relink_if_needed(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
-        if self.load.is_rush(cx.now()) || !self.links.wanted().eq(self.needed_links(neighbors)) {
-            self.relink_soon(cx);
-        }
-    }
-
-    fn relink_soon(&mut self, cx: &mut Cx<'_>) {
-        if let Some(delay) = self.links.schedule(self.load.is_rush(cx.now()), cx.now()) {
-            cx.set_timer(Timer::Relink, delay);
-        }
     }
 
     // ---- Silent members ----

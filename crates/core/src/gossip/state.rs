@@ -169,11 +169,6 @@ impl Gossip {
         self.table().into_iter().flat_map(Members::others_of_group)
     }
 
-    /// The id of this node.
-    pub fn own_id(&self) -> NodeId {
-        self.shared.own.node
-    }
-
     /// The record of a member or former member.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.table()?.get(id)

@@ -2,12 +2,11 @@
 
 use super::{
     plan::{Plan, Voter},
-    storage::storage_of,
+    storage::{knows_roles, storage_of},
 };
 use crate::{
     gossip::{Gossip, Member, MemberState},
     id::{Name, NodeId},
-    rules,
 };
 
 /// The nodes that gossip knows.
@@ -43,7 +42,7 @@ impl<'a> Fleet<'a> {
 
     /// Whether a node of an earlier version takes part in a group. It sends no plans.
     pub(super) fn has_old_member(self) -> bool {
-        self.0.live_group().any(|member| member.is_announced() && !knows_roles(member))
+        self.0.live_group().any(|member| member.is_announced() && !knows_roles(member.life))
     }
 
     /// The nodes that take part in a group, apart from these.
@@ -56,7 +55,7 @@ impl<'a> Fleet<'a> {
 
     /// Whether a peer may need this plan: it understands plans, and is not in the view.
     pub(super) fn may_need(self, peer: NodeId, plan: &Plan) -> bool {
-        let needs = |it: &Member| knows_roles(it) && !plan.lists(&it.name, it.life);
+        let needs = |it: &Member| knows_roles(it.life) && !plan.lists(&it.name, it.life);
         self.0.member(peer).filter(|member| member.is_announced()).is_none_or(needs)
     }
 
@@ -91,8 +90,4 @@ impl<'a> Fleet<'a> {
 
 fn is_automatic(member: &Member) -> bool {
     storage_of(member.life).is_some()
-}
-
-fn knows_roles(member: &Member) -> bool {
-    rules::known_to(member.life) >= rules::ROLES
 }

@@ -26,7 +26,7 @@ const REPLACEMENT_DELAY: Duration = Duration::from_secs(10);
 /// Beyond this number of rounds, the chance is certain in any fleet.
 const DOUBLINGS_MAX: u32 = 20;
 
-/// The places for which an observer can volunteer.
+/// The places that are open to an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     places: usize,

@@ -5,13 +5,12 @@
 
 use super::{
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
-    storage::storage_of,
+    storage::{knows_roles, storage_of},
 };
 use crate::{
     branch::Branch,
     holds,
     id::{InstanceId, Name, NodeId},
-    rules,
     view::{MEMBERS_MAX, Member, Value, View},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -34,7 +33,7 @@ pub(crate) struct Places {
 
 impl Places {
     pub(crate) fn of(instance: InstanceId) -> Self {
-        Self { ignores_size: rules::known_to(instance) < rules::ROLES, ..Self::default() }
+        Self { ignores_size: !knows_roles(instance), ..Self::default() }
     }
 
     /// Returns the plan of a value.

@@ -1,9 +1,8 @@
 //! The plan of a view: its members, and which ones are missing or surplus. All nodes draw the same conclusions from it.
 
-use super::storage::{Storage, storage_of};
+use super::storage::{Storage, knows_roles, storage_of};
 use crate::{
     id::{InstanceId, Name},
-    rules,
     view::MEMBERS_MAX,
 };
 use alloc::vec::Vec;
@@ -64,7 +63,7 @@ impl Voter {
     }
 
     pub(super) fn knows_roles(&self) -> bool {
-        rules::known_to(self.instance) >= rules::ROLES
+        knows_roles(self.instance)
     }
 }
 
@@ -80,7 +79,7 @@ impl Plan {
         Self { group_id, origin, view, size, voters }
     }
 
-    /// Returns the number of members up to which automatic nodes are admitted. Fixed members never take all places,
+    /// Returns the number of members in a full view. Fixed members never take all places,
     /// because they may neither serve observers nor remember the size.
     pub fn places(&self) -> usize {
         let fixed = self.voters.iter().filter(|voter| !voter.is_automatic()).count();

@@ -4,7 +4,7 @@ use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan};
 use crate::id::NodeId;
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
-/// The number of peers to which a node forwards a new plan. That reaches about 98 % of a fleet, and the repetitions
+/// A node forwards a new plan to this many peers. That reaches about 98 % of a fleet, and the repetitions
 /// reach the rest.
 const FANOUT: usize = 4;
 

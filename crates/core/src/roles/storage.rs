@@ -36,6 +36,11 @@ pub const fn storage_of(instance: InstanceId) -> Option<Storage> {
     }
 }
 
+/// Returns whether the rules of an instance include roles.
+pub(crate) const fn knows_roles(instance: InstanceId) -> bool {
+    rules::known_to(instance) >= rules::ROLES
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -53,7 +53,7 @@ pub(super) struct Group {
     /// Whether new locks and messages are refused, because this node is an observer (R7).
     observes: bool,
     /// Whether this node has no links to the group, and does not try to join.
-    is_dormant: bool,
+    pub(super) is_dormant: bool,
 }
 
 /// The progress of leaving the group.

@@ -11,8 +11,7 @@ use crate::{
     gossip::{MemberState, Neighbors},
     id::NodeId,
     protocol::{Input, InputOf},
-    roles::{Action, Roles, Standing},
-    rules,
+    roles::{Action, Roles, Standing, knows_roles},
 };
 use alloc::collections::BTreeSet;
 
@@ -23,13 +22,11 @@ const HANDOVER_BEATS_MAX: u32 = 48;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RoleState {
     pub(super) roles: Child<Roles>,
-    /// Whether the group uses the links of this node.
-    takes_part: bool,
     /// The peers whose link the group does not use.
     hidden: BTreeSet<NodeId>,
     /// The group and the view whose plan the roles have got.
     planned: Option<(u64, u64)>,
-    /// The number of heartbeats in a row at which this node, leaving as the last member, has had a volunteer.
+    /// Counts the heartbeats while this node leaves as the last member, and waits for a volunteer.
     handover_beats: u32,
 }
 
@@ -39,26 +36,20 @@ impl RoleState {
         let is_joined = matches!(config.gossip.as_ref()?.neighbors, Neighbors::Joined { .. });
         let bootstrap = config.group.as_ref().map(|group| &group.founding);
         let is_open = bootstrap.is_none_or(|bootstrap| bootstrap.open);
-        if !is_joined || !is_open || rules::known_to(config.life) < rules::ROLES {
+        if !is_joined || !is_open || !knows_roles(config.life) {
             return None;
         }
 
         let listed = bootstrap.map_or(&[][..], |bootstrap| &bootstrap.list);
         let roles = Child::new(Roles::new(config.name.clone(), config.life, listed));
-        Some(Self {
-            roles,
-            takes_part: true,
-            hidden: BTreeSet::new(),
-            planned: None,
-            handover_beats: 0,
-        })
+        Some(Self { roles, hidden: BTreeSet::new(), planned: None, handover_beats: 0 })
     }
 }
 
 impl Stack {
     /// Returns whether the group of this node is cut off on purpose.
     pub(super) fn is_dormant(&self) -> bool {
-        self.role.as_ref().is_some_and(|role| !role.takes_part)
+        self.group.as_ref().is_some_and(|group| group.is_dormant)
     }
 
     /// Returns whether the group does not use the link to this peer.
@@ -110,9 +101,7 @@ impl Stack {
         if role.roles.machine.depends_on_table() {
             self.update_role(cx);
         }
-        if self.group.is_some() && !self.is_dormant() {
-            self.update_links(cx);
-        }
+        self.follow_peers(cx);
     }
 
     /// Does the work of the roles that is repeated with each heartbeat.
@@ -131,7 +120,7 @@ impl Stack {
 
         self.perform(action, cx);
         self.update_role(cx);
-        self.on_table_changed(cx);
+        self.follow_peers(cx);
         self.continue_handover(cx);
     }
 
@@ -193,23 +182,18 @@ impl Stack {
         group.set_observing(roles.observes(), cx);
 
         // A leaving node finishes in the role that it has.
-        let takes_part = roles.takes_part(standing);
-        if takes_part != role.takes_part && !self.leaving {
-            self.set_taking_part(takes_part, cx);
+        let is_dormant = !roles.takes_part(standing);
+        if is_dormant != group.is_dormant && !self.leaving {
+            self.set_dormant(is_dormant, cx);
         }
         self.perform(action, cx);
     }
 
-    fn set_taking_part(&mut self, takes_part: bool, cx: &mut Cx<'_>) {
-        let (Some(role), Some(gossip), Some(group)) =
-            (&mut self.role, &mut self.gossip, &mut self.group)
-        else {
-            return;
-        };
+    fn set_dormant(&mut self, is_dormant: bool, cx: &mut Cx<'_>) {
+        let (Some(gossip), Some(group)) = (&mut self.gossip, &mut self.group) else { return };
 
-        role.takes_part = takes_part;
-        gossip.step(cx, |gossip, cx| gossip.set_in_group(takes_part, cx));
-        group.set_dormant(!takes_part, cx);
+        gossip.step(cx, |gossip, cx| gossip.set_in_group(!is_dormant, cx));
+        group.set_dormant(is_dormant, cx);
         self.update_links(cx);
     }
 
@@ -227,11 +211,18 @@ impl Stack {
 
     /// Returns whether this node and a peer take part in the group, as far as this node knows.
     fn shares_group(&self, peer: NodeId) -> bool {
-        let (Some(role), Some(group)) = (&self.role, &self.group) else { return true };
+        let (Some(_), Some(group)) = (&self.role, &self.group) else { return true };
 
         let known = self.gossip().and_then(|gossip| gossip.member(peer));
         let observes = known.is_some_and(|it| it.state == MemberState::Alive && !it.in_group);
-        role.takes_part && (!observes || group.change.machine.lists(peer))
+        !group.is_dormant && (!observes || group.change.machine.lists(peer))
+    }
+
+    /// Adapts the links to the roles of the peers. A dormant group has none of them anyway.
+    fn follow_peers(&mut self, cx: &mut Cx<'_>) {
+        if self.group.as_ref().is_some_and(|group| !group.is_dormant) {
+            self.update_links(cx);
+        }
     }
 
     /// Shows links to the group, or hides them, after this node or its peers have changed their roles.

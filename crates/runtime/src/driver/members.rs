@@ -101,7 +101,7 @@ fn group_members(stack: &Stack) -> impl Iterator<Item = &gossip::Member> {
 /// Returns the members in the plan, and a few observers. The saved observers stay, so that the file rarely changes.
 fn contacts_of_observer(stack: &Stack, plan: &Plan, known: &Roster) -> Vec<Contact> {
     let Some(gossip) = stack.gossip() else { return Vec::new() };
-    let me = gossip.own_id();
+    let me = stack.id();
     let voters = plan.voters.iter().filter_map(|voter| gossip.member(voter.name.id()));
 
     // Each observer takes those after it in the order of the ids, so that all save different ones.
