@@ -253,6 +253,8 @@ fn observer_uses_the_group_of_its_join_address() {
     group.start(3, &format!("--observer --join {}", group.address(1)));
     group.wait_ok(3, "lock nightly -- true");
     group.start(0, DATA).wait_view_size(1);
+    // An agent gives up a group that it has never used, as soon as a member of another one calls it.
+    group.ok(0, "lock nightly -- true");
     group.remove(1).stop();
     start_with_join(&mut group, 1, &[0]);
     group.ok(1, "join");
