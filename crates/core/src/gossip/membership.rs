@@ -187,6 +187,7 @@ impl Membership {
         let own = self.members.own().clone();
         self.spread(0, &[own], neighbors, cx);
         self.relink_soon(cx);
+        self.relink_for_group(cx);
     }
 
     /// An operator knows that this former member does not return. It counts as departed everywhere,
@@ -217,9 +218,10 @@ impl Membership {
         let is_table = level == LEVELS;
         let is_full = records.len() >= RECORDS_MAX;
 
-        // A member that joins a large network concerns few others. Most of them only pass its record on.
+        // A member that joins or leaves a large network concerns few others. Most of them only pass its record on.
         let size = self.members.live().len();
-        let is_routine = size > LARGE && !is_table && records.iter().all(Member::is_alive);
+        let has_death = records.iter().any(|member| member.state == MemberState::Dead);
+        let is_routine = size > LARGE && !is_table && !has_death;
 
         records.retain(|member| {
             if !self.merge(member, shared, cx) {
@@ -250,6 +252,9 @@ impl Membership {
             } else {
                 self.alert(shared, cx);
             }
+        }
+        if !has_more && news.iter().any(|member| member.in_group) {
+            self.relink_for_group(cx);
         }
 
         if is_table {
@@ -396,8 +401,11 @@ impl Membership {
     /// Forwards records like a rumor of this level.
     fn spread(&mut self, level: u8, news: &[Member], neighbors: &NeighborTable, cx: &mut Cx<'_>) {
         for Delegates { level, to } in &*self.delegates(level, neighbors) {
+            // The last level marks a repair. Nobody forwards the one before it either.
+            let level = (*level).min(LEVELS - 1);
+
             for part in news.chunks(RECORDS_MAX) {
-                send_shared(to, Message::Members { level: *level, members: part.to_vec() }, cx);
+                send_shared(to, Message::Members { level, members: part.to_vec() }, cx);
             }
         }
     }
@@ -516,7 +524,9 @@ impl Membership {
         }
 
         // If this check is late, messages from others are late as well.
-        self.links.expire(shared.comparison_delay(now), now);
+        let delay = shared.comparison_delay(now);
+        self.links.expire(delay, now);
+        self.load.on_timer(delay, self.members.live().len(), now);
 
         // A node without neighbours is probably cut off itself, so it reports no deaths.
         let is_alone = shared.neighbors.is_alone();
@@ -574,6 +584,11 @@ impl Membership {
     /// Whether neighbours compare more often now.
     pub(super) fn is_alert(&self, now: Time) -> bool {
         self.pacing.is_alert(now)
+    }
+
+    /// Whether news spreads slowly now, because a large network is under load.
+    pub(super) fn is_rush(&self, now: Time) -> bool {
+        self.load.is_rush(now)
     }
 
     /// Returns whether this node may begin to compare its member table with a different one.

@@ -14,7 +14,7 @@ use super::{
     shared::Shared,
     store::Retained,
 };
-use crate::{id::NodeId, rules};
+use crate::{id::NodeId, rules, time::Time};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -191,6 +191,11 @@ impl Gossip {
     pub fn is_silent(&self, peer: NodeId) -> bool {
         let Some(membership) = &self.membership else { return false };
         membership.is_unresponsive(peer) || self.is_gone(peer)
+    }
+
+    /// Whether news about members spreads slowly now, because a large network is under load.
+    pub(crate) fn is_under_load(&self, now: Time) -> bool {
+        self.membership.as_ref().is_some_and(|membership| membership.is_rush(now))
     }
 
     /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That

@@ -132,6 +132,12 @@ impl Links {
         Some(if self.is_calm(now) { SETTLE } else { SETTLE * (1 << self.doublings) })
     }
 
+    /// Schedules a change that must not wait for the end of a rush, and returns its delay.
+    pub(super) fn schedule_urgent(&mut self) -> Duration {
+        self.is_scheduled = true;
+        SETTLE
+    }
+
     /// Delays a scheduled change while a member table arrives, and returns the new delay. The table
     /// comes in the order of the ids, so most links would be wrong before its last part.
     pub(super) fn await_table(&mut self, from: NodeId, has_more: bool) -> Option<Duration> {
@@ -241,10 +247,12 @@ impl Links {
         self.accused.remove(&peer);
     }
 
-    pub(super) fn on_down(&mut self, peer: NodeId, now: Time) {
+    /// A wanted link is lost. `patience` multiplies the time for dialling it again.
+    pub(super) fn on_down(&mut self, peer: NodeId, patience: u32, now: Time) {
         debug_assert!(self.is_wanted(peer), "only wanted links are tracked");
 
-        let link = DownLink { until: now + DOWN, is_replaced: true, answer: Answer::NotAsked };
+        let until = now + DOWN * patience;
+        let link = DownLink { until, is_replaced: true, answer: Answer::NotAsked };
         self.down.insert(peer, link);
     }
 

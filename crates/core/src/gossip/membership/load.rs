@@ -1,4 +1,5 @@
-//! Notices when a large network is under load, because many nodes join at once or healthy ones are reported dead.
+//! Notices when a large network is under load, because many nodes join at once, timers are late, or healthy nodes
+//! are reported dead.
 //!
 //! The usual reaction to news is more work: comparisons, pings and new links. Under load, that work delays messages, and
 //! the delays cause more news. So a node does less and waits longer, until the load has passed.
@@ -13,6 +14,8 @@ pub(super) const LARGE: usize = 32;
 const ARRIVALS: usize = 8;
 const WINDOW: Duration = Duration::from_secs(2);
 const RUSH: Duration = Duration::from_secs(4);
+/// A timer that is this late shows that the processor is overloaded, which counts as a rush, too.
+const LATE: Duration = Duration::from_millis(50);
 /// The time between two comparisons of the member table that a node begins during a rush.
 const RUSH_COMPARISON: Duration = Duration::from_millis(700);
 
@@ -61,8 +64,15 @@ impl Load {
 
         self.quiet_from = now + AFTERMATH;
         if self.arrivals >= ARRIVALS {
-            self.rush_until = now + RUSH;
-            self.patient_until = now + PATIENT;
+            self.begin_rush(now);
+        }
+    }
+
+    /// A timer has fired with this delay, in a network of this size.
+    pub(super) fn on_timer(&mut self, delay: Duration, size: usize, now: Time) {
+        if size > LARGE && delay >= LATE {
+            self.quiet_from = now + AFTERMATH;
+            self.begin_rush(now);
         }
     }
 
@@ -73,7 +83,7 @@ impl Load {
         }
     }
 
-    /// Whether many nodes are joining.
+    /// Whether many nodes are joining, or this one is overloaded.
     pub(super) fn is_rush(&self, now: Time) -> bool {
         now < self.rush_until
     }
@@ -101,6 +111,11 @@ impl Load {
 
         self.compare_at = now + RUSH_COMPARISON;
         true
+    }
+
+    fn begin_rush(&mut self, now: Time) {
+        self.rush_until = now + RUSH;
+        self.patient_until = now + PATIENT;
     }
 }
 
@@ -130,6 +145,18 @@ mod tests {
             assert_eq!(load.patience(now) > 1, is_rush);
             assert!(load.admits_comparison(now));
             assert_eq!(load.admits_comparison(now), !is_rush);
+        }
+    }
+
+    #[test]
+    fn late_timer_in_a_large_network_is_a_rush() {
+        for (size, delay, is_rush) in
+            [(LARGE + 1, LATE, true), (LARGE, LATE, false), (LARGE + 1, LATE / 2, false)]
+        {
+            let mut load = Load::default();
+            load.on_timer(delay, size, Time::ZERO);
+
+            assert_eq!(load.is_rush(Time::ZERO), is_rush);
         }
     }
 

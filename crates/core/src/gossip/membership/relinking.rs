@@ -34,7 +34,7 @@ impl Membership {
         self.detector.forget(peer);
 
         if self.links.is_wanted(peer) {
-            self.links.on_down(peer, cx.now());
+            self.links.on_down(peer, self.load.patience(cx.now()), cx.now());
             self.delegation.redirect(peer, &self.members, shared, cx);
             self.alert(shared, cx);
             self.relink_soon(cx);
@@ -103,6 +103,13 @@ impl Membership {
     pub(super) fn relink_if_needed(&mut self, neighbors: &NeighborTable, cx: &mut Cx<'_>) {
         if self.load.is_rush(cx.now()) || !self.links.wanted().eq(self.needed_links(neighbors)) {
             self.relink_soon(cx);
+        }
+    }
+
+    /// The members of the group have changed. A view needs their links, so these do not wait during a rush.
+    pub(super) fn relink_for_group(&mut self, cx: &mut Cx<'_>) {
+        if self.members.own().in_group && self.load.is_rush(cx.now()) {
+            cx.set_timer(Timer::Relink, self.links.schedule_urgent());
         }
     }
 

@@ -56,6 +56,40 @@ fn links_wait_for_the_whole_table() {
     }
 }
 
+/// All nodes get this news, so each further message would be sent by thousands.
+#[test]
+fn large_network_only_forwards_a_join_or_a_leave() {
+    let mut node = joiner(&member(0), &member(1));
+    node.receive_table(1, (1..100).map(member));
+    for _ in 0..20 {
+        for id in node.wanted.clone() {
+            node.input(Input::LinkUp(id));
+        }
+        node.run(Timer::Relink, Duration::from_secs(3));
+    }
+
+    let mut levels = BTreeSet::new();
+    for effect in node.receive(1, Message::Members { level: 0, members: vec![member(100)] }) {
+        if let Effect::Send { message: Message::Members { level, .. }, .. } = effect {
+            levels.insert(level);
+        }
+    }
+    assert!(levels.len() > 1, "{levels:?}");
+
+    // The node gets such news at each of these levels itself.
+    let comparison = node.timers[&Timer::AntiEntropy];
+    for (n, level) in (101..).zip(levels) {
+        for state in [MemberState::Alive, MemberState::Left] {
+            let members = vec![Member { state, ..member(n) }];
+            node.receive(1, Message::Members { level, members });
+        }
+    }
+    assert_eq!(node.timers[&Timer::AntiEntropy], comparison);
+
+    node.receive(1, records(&[member(200)]));
+    assert_ne!(node.timers[&Timer::AntiEntropy], comparison, "a repair shows that news gets lost");
+}
+
 /// Without the contact, the node would know no other member.
 #[test]
 fn contact_stays_if_its_record_is_lost() {
