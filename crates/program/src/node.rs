@@ -107,7 +107,8 @@ impl Context {
                 deadline = Instant::now() + LEAVE_TIMEOUT;
                 if !is_explained {
                     is_explained = true;
-                    self.output.note("waiting for ordered messages on a slow link").await;
+                    let text = "waiting for ordered messages on a slow link, or for observers to take over";
+                    self.output.note(text).await;
                 }
             }
             sleep_until(deadline.min(Instant::now() + LEAVE_NOTICE)).await;

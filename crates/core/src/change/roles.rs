@@ -36,6 +36,15 @@ impl ViewChange {
         })
     }
 
+    /// Whether this member reaches a quorum, which would end with its exit and that of the other leavers.
+    pub(crate) fn is_needed_for_quorum(&self) -> bool {
+        let is_needed = |member: &MemberState| {
+            let staying = member.all() & !member.ending.leavers & !(1 << member.me);
+            !member.view().is_quorum(staying)
+        };
+        self.reaches_quorum() && self.member().is_some_and(is_needed)
+    }
+
     pub(crate) fn set_places(&mut self, places: &Places) {
         self.node.places.clone_from(places);
     }

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     gossip::{Gossip, Member, MemberState},
     id::{Name, NodeId},
+    time::Time,
 };
 
 /// The nodes that gossip knows.
@@ -17,6 +18,11 @@ impl<'a> Fleet<'a> {
     /// Whether the member table is still on its way.
     pub(super) fn is_incomplete(self) -> bool {
         self.0.is_joining()
+    }
+
+    /// Whether news about nodes spreads slowly now.
+    pub(super) fn is_under_load(self, now: Time) -> bool {
+        self.0.is_under_load(now)
     }
 
     /// The number of live nodes.

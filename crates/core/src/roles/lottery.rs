@@ -23,8 +23,10 @@ const CROWDED_DELAY: Duration = Duration::from_secs(1);
 /// How long a full view lasts before an observer offers to replace a member.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(10);
 
-/// Beyond this number of rounds, the chance is certain in any fleet.
+/// Beyond this number of doublings, the chance is certain in any fleet.
 const DOUBLINGS_MAX: u32 = 20;
+/// Under load, the chance doubles only after this number of rounds, because observers learn late of other volunteers.
+const ROUNDS_UNDER_LOAD: u32 = 4;
 
 /// The places that are open to an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +41,9 @@ pub(super) struct Opening {
 pub(super) struct Lottery {
     /// Since when the plans have had an opening.
     open_since: Option<Time>,
-    /// The number of draws in a row without enough volunteers.
+    /// How often the chance has doubled since there were enough volunteers.
+    doublings: u32,
+    /// The number of draws with the current chance.
     rounds: u32,
 }
 
@@ -83,12 +87,16 @@ impl Lottery {
         // One more than the places, so that a volunteer that cannot reach all members blocks nobody.
         let needed = (opening.places + 1).saturating_sub(fleet.volunteers(plan));
         if needed == 0 {
-            self.rounds = 0;
+            self.doublings = 0;
             return false;
         }
 
-        let tickets = (needed.min(opening.places) as u64) << self.rounds;
-        self.rounds = (self.rounds + 1).min(DOUBLINGS_MAX);
+        let tickets = (needed.min(opening.places) as u64) << self.doublings;
+        self.rounds += 1;
+        if self.rounds >= ROUNDS_UNDER_LOAD || !fleet.is_under_load(cx.now()) {
+            self.doublings = (self.doublings + 1).min(DOUBLINGS_MAX);
+            self.rounds = 0;
+        }
         cx.random_below(fleet.len() as u64) < tickets
     }
 }

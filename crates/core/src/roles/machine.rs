@@ -12,7 +12,7 @@ use super::{
     spreading::Spreading,
 };
 use crate::{
-    gossip::Gossip,
+    gossip::{Gossip, MemberState},
     id::{InstanceId, Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
     time::Time,
@@ -165,6 +165,12 @@ impl Roles {
     /// Returns whether an observer could take the place of this node.
     pub(crate) fn has_successor(&self, gossip: &Gossip) -> bool {
         self.plan().is_some_and(|plan| Fleet(gossip).has_candidate(plan))
+    }
+
+    /// Returns whether this peer is an observer that could take the place of this node.
+    pub(crate) fn is_candidate(&self, peer: NodeId, gossip: &Gossip) -> bool {
+        let member = gossip.member(peer).filter(|member| member.state == MemberState::Alive);
+        self.plan().zip(member).is_some_and(|(plan, member)| plan.accepts(member.life))
     }
 
     /// Returns whether an observer is on its way into the view.

@@ -15,7 +15,7 @@ use crate::{
 };
 use alloc::collections::BTreeSet;
 
-/// The last member waits at most this number of heartbeats for a volunteer to catch up.
+/// The last members wait at most this number of heartbeats for observers to take over.
 const HANDOVER_BEATS_MAX: u32 = 48;
 
 /// The role of a node, and its effect on the group.
@@ -26,7 +26,7 @@ pub(super) struct RoleState {
     hidden: BTreeSet<NodeId>,
     /// The group and the view whose plan the roles have got.
     planned: Option<(u64, u64)>,
-    /// Counts the heartbeats while this node leaves as the last member, and waits for a volunteer.
+    /// Counts the heartbeats while this node leaves as one of the last members, and waits for successors.
     handover_beats: u32,
 }
 
@@ -124,7 +124,7 @@ impl Stack {
         self.continue_handover(cx);
     }
 
-    /// Returns whether the last member stays for a volunteer that catches up (R8).
+    /// Returns whether this node stays until observers have taken over the group (R8).
     pub(super) fn is_handing_over(&self) -> bool {
         self.role
             .as_ref()
@@ -132,12 +132,17 @@ impl Stack {
     }
 
     fn continue_handover(&mut self, cx: &Cx<'_>) {
-        let is_last = self.leaving && self.view().is_some_and(|view| view.len() == 1);
+        let is_needed = |group: &Group| group.change.machine.is_needed_for_quorum();
+        let is_last = self.leaving && self.group.as_ref().is_some_and(is_needed);
         // Gossip may also list the members of another group, which have no link to this one.
         let has_peer = self.group.iter().flat_map(Group::peers_up).next().is_some();
         let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
 
-        let waits = is_last && has_peer && role.roles.machine.has_volunteer(&gossip.machine);
+        let roles = &role.roles.machine;
+        let has_volunteer = has_peer && roles.has_volunteer(&gossip.machine);
+        let is_candidate = |peer: &NodeId| roles.is_candidate(*peer, &gossip.machine);
+        let waits = is_last && (has_volunteer || role.hidden.iter().any(is_candidate));
+
         role.handover_beats = if waits { role.handover_beats.saturating_add(1) } else { 0 };
         if self.is_handing_over() {
             self.await_successors(cx);

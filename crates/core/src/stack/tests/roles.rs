@@ -219,6 +219,27 @@ fn last_member_waits_for_a_slow_volunteer() {
     assert_eq!(fleet.members(observer), [observer]);
 }
 
+/// The driver ends a leaving node after a few seconds, unless it has slow transfers.
+#[test]
+fn members_that_leave_together_wait_for_slow_observers() {
+    let mut fleet = fleet(4, 1);
+    fleet.resize(3);
+    let observer = fleet.observers()[0];
+    let members = fleet.voters();
+
+    for i in &members {
+        fleet.cut.insert((observer, *i));
+        fleet.command(*i, Command::Leave);
+    }
+    fleet.run(6000 * MS);
+    let [last] = fleet.voters()[..] else { panic!("members: {:?}", fleet.voters()) };
+    assert!(fleet.node(last).has_slow_transfers());
+
+    fleet.cut.clear();
+    fleet.run(8000 * MS);
+    assert_eq!(fleet.members(observer), [observer]);
+}
+
 #[test]
 fn observers_never_replace_a_majority() {
     let mut fleet = fleet(6, 1);
