@@ -20,6 +20,8 @@ pub(super) struct Candidates {
     others: Vec<Member>,
     /// How long this observer waits before a connection that is not urgent.
     pub(super) delay: Duration,
+    /// How long all observers together take for such a connection.
+    pub(super) spread: Duration,
 }
 
 impl Candidates {
@@ -37,7 +39,8 @@ impl Candidates {
         let (voters, others) = alive.into_iter().partition(is_voter);
 
         let place = rank(own, own) % gossip.members.max(1) as u64;
-        Self { voters, others, delay: SPREAD_PER_NODE * place as u32 }
+        let spread = SPREAD_PER_NODE * gossip.members as u32;
+        Self { voters, others, delay: SPREAD_PER_NODE * place as u32, spread }
     }
 
     pub(super) fn is_voter(&self, name: &Name) -> bool {

@@ -32,8 +32,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL_WITHOUT_PLAN: Duration = Duration::from_secs(1);
 /// The first pause between two searches. It doubles until the members change.
 const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(100);
-/// The longest pause of an observer without a member.
+/// The longest pause of an observer without a member, in a small fleet.
 const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// In a large fleet, that pause is this many times its spread. The calls of all observers would starve the few nodes that
+/// are forming the next view, and a new plan ends the pause anyway.
+const URGENT_PAUSE_SPREADS: u32 = 10;
 /// The longest pause of an observer that has a member.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// The delay before a move is shorter by this factor if the current member has no majority.
@@ -134,7 +137,7 @@ impl Upstream {
         loop {
             let plan = self.node.plan();
             let candidates = Candidates::of(&self.node).await;
-            let delay = candidates.delay;
+            let pause_max = URGENT_PAUSE_MAX.max(URGENT_PAUSE_SPREADS * candidates.spread);
             let mut members = candidates.into_all();
             members.sort_by_key(|member| Some(&member.name) == failed);
 
@@ -146,8 +149,8 @@ impl Upstream {
                 output.line(NO_MEMBER).await;
             }
 
-            drop(timeout(pause, self.news(plan.as_deref())).await);
-            pause = (2 * pause).min(URGENT_PAUSE_MAX + delay);
+            let has_news = timeout(pause, self.news(plan.as_deref())).await.is_ok();
+            pause = if has_news { SEARCH_PAUSE_MIN } else { pause_max.min(2 * pause) };
         }
     }
 
