@@ -26,6 +26,8 @@ const WORK: [Duration; 3] =
     [Duration::from_millis(5), Duration::from_millis(20), Duration::from_millis(150)];
 const JOB_CALLERS: usize = 3;
 const TOPIC: &str = "bench";
+/// The pause after a message, for each agent that receives it. All agents share the processors of one machine.
+const PAUSE_PER_RECEIVER: Duration = Duration::from_millis(3);
 
 /// All clients. They run on one thread.
 pub(super) struct Clients {
@@ -192,6 +194,8 @@ impl Clients {
         let payload = encode(number);
         calls.publish(v1::PublishRequest { topic: TOPIC.into(), payload, audience: None }).await?;
         self.ledger.borrow_mut().published.push(number);
+
+        self.pause_for_receivers().await;
         Ok(())
     }
 
@@ -201,7 +205,14 @@ impl Clients {
 
         let position = calls.send(request).await?.into_inner().position;
         self.ledger.borrow_mut().sent.push((position, number));
+
+        self.pause_for_receivers().await;
         Ok(())
+    }
+
+    async fn pause_for_receivers(&self) {
+        let receivers = self.agents.borrow().len() as u32;
+        sleep(PAUSE_PER_RECEIVER * receivers).await;
     }
 
     /// Continues after a cursor, as `roundelay subscribe --name` does.
