@@ -77,7 +77,7 @@ pub async fn run(
     let mut monitor =
         Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE).in_fleet(&plan.peers);
     if let Some(fleet) = plan.fleet.take() {
-        monitor.absence_timer.stop();
+        monitor.expect_large_fleet();
         tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));
     }
     let group = Arc::clone(&state.group);

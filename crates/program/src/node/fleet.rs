@@ -31,6 +31,8 @@ pub(super) struct Fleet {
     /// The names of the nodes that may be down, and when each is checked.
     doubted: VecDeque<(String, Instant)>,
     absent: BTreeSet<NodeId>,
+    /// Whether more nodes start together than a group has members.
+    pub(super) is_large: bool,
     /// Expires when [`Fleet::check`] is due.
     pub(super) timer: Timer,
 }
@@ -42,6 +44,7 @@ impl Fleet {
             founders: peers.list.iter().map(|peer| peer.name.id()).collect(),
             doubted: VecDeque::new(),
             absent: BTreeSet::new(),
+            is_large: false,
             timer: Timer::default(),
         }
     }
@@ -124,7 +127,8 @@ impl Fleet {
 
     /// Returns whether a new peer may become a member together with this node.
     fn awaits_members(&self) -> bool {
-        !self.node.observes() && self.node.plan().is_none_or(|plan| plan.vacancies() > 0)
+        let has_room = self.node.plan().map_or(!self.is_large, |plan| plan.vacancies() > 0);
+        has_room && !self.node.observes()
     }
 
     fn doubt(&mut self, name: &str) {

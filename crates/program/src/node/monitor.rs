@@ -99,6 +99,14 @@ impl Monitor {
         Self { fleet: Some(Fleet::new(&self.node, peers)), ..self }
     }
 
+    /// Stops showing single peers that come or are absent, because the program reports on the whole fleet.
+    pub fn expect_large_fleet(&mut self) {
+        self.absence_timer.stop();
+        if let Some(fleet) = &mut self.fleet {
+            fleet.is_large = true;
+        }
+    }
+
     /// Gives a new peer time to connect before it is reported as absent.
     pub fn expect_peer(&mut self) {
         self.absence_timer = Timer::after(ABSENCE_NOTICE);
