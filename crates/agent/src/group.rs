@@ -33,7 +33,7 @@ use tokio::{
 
 /// A previous group finds this agent within this time, because it dials absent members every two
 /// seconds. Until then the agent grants nothing, or a lock could have two holders.
-const DISCOVERY_TIME: Duration = Duration::from_secs(3);
+pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(3);
 /// How long a member may take to answer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before the next member is asked.

@@ -74,6 +74,7 @@ pub(crate) struct GroupOptions {
     pub(crate) open: bool,
     pub(crate) automatic: bool,
     pub(crate) expected: usize,
+    pub(crate) join_delay: Duration,
 }
 
 /// The neighbors for gossip.

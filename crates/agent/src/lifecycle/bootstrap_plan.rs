@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
+    group::DISCOVERY_TIME,
     options::Options,
     server::entrance::Entrance,
 };
@@ -157,6 +158,10 @@ impl Plan {
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
 
+        // Every restart of this agent creates a group. A joiner would keep it alive beside the previous one.
+        if self.creates_alone && args.data_dir.is_none() {
+            group = group.delay_joins(DISCOVERY_TIME);
+        }
         if let Some(zone) = &args.zone {
             group = group.zone(zone.as_str());
         }

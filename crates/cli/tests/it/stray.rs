@@ -1,7 +1,7 @@
 //! Agents that once ran without `--join`, and so have a group of their own (V13).
 
 use crate::harness::{Group, assert_contains, wait_until, web};
-use std::fs;
+use std::{fs, thread, time::Duration};
 
 const DATA: &str = "--data-dir $NAME";
 const REMEDY: &str = "run this on web2: roundelay join";
@@ -223,6 +223,28 @@ fn member_with_a_dead_join_address_calls_back_a_former_member() {
     group.kill(&[0]);
     group.wait_view();
     group.start(0, "").wait_view_size(3);
+    group.stop();
+}
+
+#[test]
+fn first_agent_without_data_returns_together_with_a_joiner() {
+    let mut group = Group::new(3);
+    let join = format!("--join {}", group.address(0));
+    group.join(0, "");
+    (1..3).for_each(|index| group.join(index, ""));
+    for index in [2, 0] {
+        group.remove(index).stop();
+        group.wait_view();
+    }
+
+    // The joiner calls before the previous group can.
+    group[1].signal("STOP");
+    group.start(0, "").wait_view_size(1);
+    group.start(2, &join).wait_for("ready");
+    thread::sleep(Duration::from_millis(200));
+    group[1].signal("CONT");
+
+    group.wait_view();
     group.stop();
 }
 

@@ -77,6 +77,7 @@ impl Group {
             open: false,
             automatic: false,
             expected: 0,
+            join_delay: Duration::ZERO,
         };
 
         Self { entry, next: None, fences_above: 0, zone: None, options }
@@ -105,6 +106,15 @@ impl Group {
     /// All other nodes [join](Self::join) the listed ones. This has no effect on a node that lists only itself.
     pub fn expect(mut self, nodes: usize) -> Self {
         self.options.expected = nodes;
+        self
+    }
+
+    /// Lets nodes without a group wait for this time after the start, before they can join through this one. Default: 0.
+    ///
+    /// This is for a node that [creates](Self::create) a group because it may have forgotten its previous one. It can give
+    /// up the new group after [`Event::MissedBy`](crate::Event::MissedBy), as long as no other node has joined.
+    pub fn delay_joins(mut self, delay: Duration) -> Self {
+        self.options.join_delay = delay;
         self
     }
 

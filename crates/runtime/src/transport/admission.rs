@@ -5,14 +5,17 @@ use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::{Duration, Instant},
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::sleep};
 
 /// The driver updates this, and the tasks that dial and accept read it.
 #[derive(Default)]
 pub(crate) struct Admission {
     state: Mutex<State>,
     group_changed: Notify,
+    /// The start of this node, and how long joiners have to wait after it.
+    join_delay: Option<(Instant, Duration)>,
     pub(crate) strays: Arc<Strays>,
 }
 
@@ -38,9 +41,20 @@ struct Reached {
 }
 
 impl Admission {
-    pub(crate) fn new(wants_group: bool, strays: Arc<Strays>) -> Self {
+    pub(crate) fn new(wants_group: bool, join_delay: Duration, strays: Arc<Strays>) -> Self {
         let state = Mutex::new(State { wants_group, ..State::default() });
-        Self { state, group_changed: Notify::new(), strays }
+        let join_delay = Some((Instant::now(), join_delay));
+        Self { state, group_changed: Notify::new(), join_delay, strays }
+    }
+
+    /// Waits until this caller may be answered. Only a joiner without a group has to wait.
+    pub(crate) async fn wait_turn(&self, hello: &Hello) {
+        let Some((started, delay)) = self.join_delay else { return };
+
+        let left = delay.saturating_sub(started.elapsed());
+        if hello.callee.is_none() && hello.group.is_none() && !left.is_zero() {
+            sleep(left).await;
+        }
     }
 
     /// Returns whether this node still has to find its group.

@@ -279,6 +279,8 @@ impl Caller<'_> {
             return;
         }
 
+        self.me.admission.wait_turn(&hello).await;
+
         let dial = dial_back(&hello.listen, self.remote);
         if let Some(reason) = self.refusal(&hello, dial.as_deref()) {
             io.end_with(refused(reason));
