@@ -156,6 +156,13 @@ impl GroupState {
             && self.node.standing() == Standing::Clear
     }
 
+    /// Whether this agent has just started, and may still find that it belongs to another group.
+    pub(crate) fn is_provisional(&self) -> bool {
+        let is_alone = self.node.view().is_none_or(|view| view.len() == 1);
+        let may_be_found = self.alone_until.is_some_and(|until| until > Instant::now());
+        (is_alone && may_be_found) || self.node.standing() == Standing::Checking
+    }
+
     /// Waits until this agent has no reason to expect that it belongs to another group.
     pub(crate) async fn confirmed(&self) {
         if let Some(until) = self.alone_until.filter(|until| *until > Instant::now()) {

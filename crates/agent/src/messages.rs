@@ -131,6 +131,11 @@ impl Messages {
         is_unused
     }
 
+    /// Whether the agent has given up the group that it has created, and is about to restart.
+    pub(crate) fn is_given_up(&self) -> bool {
+        *self.is_given_up.borrow()
+    }
+
     /// Runs `send` and counts it. An agent that has created its group alone first gives a
     /// previous group time to find it, because that group would never receive the message.
     async fn send_counted<T>(
@@ -148,7 +153,7 @@ impl Messages {
 
         // Counted first, because the message is sent even if the client does not wait.
         self.sent.fetch_add(1, Ordering::SeqCst);
-        let sent = if *self.is_given_up.borrow() { Err(SendError::Leaving) } else { send.await };
+        let sent = if self.is_given_up() { Err(SendError::Leaving) } else { send.await };
         if sent.is_err() {
             self.sent.fetch_sub(1, Ordering::SeqCst);
         }

@@ -77,6 +77,7 @@ impl AgentState {
             holds: holds.clone(),
         };
 
+        let messages = Arc::new(Messages::new(node.clone(), group.clone(), shutdown.clone()));
         let listed = options.listed.iter().map(|peer| peer.name.id()).collect();
         let status = Arc::new(StatusSource {
             node: node.clone(),
@@ -84,6 +85,7 @@ impl AgentState {
             group: group.clone(),
             drain: drain.clone(),
             holds: holds.clone(),
+            messages: messages.clone(),
             log: log.clone(),
             shutdown: shutdown.clone(),
         });
@@ -95,12 +97,10 @@ impl AgentState {
             keys: options.security.keys.clone(),
         };
 
-        let messages = Messages::new(node.clone(), group.clone(), shutdown.clone());
         let calls = Calls {
             node: node.clone(),
             group: group.clone(),
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
-            messages: Arc::new(messages),
             rumors: RumorLog::new(node.clone(), rumors),
             examiner,
             left: Shutdown::new(),
@@ -108,6 +108,7 @@ impl AgentState {
             drain,
             holds,
             table,
+            messages,
             log,
             status,
         };

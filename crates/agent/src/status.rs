@@ -7,7 +7,7 @@ pub(crate) mod roster;
 use crate::{
     group::{GroupState, observer::holds_status},
     locks::{drain::Drain, holds::MemberHolds},
-    messages::message_log::MessageLog,
+    messages::{Messages, message_log::MessageLog},
 };
 use roster::Roster;
 use roundelay::{Node, NodeId, Standing, Time, core::node};
@@ -29,6 +29,7 @@ pub(crate) struct StatusSource {
     pub(crate) group: Arc<GroupState>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
+    pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) shutdown: Shutdown,
 }
@@ -43,6 +44,7 @@ impl StatusSource {
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
         let node = &self.node;
         let member = self.group.route.upstream().refreshed().await;
+        let provisional = self.group.is_provisional() || self.messages.is_given_up();
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = self.missing(&status);
@@ -73,6 +75,7 @@ impl StatusSource {
             observer: node.observes(),
             promotion: self.roster.own_promotion().await.into(),
             size: node.plan().and_then(|plan| plan.size).unwrap_or(0) as u32,
+            provisional,
         };
 
         // An observer reports the state of the group as its member sees it.
@@ -89,6 +92,7 @@ impl StatusSource {
             missing: member.missing,
             order_wait: member.order_wait,
             changing: member.changing,
+            provisional: member.provisional,
             joins_other: member.joins_other,
             strays: if own.strays.is_empty() { member.strays } else { own.strays },
             ..own

@@ -147,6 +147,7 @@ impl Waiting {
             disk: dir.map(|dir| examine::unused_disk(&dir)),
             certificate: credentials.map(|files| examine::certificate(&files, &name)),
             failed_links,
+            ..<_>::default()
         });
         examined.await.unwrap_or_default()
     }

@@ -28,7 +28,7 @@ pub(crate) struct Examiner {
 }
 
 impl Examiner {
-    /// Checks the disk, the certificate and the links.
+    /// Checks the disk, the certificate and the links, and reports what the agent remembers of its group.
     pub(crate) async fn examine(&self) -> v1::ExamineResponse {
         let failed = self.node.failed_links().into_iter().filter(|link| link.peer.is_some());
         let convert = |FailedLink { peer, address, reason, .. }| v1::FailedLink {
@@ -37,6 +37,12 @@ impl Examiner {
             reason,
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
+
+        let plan = self.node.plan();
+        let voters = plan.iter().flat_map(|plan| &plan.voters);
+        let last_members = voters.map(|voter| voter.name.to_string()).collect();
+        let change = self.node.brief_status().await.change;
+        let blank = change.is_none_or(|change| !change.member && !change.mute);
 
         let node = self.node.clone();
         let dir = self.data_dir.clone();
@@ -49,6 +55,8 @@ impl Examiner {
                 ..certificate(&files, node.name())
             }),
             failed_links,
+            last_members,
+            blank,
         });
         examined.await.unwrap_or_default()
     }

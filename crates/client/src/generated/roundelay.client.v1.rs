@@ -648,6 +648,10 @@ pub struct StatusResponse {
     /// As in GroupSize.
     #[prost(uint32, tag = "32")]
     pub size: u32,
+    /// Whether the agent has just started, and may still find that it belongs to another group. Its locks, jobs and
+    /// position may then be those of an empty group that it is about to give up.
+    #[prost(bool, tag = "33")]
+    pub provisional: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldsStatus {
@@ -706,6 +710,12 @@ pub struct ExamineResponse {
     /// Links that fail for another reason than that nothing answers at the address.
     #[prost(message, repeated, tag = "3")]
     pub failed_links: ::prost::alloc::vec::Vec<FailedLink>,
+    /// Members of the newest view that the agent has heard of, even if it is outside the group.
+    #[prost(string, repeated, tag = "4")]
+    pub last_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the agent remembers no view in which it is a member. Force cannot work at such an agent.
+    #[prost(bool, tag = "5")]
+    pub blank: bool,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1033,7 +1043,8 @@ pub struct ForgetDeadResponse {
     /// Names of the nodes that were removed.
     #[prost(string, repeated, tag = "1")]
     pub forgotten: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Names of the dead members that stay, because the group has no majority without them.
+    /// Names of the dead nodes that stay, because they are still members. A group with a majority removes them within
+    /// seconds.
     #[prost(string, repeated, tag = "2")]
     pub needed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
