@@ -4,6 +4,7 @@ mod admin;
 pub(crate) mod calls;
 mod deadline;
 mod doctor;
+mod doubt;
 mod forget;
 mod front;
 mod guarded;

@@ -3,6 +3,7 @@
 use super::{
     calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent},
     doctor::lost_majority,
+    doubt::{Doubt, Settled, settle},
     front::catch,
     holds::status_with_holds,
 };
@@ -53,7 +54,7 @@ pub(super) async fn members(Members { all, display, .. }: Members) -> anyhow::Re
 
 /// Shows one lock, or all of them, which it reads page by page.
 pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<ExitCode> {
-    show(&display, async |agent| {
+    show_current(&display, async |agent| {
         let mut calls = agent.calls.clone();
         let lock = name.as_ref().map(LockName::to_string);
         let mut locks = Vec::<LockLine>::new();
@@ -92,7 +93,7 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
         })
         .await;
     }
-    show(&display, async |agent| {
+    show_current(&display, async |agent| {
         let mut jobs = ask(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?.jobs;
         if let Some(name) = name {
             jobs.retain(|job| job.lock == name);
@@ -196,41 +197,78 @@ async fn follow_drain(agent: &Agent, limit: Duration, output: &Output) -> anyhow
     }
 }
 
-/// Prints a report. With `--watch`, prints it again after each change.
+/// Prints a report about the state that the agent sees.
 async fn show(
-    WatchArgs { watch, call }: &WatchArgs,
+    display: &WatchArgs,
     read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
 ) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
-        let first = read(agent).await?;
-        // The answer of a stray is about its own group. The status says so itself.
-        if !matches!(first, Answer::AgentStatus(_))
-            && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
-        {
-            output.stderr_line(format!("warning: {problem}")).await;
-        }
-        if !watch {
-            // The advice needs probes, which could use up a time limit.
-            let advises =
-                matches!(first, Answer::Members(_)) && output.is_human() && call.timeout.is_none();
-            output.report(first).await;
+    let Call { client, timeout } = &display.call;
+    with_agent(client, *timeout, async |agent, output| print(display, agent, output, read).await)
+        .await
+}
 
-            if advises && let Some(advice) = lost_majority(agent).await? {
-                output.note(escape(&advice)).await;
-            }
-            return Ok(());
-        }
+/// Prints a report about the state of the group, and fails if the agent cannot know that it is current.
+async fn show_current(
+    display: &WatchArgs,
+    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
+) -> anyhow::Result<ExitCode> {
+    let Call { client, timeout } = &display.call;
+    with_agent(client, *timeout, async |agent, output| {
+        let Settled { reconnected, status } = settle(agent, &client.target).await?;
+        let agent = reconnected.as_ref().unwrap_or(agent);
+        let Some(doubt) = Doubt::of(&status) else {
+            return print(display, agent, output, read).await;
+        };
 
-        let mut shown = None;
-        loop {
-            let report = without_times(read(agent).await?);
-            if shown.as_ref() != Some(&report) {
-                output.report(shown.insert(report).clone()).await;
+        if doubt == Doubt::NoMajority {
+            if display.watch {
+                output.stderr_line(format!("warning: {doubt}")).await;
             }
-            sleep(POLL).await;
+            // The last known state helps the operator to recover the group.
+            print(display, agent, output, read).await?;
+        } else {
+            // The agent may refuse with a more exact reason.
+            read(agent).await?;
         }
+        Err(doubt.into())
     })
     .await
+}
+
+/// Prints a report. With `--watch`, prints it again after each change.
+async fn print(
+    WatchArgs { watch, call }: &WatchArgs,
+    agent: &Agent,
+    output: &Output,
+    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
+) -> anyhow::Result<()> {
+    let first = read(agent).await?;
+    // The answer of a stray is about its own group. The status says so itself.
+    if !matches!(first, Answer::AgentStatus(_))
+        && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
+    {
+        output.stderr_line(format!("warning: {problem}")).await;
+    }
+    if !watch {
+        // The advice needs probes, which could use up a time limit.
+        let advises =
+            matches!(first, Answer::Members(_)) && output.is_human() && call.timeout.is_none();
+        output.report(first).await;
+
+        if advises && let Some(advice) = lost_majority(agent).await? {
+            output.note(escape(&advice)).await;
+        }
+        return Ok(());
+    }
+
+    let mut shown = None;
+    loop {
+        let report = without_times(read(agent).await?);
+        if shown.as_ref() != Some(&report) {
+            output.report(shown.insert(report).clone()).await;
+        }
+        sleep(POLL).await;
+    }
 }
 
 /// Removes the times, which would count as changes.

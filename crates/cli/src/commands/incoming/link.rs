@@ -2,7 +2,10 @@
 
 use crate::{
     args::client::AgentTarget,
-    commands::calls::{AGENT_RESTART_MAX, short_call, stopped},
+    commands::{
+        calls::{AGENT_RESTART_MAX, short_call, stopped},
+        doubt::{Doubt, Settled, settle},
+    },
 };
 use roundelay_client::{
     api::v1,
@@ -71,6 +74,20 @@ impl Link {
             let address = &self.agent.address;
             self.output.stderr_line(format!("connected to the agent at {address}")).await;
         }
+    }
+
+    /// Waits briefly until the agent has found its group. Fails if the agent cannot know whether the position `next`
+    /// exists, and warns if it may lack later ones.
+    pub(super) async fn expect_order(&mut self, next: u64) -> anyhow::Result<()> {
+        let Settled { reconnected, status } = settle(&self.agent, &self.target).await?;
+        if let Some(agent) = reconnected {
+            self.agent = agent;
+        }
+
+        let Some(doubt) = Doubt::of(&status) else { return Ok(()) };
+        anyhow::ensure!(doubt == Doubt::NoMajority || status.position >= next, doubt);
+        self.output.stderr_line(format!("warning: {doubt}")).await;
+        Ok(())
     }
 
     pub(super) async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {

@@ -31,7 +31,16 @@ pub(super) async fn read(
         Some(Position::Order { group, next }) => (Some(group), Some(next)),
         _ => (None, args.from.or(args.once.then_some(1))),
     };
+
     link.is_final = args.once;
+    if args.once {
+        if args.receive.name.is_some() {
+            // A named subscription waits for its group without a limit.
+            link.check(joined(link.agent.calls.clone()).await)?;
+        }
+        link.expect_order(next.unwrap_or(1)).await?;
+    }
+
     let mut reader = Reader { args, group, next, last: None, batches };
     link.with_reconnect(async |link| reader.read(link).await).await
 }

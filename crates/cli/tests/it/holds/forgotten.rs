@@ -1,7 +1,8 @@
 //! Agents that do not know the holds of their group.
 
 use super::{start_again, start_held};
-use crate::harness::{Group, is_alive};
+use crate::harness::{Group, is_alive, secs};
+use std::{thread, time::Instant};
 
 /// The new group must wait for the commands of the former one, also at members that join it later.
 #[test]
@@ -21,16 +22,38 @@ fn new_group_waits_for_running_commands() {
 }
 
 #[test]
-fn agent_outside_of_its_group_lists_no_locks() {
+fn agent_outside_of_its_group_lists_nothing() {
     let mut group = Group::joined(3, "");
     let _holder = start_held(&group, 0, "backup", "--ttl 1h");
     group.kill(&[0, 1, 2]);
 
     start_again(&mut group, 1);
     group[1].wait_for("ready");
-    group.run(1, "locks backup").reports(1, "does not know who holds locks");
+    let [locks, jobs, deliveries] =
+        ["locks backup", "jobs", "deliveries --once"].map(|line| group.spawn(1, line));
+    locks.pipe("").reports(1, "does not know who holds locks");
+    jobs.pipe("").reports(1, "does not know the jobs");
+    deliveries.pipe("").reports(1, "not in a group yet");
 
     start_again(&mut group, 0);
     start_again(&mut group, 2);
     group.wait_output(1, "locks backup", "held by web1");
+}
+
+/// An agent without data and without `--join` leaves its previous group three seconds to find it.
+#[test]
+fn lone_agent_lists_nothing_while_its_group_may_find_it() {
+    let mut group = Group::new(1);
+    let started = Instant::now();
+    group.start(0, "").wait_for("view");
+
+    thread::scope(|scope| {
+        for line in ["locks", "jobs", "deliveries --once"] {
+            let command = group.spawn(0, line);
+            scope.spawn(move || {
+                command.pipe("").ok();
+                assert!(started.elapsed() >= secs(3), "`{line}` has answered too early");
+            });
+        }
+    });
 }

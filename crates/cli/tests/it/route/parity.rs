@@ -74,6 +74,9 @@ fn results_are_the_same_without_a_majority() {
 
     on_both(&group, "status", 0, "unreachable: web2");
     on_both(&group, "members", 0, "web3");
+    on_both(&group, "locks", 1, "taken: held by web1");
+    on_both(&group, "jobs", 1, "may be out of date");
+    on_both(&group, "deliveries --once", 0, "may be out of date");
     on_both(&group, "doctor", 1, "roundelay force --dead web2,web3");
     for index in [MEMBER, OBSERVER] {
         let ready = web::get(group.ports[index], "/readyz");
