@@ -28,7 +28,7 @@ use tonic::Status;
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A client gets a status of the member that is at most this old, unless the member is slow.
-const STATUS_AGE_MAX: Duration = Duration::from_millis(250);
+pub(crate) const STATUS_AGE_MAX: Duration = Duration::from_millis(250);
 /// How long a client waits for a newer status.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -85,8 +85,8 @@ impl Upstream {
 
     /// The current member with a recent status. An idle observer rarely asks for one.
     pub(crate) async fn refreshed(&self) -> Option<UpstreamMember> {
-        let age = self.current.borrow().as_ref()?.checked.elapsed();
-        if age > STATUS_AGE_MAX {
+        let is_stale = self.current.borrow().as_ref()?.is_stale();
+        if is_stale {
             self.check().await;
         }
         self.current()
@@ -100,6 +100,17 @@ impl Upstream {
             self.check_wanted.notify_one();
             drop(timeout(CHECK_TIMEOUT, changes.changed()).await);
         }
+    }
+
+    /// Waits until this member has reported a newer status, or until the observer has given it up.
+    pub(crate) async fn recheck(&self, member: &UpstreamMember) {
+        let is_unchanged = |now: &Option<UpstreamMember>| {
+            now.as_ref()
+                .is_some_and(|now| member.is_same(Some(now)) && now.checked == member.checked)
+        };
+
+        self.check_wanted.notify_one();
+        let _ = self.current.subscribe().wait_for(|now| !is_unchanged(now)).await;
     }
 
     /// Waits until the observer is connected to a member, and returns that.
@@ -136,6 +147,11 @@ impl Upstream {
 }
 
 impl UpstreamMember {
+    /// Whether the status is too old to show that the member still works.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.checked.elapsed() > STATUS_AGE_MAX
+    }
+
     fn is_same(&self, other: Option<&Self>) -> bool {
         other.is_some_and(|other| other.opened == self.opened)
     }

@@ -1,10 +1,11 @@
 //! Sends the ordered messages of one call along the route, in their order and at most once.
 //!
-//! A message takes another way only after a refusal, and only when all earlier messages have their positions.
+//! A message takes another way only after a refusal, and only when all earlier messages have their positions. So after
+//! a pause, an observer first checks that its member still answers.
 
 use super::{Messages, send_error};
 use crate::group::{
-    observer::{ANSWER_TIMEOUT, UpstreamMember, relay_error},
+    observer::{ANSWER_TIMEOUT, STATUS_AGE_MAX, UpstreamMember, relay_error},
     route::{Hop, RETRY_DELAY, is_temporary},
 };
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::{
     sync::mpsc,
@@ -51,6 +52,8 @@ pub(super) struct Pipe<S> {
     has_begun: bool,
     /// The messages that neither the node nor a member has accepted.
     unsent: VecDeque<Bytes>,
+    /// When a member has last answered a whole batch.
+    answered: Option<Instant>,
     /// The result of the call, once no message follows the unsent ones.
     end: Option<Result<(), Status>>,
 }
@@ -58,13 +61,22 @@ pub(super) struct Pipe<S> {
 impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
     pub(super) fn new(messages: Arc<Messages>, batches: S) -> Self {
         let sender = messages.node.name().clone();
-        Self { messages, batches, sender, has_begun: false, unsent: VecDeque::new(), end: None }
+        Self {
+            messages,
+            batches,
+            sender,
+            has_begun: false,
+            unsent: VecDeque::new(),
+            answered: None,
+            end: None,
+        }
     }
 
     /// Sends all messages. An error applies to those without a position.
     pub(super) async fn run(mut self, positions: &Positions) -> Result<(), Status> {
         while self.fill().await {
-            let Hop::Member(member) = self.messages.hop_with_majority().await? else {
+            let has_paused = self.answered.is_none_or(|at| at.elapsed() > STATUS_AGE_MAX);
+            let Hop::Member(member) = self.messages.hop_with_majority(has_paused).await? else {
                 self.send_own(positions).await?;
                 continue;
             };
@@ -202,6 +214,8 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             }
         }
 
+        self.answered = Some(Instant::now());
+
         // A call that is dropped before its end is reset, and a member allows only few resets.
         drop(timeout(END_TIMEOUT, answers.message()).await);
         Ok(())
@@ -270,12 +284,16 @@ impl Messages {
     }
 
     /// Waits for the own node, or for a member with a majority. A message would be stuck at any other member.
-    async fn hop_with_majority(&self) -> Result<Hop, Status> {
+    async fn hop_with_majority(&self, has_paused: bool) -> Result<Hop, Status> {
         let hop = async {
             loop {
                 match self.group.route.next_hop().await {
                     Hop::Member(member) if !member.status.quorum => {
                         self.pause_after(&member, MAJORITY_POLL).await;
+                    }
+                    // A member that hangs or has lost power keeps its connection open.
+                    Hop::Member(member) if has_paused && member.is_stale() => {
+                        self.group.route.upstream().recheck(&member).await;
                     }
                     hop => return hop,
                 }

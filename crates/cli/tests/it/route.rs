@@ -1,6 +1,7 @@
 //! Clients notice neither the role of their agent nor a change of it.
 
 mod changes;
+mod failures;
 mod parity;
 
 use crate::harness::{Group, retry, wait_until};
