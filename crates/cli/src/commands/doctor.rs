@@ -63,12 +63,13 @@ pub(super) async fn lost_majority(agent: &Agent) -> anyhow::Result<Option<String
     }
 
     let nodes = calls::members(agent).await?.members;
-    let failed = examine(agent).await?.failed_links;
+    let examined = examine(agent).await?;
     let others = nodes.iter().filter(|node| node.member && node.name != status.node);
     let probes = join_all(others.map(|member| probe(member, &status.node))).await;
 
     let answers: Vec<&Probe> = probes.iter().flatten().collect();
-    let evidence = Evidence { status: &status, nodes: &nodes, failed: &failed, answers: &answers };
+    let evidence =
+        Evidence { status: &status, nodes: &nodes, examined: &examined, answers: &answers };
     Ok(evidence.verdict().err())
 }
 
@@ -77,7 +78,7 @@ async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>
     let status = calls::status(agent).await?;
     let list = calls::members(agent).await?;
     let examined = examine(agent).await?;
-    let failed = examined.failed_links;
+    let failed = &examined.failed_links;
 
     let (probed, unprobed) = choose(&list.members, &status.node);
     let probes = probed.into_iter().map(async |it| (probe(it, &status.node).await, it));
@@ -86,12 +87,12 @@ async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>
 
     let shown = AgentStatus::from(status.clone());
     let evidence =
-        Evidence { status: &shown, nodes: &list.members, failed: &failed, answers: &answers };
+        Evidence { status: &shown, nodes: &list.members, examined: &examined, answers: &answers };
     let mut findings = vec![finding(Check::Group, &status.node, evidence.verdict())];
-    findings.extend(other_groups(&shown, &failed));
+    findings.extend(other_groups(&shown, failed));
 
     let mut nodes: Vec<Finding> =
-        probes.iter().map(|(probe, it)| reachability(it, probe, &shown, &failed)).collect();
+        probes.iter().map(|(probe, it)| reachability(it, probe, &shown, failed)).collect();
     nodes.extend(unprobed.into_iter().map(outsider));
     nodes.extend(list.members.iter().filter_map(dead_observer));
     findings.extend(if is_brief { condense(nodes) } else { nodes });
@@ -224,6 +225,10 @@ fn reachability(
             "responds at {address}, but cannot reach {from}; make sure that it can connect to the --listen or \
              --advertise address of {from}"
         )),
+        // The first finding says why there is no group.
+        (Ok(_), _) if status.view.is_none() => {
+            Ok(format!("reachable at {address}, and not a member either"))
+        }
         (Ok(_), _) if !member.member => {
             Err(format!("responds at {address}, but is not in the group"))
         }

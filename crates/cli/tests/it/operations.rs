@@ -23,6 +23,7 @@ mod outcomes;
 mod python;
 mod quick_start;
 mod ready;
+mod recovery;
 mod release;
 mod reports;
 mod rotation;

@@ -18,6 +18,7 @@ pub(super) struct Probe {
     pub(super) reaches_agent: bool,
     /// Whether it has a view of its own.
     pub(super) in_group: bool,
+    pub(super) observes: bool,
     pub(super) has_quorum: bool,
     pub(super) drains: bool,
     /// The minimum difference between its clock and the local one.
@@ -47,6 +48,7 @@ pub(super) async fn probe(member: &v1::Member, from: &str) -> Result<Probe, Stri
         version: answer.version,
         reaches_agent: answer.connected.iter().any(|peer| peer == from),
         in_group: answer.view > 0 && !answer.observes,
+        observes: answer.observes,
         has_quorum: answer.quorum,
         drains: answer.drains,
         skew: skew(answer.time, clock, took),

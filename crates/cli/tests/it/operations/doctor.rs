@@ -106,7 +106,8 @@ fn stalled_group_is_reported() {
     assert_eq!(group[1].wait_for("waiting")["for"][0], "web3");
     group.wait_output(0, "status", "wait until the group has removed them");
     group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web3");
-    group.run(1, "doctor").prints(1, "ok     web1: reachable");
+    let report = group.run(1, "doctor").prints(1, "ok     web1: reachable");
+    report.prints(1, "force --dead web3 (run it on web2)");
     group.ok(0, "force --dead web3");
     group.ok(1, "lock nightly -- true");
     group.stop();
