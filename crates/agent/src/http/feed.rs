@@ -12,10 +12,12 @@ use crate::{
     status::StatusSource,
 };
 use futures_util::{FutureExt, Stream, stream};
-use roundelay::{Event, Events, Node, Rumors, holds::Listed};
+use roundelay::{
+    Event, Events, Node, NodeId, PeerState, Rumors, core::node::Status, holds::Listed,
+};
 use roundelay_client::api::v1::delivery::Kind;
 use roundelay_program::files::Peer;
-use std::{ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::{Instant, sleep},
@@ -74,6 +76,8 @@ struct Feed {
     /// The next message to read.
     next: Cursor,
     shown: Option<State>,
+    /// The peers whose links the agent needed at the last poll.
+    needed: BTreeSet<NodeId>,
     pause: Duration,
 }
 
@@ -82,7 +86,15 @@ pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
     let events = source.node.events();
     let rumors = source.node.subscribe_all();
     let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
-    let feed = Feed { source, events, rumors, next, shown: None, pause: Duration::ZERO };
+    let feed = Feed {
+        source,
+        events,
+        rumors,
+        next,
+        shown: None,
+        needed: BTreeSet::new(),
+        pause: Duration::ZERO,
+    };
 
     stream::unfold(feed, |mut feed| async {
         loop {
@@ -104,11 +116,17 @@ impl Feed {
         let mut new = Update { node: self.source.node.name().to_string(), ..Update::default() };
         self.read_order(&mut new).await;
         self.read_rumors(&mut new).await;
-        while let Some(Some(event)) = self.events.next().now_or_never() {
-            new.happened.extend(happened(event));
-        }
 
-        let state = self.state().await;
+        let status = self.source.node.status().await;
+        let needed = self.source.status.roster.needed_links(&status);
+        // The group may have replaced a dead member since the last poll.
+        self.needed.extend(&needed);
+        while let Some(Some(event)) = self.events.next().now_or_never() {
+            new.happened.extend(happened(event, &self.needed));
+        }
+        self.needed = needed;
+
+        let state = self.state(status).await;
         if self.shown.as_ref() != Some(&state) {
             self.shown = Some(state.clone());
             new.state = Some(state);
@@ -177,11 +195,11 @@ impl Feed {
         }));
     }
 
-    async fn state(&self) -> State {
+    async fn state(&self, mut status: Status) -> State {
         let node = &self.source.node;
         let view = node.view();
-        let status = node.status().await;
         let roles = Roles::of(&self.source.status, &status);
+        status.peers.retain(|(id, state)| *state == PeerState::Up || self.needed.contains(id));
 
         let mut state = State::new(status, view.as_ref(), |id| node.name_of(*id));
         state.note_roles(roles);
@@ -199,8 +217,14 @@ impl Feed {
     }
 }
 
-fn happened(event: Event) -> Option<Happened> {
+/// Converts an event for the page. The loss of a link is news only if the agent needs that link.
+fn happened(event: Event, needed: &BTreeSet<NodeId>) -> Option<Happened> {
     Some(match event {
+        Event::Peer { peer, state: PeerState::Down | PeerState::Suspect, .. }
+            if !needed.contains(&peer) =>
+        {
+            return None;
+        }
         Event::Peer { name, state, .. } => Happened::Peer { name, state: state.into() },
         Event::Quorum { regained } => Happened::Quorum { regained },
         Event::Lock(event) => return Happened::to_lock(&event),

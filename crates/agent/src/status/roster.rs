@@ -113,6 +113,23 @@ impl Roster {
         missing
     }
 
+    /// Returns the nodes that this agent must be connected to. Gossip may close all other links at any time.
+    pub(crate) fn needed_links(&self, status: &Status) -> BTreeSet<NodeId> {
+        let mut needed = self.missing(status);
+        match self.voters() {
+            Some(voters) if voters.is_own => needed.extend(voters.ids),
+            Some(_) => {}
+            None => {
+                let failed = self.node.failed_links().into_iter().filter_map(|link| link.peer);
+                needed.extend(failed.map(|name| NodeId::from_name(&name)));
+                needed.extend(&self.listed);
+                needed.extend(status.founding.iter().flat_map(|bootstrap| &bootstrap.absent));
+                needed.extend(status.change.iter().flat_map(|change| &change.unheard));
+            }
+        }
+        needed
+    }
+
     /// All nodes that this agent knows, except those that have been gone for long.
     pub(crate) async fn list(&self) -> v1::MembersResponse {
         let records = self.records().await;
@@ -179,6 +196,17 @@ impl Roster {
         let awaited = census.voters.map_or(&self.listed, |voters| &voters.ids);
         let mut states: BTreeMap<_, _> = awaited.iter().map(|id| (*id, State::Down)).collect();
         states.extend(status.peers.iter().map(|(id, state)| (*id, to_api(*state))));
+
+        // A closed link says nothing about a node that gossip counts as alive, unless the agent waits for that node.
+        if census.voters.is_none() {
+            let needed = self.needed_links(status);
+            let is_alive =
+                |id| census.records.get(id).is_some_and(|it| it.state == MemberState::Alive);
+            let closed = status.peers.iter().filter(|(_, state)| *state == PeerState::Down);
+            for (id, _) in closed.filter(|(id, _)| is_alive(id) && !needed.contains(id)) {
+                states.remove(id);
+            }
+        }
 
         // Only members have links to each other, so all other states come from gossip. Those are stale while the agent
         // has no link at all.

@@ -68,7 +68,7 @@ export class Group {
   }
 
   #member(name) {
-    if (!this.members.has(name)) this.members.set(name, { name, state: null, unseen: null, hasReported: false });
+    if (!this.members.has(name)) this.members.set(name, { name, state: null, unseen: null, hasReported: false, hasObserved: false });
     return this.members.get(name);
   }
 
@@ -82,7 +82,8 @@ export class Group {
       if (advance < 0) this.grants = [];
       [this.view, this.ring] = [state.view, state.members];
     }
-    for (const name of state.members) this.#member(name);
+    for (const name of state.members) this.#member(name).hasObserved = false;
+    for (const name of state.observers ?? []) this.#member(name).hasObserved = true;
     for (const [name] of state.peers) this.#member(name);
     const held = (state, lock) => state?.locks.find((one) => one.lock === lock)?.fence ?? null;
     for (const { lock, fence } of before?.locks ?? []) {
@@ -201,8 +202,10 @@ export class Group {
 
   /** All names: the ring first, then the other nodes. */
   names() {
-    const outside = [...this.members.keys()].filter((name) => !this.ring.includes(name));
     const missing = this.members.get(this.self)?.state?.missing ?? [];
+    // The page knows nothing about an observer once gossip has closed its links to the members.
+    const isUnknown = (name) => this.members.get(name).hasObserved && !this.#observes(name) && !missing.includes(name);
+    const outside = [...this.members.keys()].filter((name) => !this.ring.includes(name) && !isUnknown(name));
     const isCrowded = this.view !== null && outside.length > OUTSIDE_MAX;
     const shown = isCrowded ? outside.filter((name) => name === this.self || missing.includes(name)) : outside;
     return [...this.ring, ...shown.sort()];

@@ -1,7 +1,10 @@
 //! The dashboard agrees with `status`, `doctor` and `locks`.
 
-use crate::harness::{Group, assert_contains, wait_until, web::Browser};
-use serde_json::json;
+use crate::harness::{
+    Group, assert_contains, wait_until,
+    web::{self, Browser},
+};
+use serde_json::{Value, json};
 
 #[test]
 fn dead_member_is_shown() {
@@ -88,4 +91,29 @@ fn hold_of_an_observer_is_shown_once() {
     holder.release();
     browser
         .wait("return window.group.grants[0].until !== null && !window.group.locks()[0]?.holder");
+}
+
+/// To a member, the end of an observer looks like a link that gossip has closed.
+#[test]
+fn feed_reports_only_needed_links() {
+    let mut group = Group::joined(3, "");
+    group.observe(3);
+    let mut feed = web::get(group.ports[0], "/api/feed");
+    while feed.next_event()["state"]["observers"] != json!(["web4"]) {}
+
+    let mut lost = Vec::new();
+    let mut read_until = |is_done: &dyn Fn(&Value) -> bool| loop {
+        let update = feed.next_event();
+        let events = update["happened"].as_array().into_iter().flatten();
+        lost.extend(events.filter(|it| it["state"] == "down").map(|it| it["name"].clone()));
+        if update["state"].is_object() && is_done(&update["state"]) {
+            return;
+        }
+    };
+
+    group.kill(&[3]);
+    read_until(&|state| state["observers"].is_null());
+    group.kill(&[2]);
+    read_until(&|state| state["members"] == json!(["web1", "web2"]));
+    assert_eq!(lost, ["web3"]);
 }

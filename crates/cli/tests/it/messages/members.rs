@@ -32,3 +32,20 @@ fn silent_observers_are_not_up() {
     (1..3).for_each(|index| group[index].signal("CONT"));
     wait_until("their return", || up() == 3);
 }
+
+/// Gossip closes many links at the start of a fleet. This one keeps waiting for its last machine.
+#[test]
+fn starting_fleet_shows_no_running_agent_as_down() {
+    const RUNNING: usize = 12;
+    let mut group = Group::new(RUNNING + 1);
+    group.list(RUNNING + 1);
+    (0..RUNNING).for_each(|index| _ = group.start_listed(index, ""));
+    (0..RUNNING).for_each(|index| _ = group[index].wait_for("ready"));
+    group[0].wait_stderr("waiting for 1 of 13 machines");
+
+    // The first seven need links to each other.
+    for index in 7..RUNNING {
+        let list = group.ok(index, "members");
+        assert!(!list.contains("is down"), "{list}");
+    }
+}
