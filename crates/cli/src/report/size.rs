@@ -19,6 +19,9 @@ pub(crate) struct SizeLine {
     /// The number of members after all promotions and retirements. `GroupSize::wanted` can be larger, because it also
     /// counts observers that need other flags.
     expected: usize,
+    /// The number of members that cannot retire.
+    #[serde(skip)]
+    fixed: usize,
 }
 
 impl SizeLine {
@@ -33,12 +36,14 @@ impl SizeLine {
         let fixed = nodes.iter().filter(|node| node.member && !node.can_retire).count();
         let promotable = nodes.iter().filter(is_promotable).count();
 
-        let expected = size.unwrap_or(MEMBERS_MAX).min(members + promotable).max(fixed);
-        Self { size, members, promotable, expected }
+        // A group keeps one place for a member that can observe, as in `Plan::places`.
+        let places = size.map_or(MEMBERS_MAX, |size| size.max(fixed + 1).min(MEMBERS_MAX));
+        let expected = places.min(members + promotable);
+        Self { size, members, promotable, expected, fixed }
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { members, expected, .. } = *self;
+        let Self { members, expected, fixed, .. } = *self;
         let Some(size) = self.size else {
             return format!(
                 "the group has {} and no size: every agent becomes a member, up to {MEMBERS_MAX}. `roundelay resize N` \
@@ -61,9 +66,11 @@ impl SizeLine {
                 counted(expected, "agent")
             ));
         } else if expected > size {
+            let one_more =
+                if expected > fixed { ". One more member serves the observers" } else { "" };
             lines.push(format!(
-                "{expected} members stay, because they cannot observe: they run without a key on a network, or are \
-                 not agents"
+                "{fixed} members stay, because they cannot observe: they run without a key on a network, or are \
+                 not agents{one_more}"
             ));
         }
 
@@ -106,9 +113,12 @@ mod tests {
             (3, [7, 0, 0], "4 members will observe"),
             (
                 3,
-                [1, 4, 0],
+                [2, 4, 0],
                 "1 member will observe from now on; running commands go on\n4 members stay",
             ),
+            (3, [1, 4, 0], "and has 5\n4 members stay"),
+            (3, [0, 3, 2], "1 observer will be promoted\n3 members stay"),
+            (3, [1, 3, 0], "One more member serves the observers"),
             (4, [4, 0, 0], "no more failures than 3"),
             (0, [2, 0, 0], "2 members and no size"),
         ] {
