@@ -1,12 +1,14 @@
 //! Records real nodes and replays them: the behavior of a node depends only on its inputs.
 
-use crate::harness::{Dir, Ended, end_all, json_lines, ms, wait_until};
+use crate::harness::{Dir, Ended, SOON, end_all, json_lines, ms, wait_until};
+use roundelay::{Group, Node};
 use roundelay_core::{
     protocol::Input,
     recording::{self, Entry},
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, io::Read, thread};
+use tokio::time::{sleep, timeout};
 
 const THREE: [&str; 3] = ["p1", "p2", "p3"];
 const FIVE: &str = "runs/n1.rec runs/n2.rec runs/n3.rec runs/n4.rec runs/n5.rec";
@@ -177,6 +179,56 @@ fn recording_of_killed_process_replays() {
         dir.write("torn.rec", &bytes[..bytes.len() - cut]);
         let (nodes, _) = replays(&dir, "torn.rec");
         assert!(nodes[0]["inputs"].as_u64() > Some(100), "{nodes:?}");
+    }
+}
+
+/// The agent has no `--record`, so this test runs nodes that take their roles as agents do.
+#[tokio::test]
+async fn changes_of_role_replay() {
+    let dir = Dir::new();
+    let mut nodes: Vec<Node> = Vec::new();
+    for name in ["p1", "p2", "p3", "p4"] {
+        let contact = nodes.first().map(|first| first.listen_addr().to_string());
+        let group = contact.map_or_else(Group::create, |contact| Group::join([contact]));
+        let builder = Node::builder(name).listen("127.0.0.1:0").group(group.automatic(true));
+        nodes.push(builder.record(dir.join(&format!("{name}.rec"))).start().await.unwrap());
+    }
+
+    // A node retires, and is promoted again.
+    let run = async {
+        use_group(&nodes, 4).await;
+        for size in [3, 4] {
+            nodes[0].resize(size).await.unwrap();
+            use_group(&nodes, size).await;
+        }
+        for node in &nodes {
+            node.leave().await;
+        }
+    };
+    timeout(SOON, run).await.unwrap();
+
+    let (_, history) = replays(&dir, "p1.rec p2.rec p3.rec p4.rec");
+    assert_eq!([&history["nodes"], &history["unmatched"]], [4, 0]);
+    let checked = history["checked"].as_array().unwrap();
+    for invariant in ["exclusion", "fences", "one_order"] {
+        assert!(checked.contains(&invariant.into()), "{history}");
+    }
+}
+
+/// Waits until this many nodes are members and the others observe. Each member then takes a lock and sends a message.
+async fn use_group(nodes: &[Node], size: usize) {
+    let is_member =
+        |node: &&Node| !node.observes() && node.view().is_some_and(|it| it.len() == size);
+    let is_observer = |node: &Node| node.observes() && node.view().is_none();
+    while !nodes.iter().all(|node| is_member(&node) || is_observer(node))
+        || nodes.iter().filter(is_member).count() != size
+    {
+        sleep(ms(20)).await;
+    }
+
+    for node in nodes.iter().filter(is_member) {
+        drop(node.lock("a").await.unwrap());
+        node.multicast().send("hello").await.unwrap();
     }
 }
 

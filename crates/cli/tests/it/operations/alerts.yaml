@@ -35,3 +35,42 @@ tests:
       - {series: 'roundelay_view_number{instance="web1"}', values: 3x4 stale 4x4}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[10m])', eval_time: 10m, exp_samples: []}
+
+  - name: observers without a majority raise one alert together
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x20}
+      - {series: 'roundelay_view_number{instance="web8"}', values: 3x20}
+      - {series: 'roundelay_view_number{instance="web9"}', values: 3x20}
+      - {series: 'roundelay_observer{instance="web1"}', values: 0x20}
+      - {series: 'roundelay_observer{instance="web8"}', values: 1x20}
+      - {series: 'roundelay_observer{instance="web9"}', values: 1x20}
+      - {series: 'roundelay_quorum{instance="web1"}', values: 1x20}
+      - {series: 'roundelay_quorum{instance="web8"}', values: 1 0 1x2 0x4 1x10}
+      - {series: 'roundelay_quorum{instance="web9"}', values: 1x4 0x4 1x10}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[10m])', eval_time: 4m, exp_samples: []}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="RoundelayObserversCutOff"}', value: 1}]}
+      - {expr: *firing, eval_time: 11m, exp_samples: []}
+
+  - name: a member without a majority is no observer
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x10}
+      - {series: 'roundelay_observer{instance="web1"}', values: 0x10}
+      - {series: 'roundelay_quorum{instance="web1"}', values: 0x10}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="RoundelayNoMajority"}', value: 1}]}
+
+  - name: a place is filled soon, and another one stays free
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x30}
+      - {series: 'roundelay_members_wanted{instance="web1"}', values: 7x30}
+      - {series: 'roundelay_members_wanted{instance="web2"}', values: 7x30}
+      - {series: 'roundelay_members{instance="web1"}', values: &members 7 6x2 7x5 6x9 7x10}
+      - {series: 'roundelay_members{instance="web2"}', values: *members}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 14m, exp_samples: []}
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="RoundelayTooFewMembers"}', value: 1}]}
+      - {expr: *firing, eval_time: 21m, exp_samples: []}

@@ -138,7 +138,7 @@ fn prometheus_queries_are_valid() {
 }
 
 #[test]
-fn alert_fires_when_all_agents_are_down() {
+fn alerts_fire_when_they_should() {
     if !is_available("promtool, a part of Prometheus,", "promtool --version") {
         return;
     }
