@@ -356,7 +356,7 @@ impl Acquirer {
     }
 
     /// The lease of the group. A node without a view holds no lock, or has just lost it.
-    fn lease(&self) -> Duration {
+    pub(super) fn lease(&self) -> Duration {
         self.node.view().map_or(Duration::ZERO, |view| view.lease)
     }
 

@@ -53,6 +53,8 @@ struct Held {
     /// The guard, if this member has granted the lock and it is not a hold.
     guard: Weak<Guard>,
     is_broken: bool,
+    /// Whether the client is on an observer.
+    is_relayed: bool,
     since: Instant,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
@@ -108,6 +110,7 @@ impl Grants {
             group_fence: fence,
             guard: Weak::new(),
             is_broken: false,
+            is_relayed: call.request.relayed,
             since,
             stop_time: call.stop_time(),
             orders,
@@ -168,6 +171,12 @@ impl Grants {
 
     pub(super) fn has_awaited_hold(&self) -> bool {
         self.awaits_holds.get().is_some()
+    }
+
+    /// Whether a client of an observer has an ordinary lock here.
+    pub(super) fn has_relayed(&self) -> bool {
+        let all = self.all.borrow();
+        all.ordinary.iter().filter_map(|ticket| all.get(*ticket)).any(|held| held.is_relayed)
     }
 }
 

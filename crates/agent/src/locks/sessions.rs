@@ -73,7 +73,15 @@ impl LockSessions {
 
         drop(timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await);
         // A client whose hold has failed was told to stop later, so it needs more time.
-        let delay = if self.grants.has_awaited_hold() { HAND_OVER_TIME } else { Duration::ZERO };
+        let mut delay =
+            if self.grants.has_awaited_hold() { HAND_OVER_TIME } else { Duration::ZERO };
+
+        // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
+        // leaving would cost the majority if several members did so.
+        if self.grants.has_relayed() {
+            delay += self.acquirer.lease();
+            extend_stop_timeout(delay);
+        }
         timeout(delay, self.grants.ordinary_released()).await.is_ok()
     }
 

@@ -1,4 +1,4 @@
-//! The member of an observer fails while a client of the observer sends ordered messages.
+//! An observer or its member fails while a client of the observer uses both.
 
 use super::wait_through;
 use crate::harness::{Group, PROGRAM, Process, ms};
@@ -29,6 +29,19 @@ fn idle_pipe_survives_its_member() {
     }
 
     assert_eq!(pipe.pipe("last").ok(), "4\n");
+}
+
+#[test]
+fn member_leaves_in_order_after_the_lock_of_a_dead_observer() {
+    const OBSERVER: usize = 3;
+    let mut group = Group::joined(3, "");
+    group.observe(OBSERVER);
+    let member = member_of(&group, OBSERVER);
+    group.ok(0, "holds off");
+
+    let _holder = group.hold(OBSERVER, "nightly");
+    group.kill(&[OBSERVER]);
+    group.remove(member).stop();
 }
 
 #[test]
