@@ -400,9 +400,12 @@ impl Membership {
 
     /// Forwards records like a rumor of this level.
     fn spread(&mut self, level: u8, news: &[Member], neighbors: &NeighborTable, cx: &mut Cx<'_>) {
+        // The receiver takes `LEVELS` for a repair and compares its table, which only a small network can afford.
+        // `LEVELS - 1` also ends the forwarding.
+        let level_max = if self.members.live().len() > LARGE { LEVELS - 1 } else { LEVELS };
+
         for Delegates { level, to } in &*self.delegates(level, neighbors) {
-            // The last level marks a repair. Nobody forwards the one before it either.
-            let level = (*level).min(LEVELS - 1);
+            let level = (*level).min(level_max);
 
             for part in news.chunks(RECORDS_MAX) {
                 send_shared(to, Message::Members { level, members: part.to_vec() }, cx);

@@ -14,8 +14,10 @@ pub(super) const LARGE: usize = 32;
 const ARRIVALS: usize = 8;
 const WINDOW: Duration = Duration::from_secs(2);
 const RUSH: Duration = Duration::from_secs(4);
-/// A timer that is this late shows that the processor is overloaded, which counts as a rush, too.
+/// Two timers within [`LATE_WINDOW`] that are this late show that the processor is overloaded, which counts as a
+/// rush, too. A single one happens on any machine.
 const LATE: Duration = Duration::from_millis(50);
+const LATE_WINDOW: Duration = Duration::from_secs(5);
 /// The time between two comparisons of the member table that a node begins during a rush.
 const RUSH_COMPARISON: Duration = Duration::from_millis(700);
 
@@ -33,6 +35,8 @@ pub(super) struct Load {
     /// The number of new members since `window_began`.
     arrivals: usize,
     window_began: Time,
+    /// Until when another late timer begins a rush.
+    late_until: Time,
     rush_until: Time,
     patient_until: Time,
     /// When the next comparison may begin during a rush.
@@ -70,10 +74,15 @@ impl Load {
 
     /// A timer has fired with this delay, in a network of this size.
     pub(super) fn on_timer(&mut self, delay: Duration, size: usize, now: Time) {
-        if size > LARGE && delay >= LATE {
+        if size <= LARGE || delay < LATE {
+            return;
+        }
+
+        if now < self.late_until {
             self.quiet_from = now + AFTERMATH;
             self.begin_rush(now);
         }
+        self.late_until = now + LATE_WINDOW;
     }
 
     /// A member of a network of this size has refuted its death, or this node is about to change most of its links.
@@ -149,14 +158,19 @@ mod tests {
     }
 
     #[test]
-    fn late_timer_in_a_large_network_is_a_rush() {
-        for (size, delay, is_rush) in
-            [(LARGE + 1, LATE, true), (LARGE, LATE, false), (LARGE + 1, LATE / 2, false)]
-        {
+    fn only_repeated_late_timers_in_a_large_network_are_a_rush() {
+        for (size, delay, gap, is_rush) in [
+            (LARGE + 1, LATE, LATE_WINDOW / 2, true),
+            (LARGE + 1, LATE, LATE_WINDOW, false),
+            (LARGE + 1, LATE / 2, LATE_WINDOW / 2, false),
+            (LARGE, LATE, LATE_WINDOW / 2, false),
+        ] {
             let mut load = Load::default();
             load.on_timer(delay, size, Time::ZERO);
+            assert!(!load.is_rush(Time::ZERO));
 
-            assert_eq!(load.is_rush(Time::ZERO), is_rush);
+            load.on_timer(delay, size, Time::ZERO + gap);
+            assert_eq!(load.is_rush(Time::ZERO + gap), is_rush);
         }
     }
 
