@@ -246,8 +246,8 @@ impl Stack {
         has_room || self.observes()
     }
 
-    /// Returns whether ordered messages are arriving slowly at some member, or at the successor of the last one. The
-    /// view cannot change until they have arrived (V10, R8), so a node that is leaving has to stay.
+    /// Returns whether a node that is leaving has to stay, because ordered messages are arriving slowly at some member
+    /// (V10), or observers have yet to take over the group (R8).
     pub fn has_slow_transfers(&self) -> bool {
         self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
             || self.is_handing_over()

@@ -225,6 +225,8 @@ impl Node {
     }
 
     /// Returns whether ordered messages are arriving slowly at some member. Nodes can join and leave only afterwards.
+    ///
+    /// This is also true while the last members of a [fleet](crate::roles) wait for observers to take over.
     pub async fn has_slow_transfers(&self) -> bool {
         self.inspect(stack::Stack::has_slow_transfers).await
     }

@@ -132,8 +132,8 @@ impl Stack {
     }
 
     fn continue_handover(&mut self, cx: &Cx<'_>) {
-        let is_needed = |group: &Group| group.change.machine.is_needed_for_quorum();
-        let is_last = self.leaving && self.group.as_ref().is_some_and(is_needed);
+        let change = self.group.as_ref().map(|group| &group.change.machine);
+        let is_needed = self.leaving && change.is_some_and(ViewChange::is_needed_for_quorum);
         // Gossip may also list the members of another group, which have no link to this one.
         let has_peer = self.group.iter().flat_map(Group::peers_up).next().is_some();
         let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
@@ -141,7 +141,7 @@ impl Stack {
         let roles = &role.roles.machine;
         let has_volunteer = has_peer && roles.has_volunteer(&gossip.machine);
         let is_candidate = |peer: &NodeId| roles.is_candidate(*peer, &gossip.machine);
-        let waits = is_last && (has_volunteer || role.hidden.iter().any(is_candidate));
+        let waits = is_needed && (has_volunteer || role.hidden.iter().any(is_candidate));
 
         role.handover_beats = if waits { role.handover_beats.saturating_add(1) } else { 0 };
         if self.is_handing_over() {

@@ -113,6 +113,7 @@ impl Group {
     ///
     /// This is for a node that [creates](Self::create) a group because it may have forgotten its previous one. It can give
     /// up the new group after [`Event::MissedBy`](crate::Event::MissedBy), as long as no other node has joined.
+    /// A joiner that is not answered within 5 seconds calls again.
     pub fn delay_joins(mut self, delay: Duration) -> Self {
         self.options.join_delay = delay;
         self

@@ -228,10 +228,10 @@ fn members_that_leave_together_wait_for_slow_observers() {
     let members = fleet.voters();
 
     for i in &members {
-        fleet.cut.insert((observer, *i));
+        fleet.cut.insert((*i, observer));
         fleet.command(*i, Command::Leave);
     }
-    fleet.run(6000 * MS);
+    fleet.run(2500 * MS);
     let [last] = fleet.voters()[..] else { panic!("members: {:?}", fleet.voters()) };
     assert!(fleet.node(last).has_slow_transfers());
 
