@@ -57,9 +57,11 @@ impl Evidence<'_> {
         if awaited.iter().any(|name| self.is_running(name)) {
             format!("waiting for {names}; the lines below show why they are not connected")
         } else if !awaited.is_empty() && !self.examined.blank {
+            // Agents of earlier versions do not say whether they are blank.
             let command = force_command(&awaited.join(","));
             format!(
-                "waiting for {names}; start them. Only if they are switched off for good: {command} (run it on {})",
+                "waiting for {names}; start them. Only if this agent was in a group before, that group has stopped, \
+                 and they are switched off for good: {command} (run it on {})",
                 self.status.node
             )
         } else if self.answers.iter().any(|answer| answer.has_quorum) {
