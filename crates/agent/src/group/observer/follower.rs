@@ -37,6 +37,8 @@ const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// In a large fleet, that pause is this many times its spread. The calls of all observers would starve the few nodes that
 /// are forming the next view, and a new plan ends the pause anyway.
 const URGENT_PAUSE_SPREADS: u32 = 10;
+/// The limit of that pause in any fleet, because a link that is repaired brings no new plan.
+const URGENT_PAUSE_LIMIT: Duration = Duration::from_secs(10);
 /// The longest pause of an observer that has a member.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// The delay before a move is shorter by this factor if the current member has no majority.
@@ -137,7 +139,9 @@ impl Upstream {
         loop {
             let plan = self.node.plan();
             let candidates = Candidates::of(&self.node).await;
-            let pause_max = URGENT_PAUSE_MAX.max(URGENT_PAUSE_SPREADS * candidates.spread);
+            let spreads = URGENT_PAUSE_SPREADS * candidates.spread;
+            // The own delay keeps the observers from calling in step.
+            let pause_max = spreads.clamp(URGENT_PAUSE_MAX, URGENT_PAUSE_LIMIT) + candidates.delay;
             let mut members = candidates.into_all();
             members.sort_by_key(|member| Some(&member.name) == failed);
 
