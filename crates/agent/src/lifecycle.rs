@@ -1,6 +1,7 @@
 //! `roundelay agent`: a node of a group that serves the programs of its machine.
 
 mod bootstrap_plan;
+mod departure;
 mod dns_bootstrap;
 mod fleet;
 mod identity;
@@ -15,6 +16,7 @@ use crate::{
     systemd,
 };
 use bootstrap_plan::Plan;
+use departure::{end_locks, flush_rumors, postpone_kill};
 use reload::{ReadSettings, Reload};
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
@@ -28,17 +30,12 @@ use roundelay_program::{
     output::{Output, Report},
 };
 use sd_notify::NotifyState;
-use std::{ops::ControlFlow, path::Path, pin::pin, sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
 /// How long all members may run without a group before the agent reports a problem.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
-/// How long a leaving agent waits until another node has its rumors. Together with the time to
-/// leave the group, this stays below the promised 5 s.
-const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
-const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// The command for recovery without a quorum.
 const FORCE: &str = "roundelay force --dead";
 
@@ -124,33 +121,6 @@ async fn follow(group: Arc<GroupState>, output: Output) {
 /// The addresses of the other branch, if the node has given way to it (V12).
 fn winning_branch(node: &Node) -> Option<Vec<String>> {
     Some(node.failure()?.rejoin_addresses()?.to_vec())
-}
-
-/// Waits until another node has all rumors that were published here, if there is another node.
-async fn flush_rumors(node: &Node) {
-    while node.unconfirmed().await > 0 {
-        if node.view().is_some_and(|view| view.len() == 1) && node.members().await.len() <= 1 {
-            return;
-        }
-        sleep(RUMOR_FLUSH_POLL).await;
-    }
-}
-
-/// Makes clients release their locks, and returns whether they did so in time. That may take long,
-/// and unread messages would stall the group meanwhile.
-async fn end_locks(state: &AgentState, changes_group: bool, deliveries: &mut Deliveries) -> bool {
-    // The next instance can continue holds only in the same group.
-    let mut ending = pin!(async {
-        if changes_group { state.end_locks().await } else { state.hand_over_locks().await }
-    });
-    loop {
-        tokio::select! {
-            are_released = &mut ending => return are_released,
-            Some(delivered) = deliveries.next() => {
-                state.note_delivered(delivered, deliveries.origin());
-            }
-        }
-    }
 }
 
 /// The event loop state of a running agent.
@@ -406,9 +376,16 @@ impl Daemon<'_> {
             std::process::exit(1);
         }
 
-        // A timeout means that no other node is reachable.
-        let _ = timeout(RUMOR_FLUSH_TIMEOUT, flush_rumors(&node)).await;
-        let ended = context.leave(&node).await;
+        if !flush_rumors(&node).await {
+            let text =
+                "warning: no other node has confirmed the last messages that were published here";
+            context.output.stderr_line(text).await;
+        }
+
+        let ended = tokio::select! {
+            ended = context.leave(&node) => ended,
+            never = postpone_kill(&node) => match never {},
+        };
         state.close();
 
         // The node may also give way while it leaves.

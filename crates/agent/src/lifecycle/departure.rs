@@ -1,0 +1,61 @@
+//! The waits of an agent that leaves its group.
+
+use crate::{group::DISCOVERY_TIME, locks::drain::extend_stop_timeout, state::AgentState};
+use roundelay::{Deliveries, Node};
+use std::{convert::Infallible, pin::pin, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// How long a leaving agent waits until another node has its rumors. Together with the time to
+/// leave the group, this stays below the promised 5 s.
+const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
+const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
+/// How often a leaving agent checks whether it needs more time.
+const POSTPONE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Waits briefly until another node has all rumors that were published here. Returns false if none has confirmed them.
+pub(super) async fn flush_rumors(node: &Node) -> bool {
+    let is_alone = async || node.members().await.len() <= 1;
+    // The agent that this one joins through may keep it waiting. There is no group to leave afterwards.
+    let join_time = if is_alone().await { DISCOVERY_TIME } else { Duration::ZERO };
+
+    let flushing = async {
+        while node.unconfirmed().await > 0 {
+            if node.view().is_some_and(|view| view.len() == 1) && is_alone().await {
+                return;
+            }
+            sleep(RUMOR_FLUSH_POLL).await;
+        }
+    };
+    timeout(join_time + RUMOR_FLUSH_TIMEOUT, flushing).await.is_ok()
+}
+
+/// Keeps the service manager from killing an agent that its group still needs.
+pub(super) async fn postpone_kill(node: &Node) -> Infallible {
+    loop {
+        sleep(POSTPONE_INTERVAL).await;
+        if node.has_slow_transfers().await {
+            extend_stop_timeout(POSTPONE_INTERVAL);
+        }
+    }
+}
+
+/// Makes clients release their locks, and returns whether they did so in time. That may take long,
+/// and unread messages would stall the group meanwhile.
+pub(super) async fn end_locks(
+    state: &AgentState,
+    changes_group: bool,
+    deliveries: &mut Deliveries,
+) -> bool {
+    // The next instance can continue holds only in the same group.
+    let mut ending = pin!(async {
+        if changes_group { state.end_locks().await } else { state.hand_over_locks().await }
+    });
+    loop {
+        tokio::select! {
+            are_released = &mut ending => return are_released,
+            Some(delivered) = deliveries.next() => {
+                state.note_delivered(delivered, deliveries.origin());
+            }
+        }
+    }
+}
