@@ -55,6 +55,8 @@ struct Held {
     is_broken: bool,
     /// Whether the client is on an observer.
     is_relayed: bool,
+    /// Whether the client has stopped its work, so that only the release remains.
+    has_stopped: bool,
     since: Instant,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
@@ -111,6 +113,7 @@ impl Grants {
             guard: Weak::new(),
             is_broken: false,
             is_relayed: call.request.relayed,
+            has_stopped: false,
             since,
             stop_time: call.stop_time(),
             orders,
@@ -135,17 +138,25 @@ impl Grants {
         };
 
         self.all.send_modify(|all| {
-            let Some(lock) = all.locks.get(&ticket).cloned() else { return };
-            if let Some(held) = all.clients.get_mut(&(lock, ticket)) {
-                held.group_fence = group_fence;
-                held.guard = guard;
-            }
+            let Some(held) = all.get_mut(ticket) else { return };
+            held.group_fence = group_fence;
+            held.guard = guard;
 
             if let Form::Held(_) = form {
                 all.ordinary.remove(&ticket);
             } else {
                 all.ordinary.insert(ticket);
             }
+        });
+    }
+
+    pub(super) fn note_stopped(&self, ticket: u64) {
+        self.all.send_if_modified(|all| {
+            if let Some(held) = all.get_mut(ticket) {
+                held.has_stopped = true;
+            }
+            // Nobody waits for this.
+            false
         });
     }
 
@@ -171,6 +182,12 @@ impl Grants {
 
     pub(super) fn has_awaited_hold(&self) -> bool {
         self.awaits_holds.get().is_some()
+    }
+
+    /// Whether a client may still work under an ordinary lock.
+    pub(super) fn has_working_client(&self) -> bool {
+        let all = self.all.borrow();
+        all.ordinary.iter().filter_map(|ticket| all.get(*ticket)).any(|held| !held.has_stopped)
     }
 
     /// Whether a client of an observer has an ordinary lock here.
@@ -268,6 +285,10 @@ impl Grants {
 impl All {
     fn get(&self, ticket: u64) -> Option<&Held> {
         self.clients.get(&(self.locks.get(&ticket)?.clone(), ticket))
+    }
+
+    fn get_mut(&mut self, ticket: u64) -> Option<&mut Held> {
+        self.clients.get_mut(&(self.locks.get(&ticket)?.clone(), ticket))
     }
 }
 

@@ -60,8 +60,8 @@ impl LockSessions {
         Self { acquirer, renewer, grants, drain, leaving: Shutdown::new(), is_sparing }
     }
 
-    /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all ordinary
-    /// locks were released in time. A hold does not depend on this agent.
+    /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all clients
+    /// with ordinary locks have stopped in time. A hold does not depend on this agent.
     pub(crate) async fn end_all(&self, spares_holds: bool) -> bool {
         self.is_sparing.store(spares_holds, Ordering::Release);
         self.leaving.request();
@@ -82,7 +82,10 @@ impl LockSessions {
             delay += self.acquirer.lease();
             extend_stop_timeout(delay);
         }
-        timeout(delay, self.grants.ordinary_released()).await.is_ok()
+        drop(timeout(delay, self.grants.ordinary_released()).await);
+
+        // A release that waits for a slow member is no fault of the client. That lock expires by itself.
+        !self.grants.has_working_client()
     }
 
     /// Acquires a lock, and holds it for as long as the client wants and the group permits.

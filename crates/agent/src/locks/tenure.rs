@@ -238,14 +238,22 @@ impl Tenure<'_> {
     }
 
     async fn end(&mut self, end: End, kept: Option<Kept>) -> Ended {
-        let work = self.client.wind_down(end, kept.is_some()).await;
+        let work = self.wind_down(end, kept.is_some()).await;
         Ended { work, grant: None, kept }
     }
 
     /// Ends a tenure whose client relies on the ordinary lock, although there is a hold, too.
     async fn end_both(&mut self, end: End, grant: Grant, kept: Kept) -> Step {
-        let work = self.client.wind_down(end, false).await;
+        let work = self.wind_down(end, false).await;
         ControlFlow::Break(Ended { work, grant: Some(grant), kept: Some(kept) })
+    }
+
+    async fn wind_down(&mut self, end: End, has_hold: bool) -> Work {
+        let work = self.client.wind_down(end, has_hold).await;
+        if let Work::Stopped(_) = work {
+            self.sessions.grants.note_stopped(self.ticket);
+        }
+        work
     }
 
     async fn finish_job(&self, exit_code: u32) -> Result<(), Status> {

@@ -45,6 +45,19 @@ fn member_leaves_in_order_after_the_lock_of_a_dead_observer() {
 }
 
 #[test]
+fn observer_leaves_in_order_while_its_member_hangs() {
+    const OBSERVER: usize = 3;
+    let mut group = Group::joined(3, "");
+    group.observe(OBSERVER);
+    let member = member_of(&group, OBSERVER);
+    group.ok(0, "holds off");
+
+    let _holder = group.hold(OBSERVER, "nightly");
+    group[member].signal("STOP");
+    group.remove(OBSERVER).stop();
+}
+
+#[test]
 fn busy_pipe_gives_up_a_suspended_member() {
     const OBSERVER: usize = 3;
     let mut group = Group::joined(3, "");
