@@ -168,7 +168,11 @@ impl MessageLog {
     fn bookmark(&self, position: u64) -> Arc<AtomicU64> {
         let bookmark = Arc::new(AtomicU64::new(position));
         let bookmarks = &mut self.stored().bookmarks;
-        bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
+        // A search for each new reader would take quadratic time.
+        if bookmarks.len() == bookmarks.capacity() {
+            bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
+            bookmarks.reserve(bookmarks.len());
+        }
         bookmarks.push(Arc::downgrade(&bookmark));
         bookmark
     }

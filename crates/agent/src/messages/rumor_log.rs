@@ -113,7 +113,7 @@ impl RumorLog {
                     let _ = updated.send(());
                 }
                 _ = tick.tick() => {
-                    self.stored.send_modify(|stored| stored.expire(now_ms()));
+                    self.update(|stored| stored.expire(now_ms()));
                     if !self.stored.is_closed() {
                         self.settle(rumors).await;
                     }
@@ -126,7 +126,7 @@ impl RumorLog {
         while requests.recv().await.is_some() {}
     }
 
-    /// Waits until the log is up to date. The receiver sees a change at least once a second.
+    /// Waits until the log is up to date.
     pub(crate) async fn open(&self) -> watch::Receiver<Stored> {
         let (updated, done) = oneshot::channel();
         // An error means that the node has stopped, which `has_ended` reports.
@@ -135,11 +135,22 @@ impl RumorLog {
         self.stored.subscribe()
     }
 
+    /// Wakes the subscribers only if there is news. Each of thousands causes an update when it starts.
+    fn update(&self, change: impl FnOnce(&mut Stored)) {
+        let version = |stored: &Stored| (stored.end(), stored.dropped, stored.losses);
+
+        self.stored.send_if_modified(|stored| {
+            let before = version(stored);
+            change(stored);
+            version(stored) != before
+        });
+    }
+
     /// Adds the rumors that have arrived. Those that the node has dropped are found by `settle`.
     fn add_waiting(&self, first: Option<Rumor>, rumors: &mut Rumors) {
         let waiting = std::iter::from_fn(|| rumors.next().now_or_never()?).flatten();
         let now = now_ms();
-        self.stored.send_modify(|stored| {
+        self.update(|stored| {
             first.into_iter().chain(waiting).for_each(|rumor| stored.add(rumor, now));
         });
     }
@@ -149,7 +160,7 @@ impl RumorLog {
         let settled = self.node.settled_rumors().await;
         // The node has delivered these before it answered.
         self.add_waiting(None, rumors);
-        self.stored.send_modify(|stored| {
+        self.update(|stored| {
             for (origin, last) in settled {
                 stored.settle(origin.life, last, || self.node.name_of(origin.node));
             }
