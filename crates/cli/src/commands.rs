@@ -10,15 +10,18 @@ mod front;
 mod guarded;
 mod holds;
 mod incoming;
+mod init;
 mod lock;
 mod lock_request;
 mod outgoing;
 mod reporter;
 mod resize;
+mod show;
 mod texts;
 mod unlock;
 
 pub(crate) use front::is_keeper;
+pub(crate) use incoming::witness::{is_witness, run_witness};
 pub(crate) use lock::run_keeper;
 
 use crate::args::client::Client;
@@ -27,8 +30,9 @@ use std::process::ExitCode;
 /// Runs a command.
 pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
     match command {
-        Client::Lock(args) if args.command.is_empty() => holds::without_command(args).await,
-        Client::Lock(args) => front::run(args).await,
+        Client::Lock(args) if !args.command.is_empty() => front::run(args).await,
+        _ if init::is_first_process() => init::run().await,
+        Client::Lock(args) => holds::without_command(args).await,
         Client::Unlock(args) => unlock::run(args).await,
         Client::Holds(args) => holds::switch(args).await,
         Client::Publish(args) => outgoing::publish(args).await,

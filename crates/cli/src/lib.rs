@@ -62,6 +62,10 @@ fn start() -> anyhow::Result<ExitCode> {
     if commands::is_keeper() {
         return block_on(commands::run_keeper());
     }
+    if commands::is_witness() {
+        return commands::run_witness();
+    }
+
     let line = args::command_line()?;
     let command = match Lock::parse(&line) {
         Some(lock) => Command::Client(Client::Lock(lock)),

@@ -25,10 +25,12 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpStream, UnixStream},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use tonic::{Code, Status, body::Body};
 
+/// The time limit for a call that a working agent answers at once.
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the next attempt while the queue of a socket is full.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
@@ -54,6 +56,8 @@ pub struct Agent {
     pub socket: Socket,
     /// Whether the agent is on this machine.
     pub is_here: bool,
+    /// Until this time, calls also wait for an agent that does not respond.
+    pub waits_until: Option<Instant>,
 }
 
 /// A member that an agent calls.
@@ -131,7 +135,7 @@ impl Agent {
 
         let socket = SockRef::from(&stream).try_clone()?;
         let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
-        Ok(Self { address, calls, socket, is_here: true })
+        Ok(Self { address, calls, socket, is_here: true, waits_until: None })
     }
 
     /// Starts to use a connection to `ip`, with TLS if there are credentials.
@@ -153,7 +157,7 @@ impl Agent {
                 Misconfigured(format!("an agent on another machine ({address}) {text}"))
             );
             let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
-            return Ok(Self { address, calls, socket, is_here });
+            return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
         let secured = in_time(credentials.call(stream, b"h2")).await;
@@ -166,7 +170,7 @@ impl Agent {
         let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
         let keep_alive = (!is_here).then_some(PING_INTERVAL);
         let calls = handshake(secured.map_err(refused)?, keep_alive).await.map_err(refused)?;
-        Ok(Self { address, calls, socket, is_here })
+        Ok(Self { address, calls, socket, is_here, waits_until: None })
     }
 
     /// The answer of the agent if it does not serve this connection.
@@ -195,6 +199,18 @@ impl Agent {
             )
         };
         NoAgent(text).into()
+    }
+
+    /// Waits for a call that a working agent answers at once.
+    pub async fn promptly<F: Future>(&self, call: F) -> Result<F::Output, NoAgent> {
+        let soon = Instant::now() + ANSWER_TIMEOUT;
+        let deadline = self.waits_until.map_or(soon, |until| until.max(soon));
+        timeout_at(deadline, call).await.map_err(|_| self.silent())
+    }
+
+    /// The error for an agent that has closed a stream which should not end.
+    pub fn stopped(&self) -> NoAgent {
+        NoAgent(format!("the agent at {} has stopped", self.address))
     }
 
     /// The error for an agent that does not respond.

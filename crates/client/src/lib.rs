@@ -4,6 +4,7 @@
 //! | module | contents |
 //! | --- | --- |
 //! | [`connection`] | connects to an agent, and explains why a call has failed |
+//! | [`link`] | waits for an agent that is away, and repeats the calls that are safe to repeat |
 //! | [`api`] | the gRPC API of `proto/client.proto`, with its errors, cursors and grace periods |
 //! | [`address`] | the addresses of agents and other nodes, as people write them |
 //! | [`boot`] | the clock on which the deadlines of locks are measured |
@@ -13,6 +14,7 @@ pub mod address;
 pub mod api;
 pub mod boot;
 pub mod connection;
+pub mod link;
 pub mod web;
 
 /// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.

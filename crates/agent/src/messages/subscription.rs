@@ -12,7 +12,8 @@ use roundelay_client::api::{
         listen_request::{Start, Topics},
     },
 };
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+use tokio::time::timeout;
 use tonic::Status;
 
 /// The size limit of an event with several rumors, in bytes.
@@ -21,6 +22,8 @@ const EVENT_BYTES: usize = 1 << 20;
 const STEP_ENTRIES: usize = 4096;
 /// The shortest time between events that have only a cursor.
 const PROGRESS_MS: u64 = 2_000;
+/// How often a subscription that waits for a time looks at the clock.
+const TICK: Duration = Duration::from_secs(1);
 /// How long rumors wait for an earlier one of their origin.
 const FIFO_MS: u64 = 10_000;
 /// A cursor with more instances omits those whose rumors have expired.
@@ -51,6 +54,7 @@ pub(crate) async fn listen(
                 Some(event) => return Some((event, (subscription, log))),
                 None if subscription.next < end => tokio::task::yield_now().await,
                 None if has_ended => return None,
+                None if subscription.needs_timer() => drop(timeout(TICK, log.changed()).await),
                 None => log.changed().await.ok()?,
             }
         }
@@ -119,7 +123,7 @@ impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now_ms: u64) -> Result<Self, Status> {
         let v1::ListenRequest { topics, start, fifo: is_fifo, batch } = request;
         if let Some(topics) = &topics {
-            topic(topics.text()).map_err(invalid)?;
+            topics.validate().map_err(invalid)?;
         }
 
         let (cursor, next) = match start {
@@ -179,6 +183,11 @@ impl Subscription {
         self.reported_ms = now_ms;
         self.bytes = 0;
         Some(v1::ListenEvent { cursor: self.cursor.encode(), ..std::mem::take(&mut self.event) })
+    }
+
+    /// Whether an event becomes due without a change of the log.
+    fn needs_timer(&self) -> bool {
+        self.has_moved || !self.waiting.is_empty()
     }
 
     /// Handles the entries of one step. Returns the number of the first one that is left.

@@ -13,6 +13,7 @@ use roundelay::{
 use roundelay_client::{
     api::{lock_name, topic},
     connection::Agent,
+    link::{Patience, Target},
 };
 use roundelay_program::args::{Keys, OutputArgs, duration, time};
 use std::{path::PathBuf, time::Duration};
@@ -169,7 +170,7 @@ pub(crate) struct AgentArgs {
 /// A request to an agent, with a time limit.
 #[derive(Args)]
 pub(crate) struct Call {
-    /// Stop after this time, with exit code 4; a request that was sent may still take effect
+    /// Wait this long for the agent and its answer, then stop; a request that was sent may still take effect
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
 
@@ -206,7 +207,7 @@ pub(crate) struct Publish {
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
-  roundelay subscribe deploys
+  roundelay subscribe deploys alerts
   roundelay subscribe 'log/*' --fifo               lines of all logs, in order
   roundelay subscribe --output json | jq .topic    all topics
   roundelay subscribe deploys --as deployer --exec ./deploy.sh
@@ -218,9 +219,9 @@ messages of the last ten minutes from the others. The command reports messages t
 The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
 $ROUNDELAY_ORIGIN, and a unique id in $ROUNDELAY_ID.")]
 pub(crate) struct Subscribe {
-    /// Topic to print, in which * stands for any text [default: all]
+    /// Topics to print, in which * stands for any text [default: all]
     #[arg(value_name = "TOPIC", value_parser = topic)]
-    pub(crate) topic: Option<Topic>,
+    pub(crate) topic: Vec<Topic>,
 
     /// Print the messages of each sender in their original order
     #[arg(long)]
@@ -308,6 +309,10 @@ pub(crate) struct MessageArgs {
     /// Send this file as one message, whatever it contains; - is stdin
     #[arg(long, value_name = "FILE", conflicts_with = "text")]
     pub(crate) file: Option<PathBuf>,
+
+    /// Exit code if a message may or may not arrive; any other failure then means that it was not sent
+    #[arg(long, value_name = "CODE")]
+    pub(crate) unknown_exit_code: Option<u8>,
 
     #[command(flatten)]
     pub(crate) call: Call,
@@ -443,6 +448,10 @@ pub(crate) struct AgentTarget {
 impl AgentTarget {
     /// Connects to the agent.
     pub(crate) async fn reach(&self) -> anyhow::Result<Agent> {
-        Agent::reach(&self.address, self.keys.credentials()).await
+        self.to_target().reach(Patience::Brief).await
+    }
+
+    pub(crate) fn to_target(&self) -> Target {
+        Target { address: self.address.clone(), credentials: self.keys.credentials() }
     }
 }

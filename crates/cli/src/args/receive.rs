@@ -1,6 +1,6 @@
 //! Flags that control how a command handles the messages that it receives.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use roundelay_program::args::duration;
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
@@ -49,9 +49,22 @@ pub(crate) struct Handle {
     #[arg(long, value_name = "N", default_value_t = 0, requires = "exec")]
     pub(crate) retries: u32,
 
+    /// What to do when the last run for a message has failed
+    #[arg(long, value_name = "ACTION", value_enum, default_value_t, requires = "exec")]
+    pub(crate) on_failure: OnFailure,
+
     /// Pass this argument to the program; can be repeated
     #[arg(long = "arg", value_name = "ARGUMENT", allow_hyphen_values = true, requires = "exec")]
     pub(crate) arguments: Vec<OsString>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OnFailure {
+    /// Continue with the next message
+    #[default]
+    Skip,
+    /// Exit with code 1; with --as, the next start begins with this message
+    Stop,
 }
 
 fn name(text: &str) -> Result<String, String> {

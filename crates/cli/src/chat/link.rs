@@ -149,7 +149,7 @@ impl Session {
                 }
                 // An event of a newer agent, which this version cannot interpret.
                 Ok(Some(_)) => {}
-                Ok(None) => return Err(calls::stopped(&self.agent).into()),
+                Ok(None) => return Err(self.agent.stopped().into()),
                 Err(status) if status.code() == Code::Aborted => {
                     self.last_sent.send_replace(0);
                     self.update(Update::NewGroup).await;

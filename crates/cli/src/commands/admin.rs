@@ -1,17 +1,16 @@
 //! The commands that show or change the state of the group.
 
 use super::{
-    calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent},
-    doctor::lost_majority,
-    doubt::{Doubt, Settled, settle},
+    calls::{self, POLL, ask, response, with_agent, with_link},
     front::catch,
     holds::status_with_holds,
+    show::{Scope, show},
 };
 use crate::{
     args::client::{Call, Force, Jobs, Leave, Locks, Members, WatchArgs},
     exit,
     failure::TimedOut,
-    report::{AgentStatus, Answer, Detail, JobLine, LockLine, MemberList, RECOVERED},
+    report::{Answer, Detail, JobLine, LockLine, MemberList, RECOVERED},
 };
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
@@ -19,8 +18,9 @@ use roundelay::LockName;
 use roundelay_client::{
     api::{OUTCOME, v1},
     connection::Agent,
+    link::{Patience, RESTART_MAX},
 };
-use roundelay_program::output::{Output, Report, escape};
+use roundelay_program::output::{Output, Report};
 use rustix::process::Signal;
 use std::{
     collections::BTreeSet,
@@ -32,7 +32,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
-    show(&display, async |agent| {
+    show(&display, Scope::Status, async |agent| {
         let status = calls::status(agent).await?;
         Ok(Answer::AgentStatus(Box::new(status.into())))
     })
@@ -46,7 +46,7 @@ pub(super) async fn members(Members { all, display, .. }: Members) -> anyhow::Re
         (false, false) => Detail::Problems,
     };
 
-    show(&display, async |agent| {
+    show(&display, Scope::Members, async |agent| {
         Ok(Answer::Members(MemberList::new(calls::members(agent).await?, detail)))
     })
     .await
@@ -54,7 +54,7 @@ pub(super) async fn members(Members { all, display, .. }: Members) -> anyhow::Re
 
 /// Shows one lock, or all of them, which it reads page by page.
 pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<ExitCode> {
-    show_current(&display, async |agent| {
+    show(&display, Scope::Group, async |agent| {
         let mut calls = agent.calls.clone();
         let lock = name.as_ref().map(LockName::to_string);
         let mut locks = Vec::<LockLine>::new();
@@ -93,7 +93,7 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
         })
         .await;
     }
-    show_current(&display, async |agent| {
+    show(&display, Scope::Group, async |agent| {
         let mut jobs = ask(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?.jobs;
         if let Some(name) = name {
             jobs.retain(|job| job.lock == name);
@@ -106,7 +106,9 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
 }
 
 pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
+    // An agent that starts later is not the one that should leave.
+    with_link(&call.client, call.timeout, Patience::Brief, async |link, output| {
+        let agent = &link.agent;
         let mut calls = agent.calls.clone();
         if cancel {
             status_with_holds(agent, "--cancel").await?;
@@ -156,7 +158,7 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
                 }
             }
         };
-        let v1::StatusResponse { node, view, .. } = timeout(AGENT_RESTART_MAX, joined).await.map_err(|_| {
+        let v1::StatusResponse { node, view, .. } = timeout(RESTART_MAX, joined).await.map_err(|_| {
             let text = "the agent has given up its own group, but is not in the other one yet; it keeps trying, \
                         and `roundelay doctor` shows why";
             TimedOut(text.into())
@@ -195,99 +197,4 @@ async fn follow_drain(agent: &Agent, limit: Duration, output: &Output) -> anyhow
             exit::by_signal(signal)
         }
     }
-}
-
-/// Prints a report about the state that the agent sees.
-async fn show(
-    display: &WatchArgs,
-    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
-) -> anyhow::Result<ExitCode> {
-    let Call { client, timeout } = &display.call;
-    with_agent(client, *timeout, async |agent, output| print(display, agent, output, read).await)
-        .await
-}
-
-/// Prints a report about the state of the group, and fails if the agent cannot know that it is current.
-async fn show_current(
-    display: &WatchArgs,
-    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
-) -> anyhow::Result<ExitCode> {
-    let Call { client, timeout } = &display.call;
-    with_agent(client, *timeout, async |agent, output| {
-        let Settled { reconnected, status } = settle(agent, &client.target).await?;
-        let agent = reconnected.as_ref().unwrap_or(agent);
-        let Some(doubt) = Doubt::of(&status) else {
-            return print(display, agent, output, read).await;
-        };
-
-        if doubt == Doubt::NoMajority {
-            if display.watch {
-                output.stderr_line(format!("warning: {doubt}")).await;
-            }
-            // The last known state helps the operator to recover the group.
-            print(display, agent, output, read).await?;
-        } else {
-            // The agent may refuse with a more exact reason.
-            read(agent).await?;
-        }
-        Err(doubt.into())
-    })
-    .await
-}
-
-/// Prints a report. With `--watch`, prints it again after each change.
-async fn print(
-    WatchArgs { watch, call }: &WatchArgs,
-    agent: &Agent,
-    output: &Output,
-    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
-) -> anyhow::Result<()> {
-    let first = read(agent).await?;
-    // The answer of a stray is about its own group. The status says so itself.
-    if !matches!(first, Answer::AgentStatus(_))
-        && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
-    {
-        output.stderr_line(format!("warning: {problem}")).await;
-    }
-    if !watch {
-        // The advice needs probes, which could use up a time limit.
-        let advises =
-            matches!(first, Answer::Members(_)) && output.is_human() && call.timeout.is_none();
-        output.report(first).await;
-
-        if advises && let Some(advice) = lost_majority(agent).await? {
-            output.note(escape(&advice)).await;
-        }
-        return Ok(());
-    }
-
-    let mut shown = None;
-    loop {
-        let report = without_times(read(agent).await?);
-        if shown.as_ref() != Some(&report) {
-            output.report(shown.insert(report).clone()).await;
-        }
-        sleep(POLL).await;
-    }
-}
-
-/// Removes the times, which would count as changes.
-fn without_times(mut report: Answer) -> Answer {
-    match &mut report {
-        Answer::Locks { locks, .. } => {
-            locks.iter_mut().filter_map(|lock| lock.lease_ms.as_mut()).for_each(|ms| *ms = 0);
-            let holders = locks.iter_mut().flat_map(|lock| &mut lock.holders);
-            for holder in holders {
-                holder.held_ms = None;
-                holder.expires_ms = None;
-            }
-        }
-        Answer::AgentStatus(status) => {
-            status.draining.iter_mut().for_each(|drain| drain.left_ms = None);
-            status.missing.iter_mut().for_each(|missing| missing.silent_ms = None);
-            status.order_wait.iter_mut().for_each(|wait| wait.waited_ms = None);
-        }
-        _ => {}
-    }
-    report
 }

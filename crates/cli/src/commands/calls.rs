@@ -1,22 +1,23 @@
 //! Calls to the agent, with their time limits and error messages.
 
-use crate::{args::client::AgentArgs, failure::TimedOut};
+use crate::{
+    args::client::{AgentArgs, AgentTarget},
+    failure::TimedOut,
+};
 use roundelay_client::{
     api::{Reply, v1},
     connection::{Agent, NoAgent},
+    link::{Link, Patience},
 };
-use roundelay_program::{Shutdown, output::Output};
+use roundelay_program::{Shutdown, log, output::Output};
 use std::{
+    io::Write as _,
     pin::pin,
     process::{ExitCode, Termination},
     time::Duration,
 };
 use tokio::time::{sleep, timeout};
 
-/// The time limit for a call that a working agent answers at once.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A waiting command survives an absence of the agent of up to this length.
-pub(super) const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
 /// The interval between calls that watch for changes.
 pub(super) const POLL: Duration = Duration::from_millis(250);
 /// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
@@ -24,20 +25,50 @@ pub(super) const POLL: Duration = Duration::from_millis(250);
 pub(super) const CHECK_DELAY: Duration = Duration::from_secs(2);
 pub(super) const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
 
-/// Connects to the agent and runs `work`, until the time limit expires or stdout is closed.
+/// Connects to the agent and runs `work` once, until the time limit expires or stdout is closed.
 pub(crate) async fn with_agent<T: Termination>(
     client: &AgentArgs,
     limit: Option<Duration>,
     work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
+    with_link(client, limit, Patience::within(limit), async |link, output| {
+        link.confirm();
+        work(&link.agent, output).await
+    })
+    .await
+}
+
+/// Like [`with_agent`], for work that can continue after a restart of the agent.
+pub(super) async fn with_link<T: Termination>(
+    client: &AgentArgs,
+    limit: Option<Duration>,
+    patience: Patience,
+    work: impl AsyncFnOnce(&mut Link, &Output) -> anyhow::Result<T>,
+) -> anyhow::Result<ExitCode> {
     let closed = Shutdown::new();
     let output = Output::start(client.output.format, None, closed.clone());
-    let work = Box::pin(async { work(&client.target.reach().await?, &output).await });
+    let work = Box::pin(async {
+        let mut link = open_link(&client.target, patience, &output).await?;
+        work(&mut link, &output).await
+    });
+
     let ended = tokio::select! {
         ended = within(limit, work) => ended.map(T::report),
         () = closed.requested() => Ok(ExitCode::SUCCESS),
     };
     crate::exit::finish(ended, &output).await
+}
+
+/// Connects to the agent, and reports outages on stderr.
+pub(super) async fn open_link(
+    target: &AgentTarget,
+    patience: Patience,
+    output: &Output,
+) -> anyhow::Result<Link> {
+    let writers = output.log_writers();
+    // An error means that nobody reads stderr.
+    let notify = move |text: &str| drop(writeln!(writers(), "{}", log::note(text)));
+    Link::open(target.to_target(), patience, notify).await
 }
 
 /// Fails if `work` exceeds the time limit, if there is one.
@@ -51,27 +82,17 @@ pub(super) async fn within<T>(
     })?
 }
 
-/// Waits for a call that a working agent answers at once.
-pub(super) async fn short_call<F: Future>(agent: &Agent, call: F) -> Result<F::Output, NoAgent> {
-    timeout(ANSWER_TIMEOUT, call).await.map_err(|_| agent.silent())
-}
-
-/// Returns the response of a [`short_call`], or an error for the user.
+/// Returns the response of a call that needs no time, or an error for the user.
 pub(crate) async fn ask<T>(
     agent: &Agent,
     call: impl Future<Output = Reply<T>>,
 ) -> anyhow::Result<T> {
-    response(agent, short_call(agent, call).await?)
+    response(agent, agent.promptly(call).await?)
 }
 
 /// Returns the response of a call, or an error for the user.
 pub(crate) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
     reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
-}
-
-/// The error for an agent that has closed a stream which should not end.
-pub(crate) fn stopped(agent: &Agent) -> NoAgent {
-    NoAgent(format!("the agent at {} has stopped", agent.address))
 }
 
 pub(crate) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
@@ -95,7 +116,7 @@ pub(super) async fn long_call<T>(
     loop {
         let check = async {
             sleep(pause).await;
-            short_call(agent, agent.calls.clone().status(v1::StatusRequest {})).await
+            agent.promptly(agent.calls.clone().status(v1::StatusRequest {})).await
         };
         let status = tokio::select! {
             answer = &mut call => return Ok(answer),

@@ -1,13 +1,15 @@
 //! Decides whether an agent knows the current locks, jobs and ordered messages of its group.
 
-use super::calls::{self, POLL};
-use crate::args::client::AgentTarget;
-use roundelay_client::{api::v1, connection::Agent};
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use super::calls::POLL;
+use roundelay_client::{api::v1, connection::NoAgent, link::Link};
+use roundelay_program::output::Output;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// How long a command waits for an agent to find its group. A restarted agent usually needs less.
+/// How long a command without a time limit waits for an agent to find its group. A restarted agent usually needs less.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part of a time limit that is left for the answer.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 /// The reason why the answer of an agent may be empty or old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,11 +27,10 @@ pub(super) enum Doubt {
     NoMajority,
 }
 
-/// The state of an agent after [`settle`].
-pub(super) struct Settled {
-    /// A new connection, if the agent has restarted to rejoin its group.
-    pub(super) reconnected: Option<Agent>,
-    pub(super) status: v1::StatusResponse,
+/// Tells a user who follows the group when the output may be out of date, and when it is current again.
+#[derive(Default)]
+pub(super) struct Warning {
+    shown: Option<String>,
 }
 
 impl Doubt {
@@ -47,22 +48,47 @@ impl Doubt {
             (!status.quorum).then_some(Self::NoMajority)
         }
     }
+
+    /// Whether the agent has no state of its group, not even an old one.
+    pub(super) fn lacks_state(self) -> bool {
+        self != Self::NoMajority
+    }
 }
 
-/// Waits for a short time until the agent has found its group.
-pub(super) async fn settle(agent: &Agent, target: &AgentTarget) -> anyhow::Result<Settled> {
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
-    let is_searching =
-        |status: &_| matches!(Doubt::of(status), Some(Doubt::Outside | Doubt::Provisional));
+impl Warning {
+    /// Prints a problem, or its end, unless it was the last one printed.
+    pub(super) async fn update(&mut self, problem: Option<String>, output: &Output) {
+        if problem == self.shown {
+            return;
+        }
 
-    let mut status = calls::status(agent).await?;
-    let mut reconnected = None;
-    while is_searching(&status) && Instant::now() < deadline {
+        match &problem {
+            Some(problem) => output.stderr_line(format!("warning: {problem}")).await,
+            None => output.stderr_line("the agent is up to date with its group again").await,
+        }
+        self.shown = problem;
+    }
+}
+
+/// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
+pub(super) async fn settle(link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
+    let limit = link.patience().deadline();
+    let is_awaited = |doubt: Doubt| doubt.lacks_state() || limit.is_some();
+    let deadline = match limit {
+        Some(limit) => limit.checked_sub(ANSWER_TIME).unwrap_or(limit),
+        None => Instant::now() + SETTLE_TIMEOUT,
+    };
+
+    let mut status = link.status().await?;
+    while Doubt::of(&status).is_some_and(is_awaited) && Instant::now() < deadline {
         sleep(POLL).await;
-        match calls::status(reconnected.as_ref().unwrap_or(agent)).await {
-            Ok(newer) => status = newer,
-            Err(_) => reconnected = target.reach().await.ok(),
+        match link.status().await {
+            // An agent restarts to return to its previous group.
+            Err(error) if error.is::<NoAgent>() => link.reconnect(error).await?,
+            newer => status = newer?,
         }
     }
-    Ok(Settled { reconnected, status })
+
+    link.confirm();
+    Ok(status)
 }

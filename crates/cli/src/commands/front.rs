@@ -62,7 +62,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const FROM_TERMINAL: u8 = 0x80;
 
 /// The signals that the front forwards to the command. All but [`USER_SIGNALS`] ask it to exit.
-const FORWARDED_SIGNALS: [Signal; 6] =
+pub(super) const FORWARDED_SIGNALS: [Signal; 6] =
     [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP, Signal::USR1, Signal::USR2];
 pub(super) const USER_SIGNALS: [Signal; 2] = [Signal::USR1, Signal::USR2];
 

@@ -2,7 +2,7 @@
 
 use rustix::{
     io::Errno,
-    process::{Pid, Signal, WaitOptions, getpid, kill_process, wait, waitpid},
+    process::{Pid, Signal, WaitOptions, getpid, kill_process, test_kill_process, wait, waitpid},
 };
 use std::{
     collections::BTreeMap,
@@ -37,6 +37,18 @@ pub(super) fn is_ignored(signal: Signal) -> bool {
         mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default()
     });
     *MASK >> (signal.as_raw() - 1) & 1 == 1
+}
+
+/// Whether a process exists, and has not exited.
+pub(super) fn is_running(id: Pid) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok().filter(|_| has_own_proc());
+    let is_zombie = stat.is_some_and(|stat| parse_stat(&stat).is_none());
+    test_kill_process(id) != Err(Errno::SRCH) && !is_zombie
+}
+
+/// If `/proc` belongs to another namespace, its numbers mean other processes.
+fn has_own_proc() -> bool {
+    fs::read_link("/proc/self").is_ok_and(|own| own == Path::new(&process::id().to_string()))
 }
 
 /// The id of a child that has not exited.
@@ -141,9 +153,7 @@ struct Process {
 /// All running descendants of this process except the given children and their descendants. Parents
 /// come first, so that they cannot continue after one of their children was ended.
 fn descendants(except: &[Pid]) -> Vec<Process> {
-    // If `/proc` belongs to another namespace, its numbers mean other processes.
-    let own = fs::read_link("/proc/self").unwrap_or_default();
-    if own != Path::new(&process::id().to_string()) {
+    if !has_own_proc() {
         return Vec::new();
     }
     // Reading the whole process table is slow on busy machines, so it is done only where the kernel

@@ -1,7 +1,7 @@
 //! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
 
 use super::{
-    calls::{self, AGENT_RESTART_MAX, POLL, delay_reason, with_agent},
+    calls::{self, POLL, delay_reason, with_agent},
     lock_request::{self, Request},
     reporter::Reporter,
 };
@@ -15,6 +15,7 @@ use roundelay::holds::HoldId;
 use roundelay_client::{
     api::{OUTCOME, v1},
     connection::{Agent, NoAgent},
+    link::RESTART_MAX,
 };
 use roundelay_program::{
     Usage,
@@ -111,7 +112,7 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
 
     // Without its id, the hold would block the lock until it expires.
     let mut calls = agent.calls.clone();
-    let outcome = match timeout(AGENT_RESTART_MAX, calls.release(request.clone())).await {
+    let outcome = match timeout(RESTART_MAX, calls.release(request.clone())).await {
         Ok(Ok(_)) => "the lock is released again".into(),
         _ => format!("release the lock with `{}`", unlock_command(&request.lock, &request.hold)),
     };
@@ -127,7 +128,7 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     let mut calls = agent.calls.clone();
     let request =
         v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), ..Default::default() };
-    let reply = timeout(AGENT_RESTART_MAX, calls.renew(request)).await;
+    let reply = timeout(RESTART_MAX, calls.renew(request)).await;
     let hold = match reply.map_err(|_| agent.silent()).with_context(failure)? {
         Ok(hold) => HoldLine::from(hold.into_inner()),
         Err(status) if is_lost(&status) => {

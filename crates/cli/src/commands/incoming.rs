@@ -7,13 +7,13 @@ mod batch;
 mod consumer;
 mod files;
 mod handler;
-mod link;
 mod members;
 mod order;
 mod place;
 mod rumors;
+pub(super) mod witness;
 
-use super::calls::within;
+use super::calls::{open_link, within};
 use crate::{
     args::{
         client::{Call, Deliveries, Members, Subscribe},
@@ -23,8 +23,8 @@ use crate::{
 };
 use consumer::Consumer;
 use handler::Handler;
-use link::Link;
 use place::Place;
+use roundelay_client::link::{Link, Patience};
 use roundelay_program::{Shutdown, output::Output};
 use std::{future::pending, io, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
@@ -65,13 +65,16 @@ struct Command<'a> {
     source: Source<'a>,
     call: &'a Call,
     receive: &'a Receive,
+    patience: Patience,
     /// Requests that the command finishes its current messages and exits.
     stop: Shutdown,
 }
 
 impl<'a> Command<'a> {
     fn new(source: Source<'a>, call: &'a Call, receive: &'a Receive) -> Self {
-        Self { source, call, receive, stop: Shutdown::new() }
+        let is_named = receive.name.is_some();
+        let patience = if is_named { Patience::Endless } else { Patience::within(call.timeout) };
+        Self { source, call, receive, patience, stop: Shutdown::new() }
     }
 
     async fn run(self) -> anyhow::Result<ExitCode> {
@@ -101,21 +104,33 @@ impl<'a> Command<'a> {
             Source::Order(_) => (1, false, 1),
             Source::Members => (1, false, CHANGES_MAX),
         };
-        let handler = Handler::new(&receive.handle, output, stop)?;
+        let mut handler = Handler::new(&receive.handle, output, stop)?;
         receive.save.as_deref().map(files::create_dir).transpose()?;
+
         let (link, place) = tokio::select! {
+            // An absent agent is the reason for a timeout.
+            biased;
             opened = self.open(output) => opened?,
             () = stop.requested() => return Ok(()),
         };
+        if let Some((handler, place)) = handler.as_mut().zip(place.as_ref()) {
+            tokio::select! {
+                lock = place.lock_handlers(output) => handler.lock = Some(lock?),
+                () = stop.requested() => return Ok(()),
+            }
+        }
+
         let saved = place.as_ref().and_then(|place| place.saved.clone());
+        let path = place.as_ref().map(|place| place.path.clone());
         let (sender, batches) = mpsc::channel(read_ahead);
         let read = async {
             match source {
                 Source::Rumors(args) => rumors::read(args, link, saved, sender).await,
-                Source::Order(args) => order::read(args, link, saved, sender).await,
+                Source::Order(args) => order::read(args, link, saved, path, sender, output).await,
                 Source::Members => members::read(link, sender).await,
             }
         };
+
         let left = receive.count.unwrap_or(u64::MAX);
         let consumer = Consumer { receive, output, stop, shows_topic, place, batches, left };
         let mut consume = pin!(async {
@@ -125,17 +140,18 @@ impl<'a> Command<'a> {
             }
         });
         tokio::select! {
-            ended = &mut consume => ended,
+            biased;
             ended = read => ended.and(consume.await),
+            ended = &mut consume => ended,
         }
     }
 
     /// Connects to the agent, and opens the place of a named subscription.
     async fn open(&self, output: &Output) -> anyhow::Result<(Link, Option<Place>)> {
         let Receive { name, state_dir, .. } = self.receive;
-        let mut link = Link::open(&self.call.client.target, name.is_some(), output).await?;
+        let mut link = open_link(&self.call.client.target, self.patience, output).await?;
         let Some(name) = name else { return Ok((link, None)) };
-        let agent = link.with_reconnect(async |link| link.status().await).await?.node;
+        let agent = link.repeat(async |link| link.status().await).await?.node;
         // `members` has no named subscriptions.
         let subject = match self.source {
             Source::Rumors(args) => rumors::subject(args),

@@ -1,13 +1,13 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
 use super::{
-    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, ask, long_call, status},
+    calls::{CHECK_DELAY, ask, long_call, status},
     deadline::Deadline,
     holds::lacks_holds,
     reporter::Reporter,
 };
 use crate::{
-    args::client::{AgentTarget, Lock},
+    args::client::Lock,
     failure::{error_text, exit_code},
     report::LockReport,
 };
@@ -19,6 +19,7 @@ use roundelay_client::{
     },
     boot,
     connection::{Agent, NoAgent},
+    link::{Patience, RETRY_DELAY},
 };
 use roundelay_program::{
     Usage,
@@ -28,14 +29,13 @@ use roundelay_program::{
 use std::{
     env,
     process::ExitCode,
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status, Streaming};
 
 /// The versions of agents that ignore `--grace`.
 const WITHOUT_GRACE: [&str; 2] = ["0.1.0", "0.1.1"];
-const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
 pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
@@ -78,6 +78,7 @@ pub(super) struct Request<'a> {
     called_ms: u64,
     /// The longest wait.
     limit: Option<Duration>,
+    patience: Patience,
 }
 
 impl<'a> Request<'a> {
@@ -91,7 +92,9 @@ impl<'a> Request<'a> {
         let limit =
             [try_limit, args.timeout, args.every.map(longest_wait)].into_iter().flatten().min();
         let called_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-        Ok(Self { args, reporter, called: boot::now(), called_ms, limit })
+        // A job also has a limit without `--timeout`, but does not wait that long for its agent.
+        let patience = Patience::within(args.timeout.filter(|it| !it.is_zero()).and(limit));
+        Ok(Self { args, reporter, called: boot::now(), called_ms, limit, patience })
     }
 
     pub(super) fn waited(&self) -> Duration {
@@ -121,18 +124,22 @@ impl<'a> Request<'a> {
         loop {
             let asked = Instant::now();
             let requested = async {
-                let (agent, status) = self.connect().await?;
+                let (mut agent, status) = self.connect().await?;
                 if absent_since.is_none() {
                     self.warn_of_strays(status);
                 }
                 let on_delay = async |reason| self.explain_wait(&agent, reason).await;
                 let grant = long_call(&agent, attempt(&agent), on_delay).await??;
+
+                // The time limit ends with the grant.
+                agent.waits_until = None;
                 anyhow::Ok((agent, grant))
             };
+
+            let awaits_agent = absent_since.is_some() || self.patience != Patience::Brief;
             let error = match requested.await {
                 Err(error)
-                    if error.is::<Unavailable>()
-                        || absent_since.is_some() && error.is::<NoAgent>() =>
+                    if error.is::<Unavailable>() || awaits_agent && error.is::<NoAgent>() =>
                 {
                     error
                 }
@@ -141,9 +148,8 @@ impl<'a> Request<'a> {
             // The agent has accepted the request in between, so this is a new absence.
             absent_since =
                 absent_since.filter(|_| error.is::<NoAgent>() || asked.elapsed() < CHECK_DELAY);
-            if self.wait_ms() == Some(0)
-                || absent_since.is_some_and(|since| since.elapsed() >= AGENT_RESTART_MAX)
-            {
+            let deadline = absent_since.and_then(|since| self.patience.after_loss(since));
+            if self.wait_ms() == Some(0) || deadline.is_some_and(|it| it <= Instant::now()) {
                 let outcome = if self.args.detach { "" } else { "; the command was not run" };
                 let reason = format!("{error}{outcome}");
                 return Err(NoAgent(self.failure(&reason)).into());
@@ -160,13 +166,8 @@ impl<'a> Request<'a> {
     /// leave a job with a run that never happened.
     async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
         let Lock { target, detach, ttl, note, grace, .. } = self.args;
-        let (agent, status) = if *detach {
-            let agent = target.reach().await?;
-            let status = status(&agent).await?;
-            (agent, status)
-        } else {
-            local_agent(target).await?
-        };
+        let agent = target.to_target().reach(self.patience).await?;
+        let status = if *detach { status(&agent).await? } else { local_status(&agent).await? };
 
         if grace.is_some() && WITHOUT_GRACE.contains(&status.version.as_str()) {
             return Err(self.too_old(&agent, "does not know --grace").await);
@@ -360,12 +361,8 @@ pub(super) fn conclude(
     }
 }
 
-/// Connects to the agent, and reads its status. It has to be on this machine, because deadlines
-/// refer to its clock.
-pub(super) async fn local_agent(
-    target: &AgentTarget,
-) -> anyhow::Result<(Agent, v1::StatusResponse)> {
-    let agent = target.reach().await?;
+/// Reads the status of the agent. It has to be on this machine, because deadlines refer to its clock.
+pub(super) async fn local_status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
     if !agent.is_here {
         let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
                     --agent";
@@ -373,17 +370,17 @@ pub(super) async fn local_agent(
     }
 
     let asked = boot::now();
-    let status = status(&agent).await?;
+    let status = status(agent).await?;
     if !shares_boot_clock(&status, asked) {
         let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
                     `roundelay lock` needs an agent on the machine where the command runs; start one here";
         return Err(Usage(text.into()).into());
     }
-    Ok((agent, status))
+    Ok(status)
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(calls::stopped(agent).0).into()
+    Unavailable(agent.stopped().0).into()
 }
 
 /// Whether the deadlines of an agent refer to the boot clock of this machine.

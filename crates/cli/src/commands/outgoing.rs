@@ -1,147 +1,227 @@
 //! `roundelay publish` and `roundelay send`.
+//!
+//! A message is sent again only if the agent has refused it. After any other failure, its outcome is unknown.
+
+mod backlog;
+mod delay;
 
 use super::{
-    calls::{
-        ANSWER_TIMEOUT, CHECK_DELAY, CHECK_DELAY_MAX, delay_reason, long_call, members, status,
-        with_agent,
-    },
+    calls::with_link,
     texts::{Lines, read_file},
 };
 use crate::{
     args::client::{MessageArgs, Publish},
-    failure::TimedOut,
+    failure::{TimedOut, error_text},
     report::{Answer, Reach},
 };
-use anyhow::Context as _;
+use backlog::Backlog;
 use bytes::Bytes;
+use delay::{Awaited, Delay};
 use futures_util::{
-    FutureExt as _, StreamExt as _, TryStreamExt as _,
+    StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
 use roundelay::{Limits, Topic};
 use roundelay_client::{
-    api::v1,
-    connection::{Agent, NoAgent},
+    api::{Reply, v1},
+    connection::{ANSWER_TIMEOUT, Agent, NoAgent},
+    link::{Link, Patience, is_refusal},
 };
-use roundelay_program::{Usage, output::Output};
-use std::{cell::Cell, convert::Infallible, pin::pin, process::ExitCode, time::Duration};
-use tokio::{
-    sync::{mpsc, watch},
-    time::sleep,
-};
+use roundelay_program::{log, output::Output};
+use std::{cell::Cell, convert::Infallible, future::pending, process::ExitCode, time::Duration};
+use tokio::{sync::mpsc, time::Instant};
 use tonic::{Code, Status};
-
-/// The most unanswered lines, not counting the last batch.
-const WINDOW: u64 = 4096;
-const BATCH_LINES: usize = 1024;
-const BATCH_BYTES: usize = 64 << 10;
-
-const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB of messages that no other node has; \
-                     `roundelay doctor` shows which nodes are missing";
-const UNCONFIRMED: &str =
-    "the other nodes have not yet received all data of this agent; a link may be slow";
-const TOO_FEW: &str =
-    "too few nodes have received it; `roundelay members` shows the nodes that are up";
-const UNORDERED: &str =
-    "the members have not yet confirmed it; `roundelay status` shows which one is slow";
 
 /// The sequence numbers or positions of the messages in a stream.
 type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
 
 pub(super) async fn publish(Publish { topic, message, wait }: Publish) -> anyhow::Result<ExitCode> {
-    let within_ms = message.call.timeout.map(|limit| limit.as_millis() as u64);
-    let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
-    run(message, Some(topic), audience).await
+    run(message, Sender::new(Some(topic), wait)).await
 }
 
 pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
-    run(message, None, None).await
+    run(message, Sender::new(None, None)).await
 }
 
-async fn run(
-    MessageArgs { text, file, call }: MessageArgs,
-    topic: Option<Topic>,
-    audience: Option<v1::Audience>,
-) -> anyhow::Result<ExitCode> {
+async fn run(args: MessageArgs, sender: Sender) -> anyhow::Result<ExitCode> {
+    let MessageArgs { text, file, unknown_exit_code, call } = args;
     let Limits { rumor_bytes_max, message_bytes_max, .. } = Limits::default();
-    let bytes_max = if topic.is_some() { rumor_bytes_max } else { message_bytes_max };
+    let bytes_max = if sender.topic.is_some() { rumor_bytes_max } else { message_bytes_max };
+
     // With `--wait`, the agent enforces the time limit, and then reports the coverage.
-    let margin = if audience.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
-    with_agent(&call.client, call.timeout.map(|it| it + margin), async |agent, output| {
-        let sender = Sender { agent, output, topic, audience, explained: Cell::default() };
+    let margin = if sender.audience.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
+    let limit = call.timeout.map(|limit| limit + margin);
+
+    let patience = Patience::within(call.timeout);
+    let ended = with_link(&call.client, limit, patience, async |link, output| {
         let ended = match (text, file) {
-            (Some(text), _) => sender.send_one(text.into()).await,
-            (None, Some(path)) => sender.send_one(read_file(path, bytes_max).await?).await,
-            (None, None) => sender.send_lines(Lines::start(output).await).await,
+            (Some(text), _) => sender.send_one(link, output, text.into()).await,
+            (None, Some(path)) => {
+                sender.send_one(link, output, read_file(path, bytes_max).await?).await
+            }
+            (None, None) => sender.send_lines(link, output).await,
         };
         output.flush().await;
         ended
     })
-    .await
+    .await;
+
+    match (ended, unknown_exit_code) {
+        (Err(error), Some(code)) if sender.has_unknown_outcome() => {
+            log::print_error(&error_text(&error));
+            Ok(ExitCode::from(code))
+        }
+        (ended, _) => ended,
+    }
 }
 
-struct Sender<'a> {
-    agent: &'a Agent,
-    output: &'a Output,
+struct Sender {
     /// None for ordered messages.
     topic: Option<Topic>,
-    audience: Option<v1::Audience>,
-    /// The last reason that was printed for a delay.
-    explained: Cell<&'static str>,
+    /// The number of nodes that `--wait` asks for, or 0 for all.
+    audience: Option<u64>,
+    delay: Delay,
+    backlog: Backlog,
+    /// Whether a message with a call of its own has neither an answer nor a refusal.
+    is_under_way: Cell<bool>,
 }
 
-/// Counts the lines of a stream.
-#[derive(Clone, Copy, Default)]
-struct Progress {
-    sent: u64,
-    answered: u64,
-    is_all_sent: bool,
-}
+impl Sender {
+    fn new(topic: Option<Topic>, audience: Option<u64>) -> Self {
+        let awaited = match (&topic, audience) {
+            (None, _) => Awaited::Position,
+            (Some(_), None) => Awaited::Room,
+            (Some(_), Some(_)) => Awaited::Audience,
+        };
 
-impl Sender<'_> {
-    async fn send_one(&self, payload: Bytes) -> anyhow::Result<()> {
-        let mut calls = self.agent.calls.clone();
+        let delay = Delay::new(awaited);
+        Self { topic, audience, delay, backlog: Backlog::default(), is_under_way: Cell::new(false) }
+    }
+
+    fn has_unknown_outcome(&self) -> bool {
+        self.is_under_way.get() || self.backlog.is_under_way()
+    }
+
+    async fn send_one(
+        &self,
+        link: &mut Link,
+        output: &Output,
+        payload: Bytes,
+    ) -> anyhow::Result<()> {
+        link.repeat(async |link| self.attempt(link, output, payload.clone()).await).await
+    }
+
+    /// Sends one message with a call of its own, and prints the answer.
+    async fn attempt(
+        &self,
+        link: &mut Link,
+        output: &Output,
+        payload: Bytes,
+    ) -> anyhow::Result<()> {
+        let mut calls = link.agent.calls.clone();
         let Some(topic) = &self.topic else {
             let request = v1::SendRequest { payload, machine: String::new() };
-            let sent = self.answer(calls.send(request)).await?.into_inner();
-            self.output.report(Answer::Sent { position: sent.position }).await;
+            let sent = self.write(link, output, calls.send(request)).await?;
+            output.report(Answer::Sent { position: sent.position }).await;
             return Ok(());
         };
-        let request =
-            v1::PublishRequest { topic: topic.to_string(), payload, audience: self.audience };
+
+        let left = link.patience().deadline().map(|deadline| deadline - Instant::now());
+        let within_ms = left.map(|left| left.as_millis() as u64);
+        let audience = self.audience.map(|nodes| v1::Audience { nodes, within_ms });
+        let request = v1::PublishRequest { topic: topic.to_string(), payload, audience };
         let v1::PublishResponse { sequence, reach } =
-            self.answer(calls.publish(request)).await?.into_inner();
+            self.write(link, output, calls.publish(request)).await?;
+
         let enough = reach.as_ref().is_none_or(|reach| reach.enough);
-        self.output.report(Answer::Published { sequence, reach: reach.map(Reach::from) }).await;
+        output.report(Answer::Published { sequence, reach: reach.map(Reach::from) }).await;
         let reason = "too few nodes received the message in time; it keeps spreading";
         anyhow::ensure!(enough, TimedOut(reason.into()));
         Ok(())
     }
 
-    async fn send_lines(&self, mut lines: Lines) -> anyhow::Result<()> {
-        let (batches, queue) = mpsc::channel(1);
-        let Some(answers) = self.answer(self.open(queue)).await? else {
-            while let Some(line) = lines.next().await? {
-                self.send_one(line).await.with_context(|| format!("line {}", lines.read))?;
+    async fn write<T>(
+        &self,
+        link: &mut Link,
+        output: &Output,
+        call: impl Future<Output = Reply<T>>,
+    ) -> anyhow::Result<T> {
+        self.is_under_way.set(true);
+        let answer = self.delay.wait(&link.agent, output, call).await;
+        let answer = answer.inspect_err(|_| link.is_final = true)?;
+
+        self.is_under_way.set(answer.as_ref().is_err_and(|status| !is_refusal(status)));
+        let answer = link.check_write(answer)?;
+        link.confirm();
+        Ok(answer.into_inner())
+    }
+
+    /// Sends each line of the input. A pipe needs the agent only while it has a line.
+    async fn send_lines(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
+        let mut lines = Lines::start(output).await;
+        let sending = async {
+            loop {
+                self.backlog.first().await;
+                if let Err(error) = link.repeat(async |link| self.stream(link, output).await).await
+                {
+                    return error.context(self.backlog.describe());
+                }
             }
-            return Ok(());
         };
-        let progress = watch::Sender::default();
-        let mut printing = pin!(self.print_answers(answers, &progress));
+
         tokio::select! {
-            printed = &mut printing => printed,
-            fed = feed(&mut lines, batches, &progress) => {
-                progress.send_modify(|it| it.is_all_sent = true);
-                printing.await?;
-                Ok(fed?)
+            biased;
+            filled = self.backlog.fill(&mut lines) => filled?,
+            error = Box::pin(sending) => return Err(error),
+        }
+
+        if let Some(topic) = self.topic.as_ref().filter(|_| lines.read == 0) {
+            let text = format!(
+                "warning: the input is empty, so nothing was published on \"{topic}\"; the form for one message is \
+                 `roundelay publish TOPIC TEXT`"
+            );
+            output.stderr_line(text).await;
+        }
+        Ok(())
+    }
+
+    /// Sends lines over the current connection. Returns without an error if that ends while no line waits.
+    async fn stream(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
+        let (batches, queue) = mpsc::channel(1);
+        let opened = link.agent.promptly(self.open(&link.agent, queue)).await?;
+        let Some(answers) = link.check(opened)? else {
+            let Err(error) = self.send_singly(link, output).await;
+            return Err(error);
+        };
+
+        let ended = tokio::select! {
+            biased;
+            ended = self.print_answers(link, output, answers) => ended,
+            never = self.backlog.forward(batches) => match never {},
+        };
+        let status = ended.inspect_err(|_| link.is_final = true)?;
+
+        if self.backlog.is_empty() {
+            Ok(())
+        } else if self.backlog.is_under_way() {
+            if is_refusal(&status) {
+                self.backlog.take_back();
             }
+            link.check_write(Err(status))
+        } else {
+            Err(link.agent.stopped().into())
         }
     }
 
     /// Opens a stream. None if each line needs its own call, for `--wait` or for an older agent.
-    async fn open(&self, mut queue: mpsc::Receiver<Vec<Bytes>>) -> Result<Option<Answers>, Status> {
-        let mut calls = self.agent.calls.clone();
+    async fn open(
+        &self,
+        agent: &Agent,
+        mut queue: mpsc::Receiver<Vec<Bytes>>,
+    ) -> Result<Option<Answers>, Status> {
+        let mut calls = agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
+
         let opened = match self.topic.clone() {
             Some(_) if self.audience.is_some() => return Ok(None),
             Some(topic) => {
@@ -150,121 +230,61 @@ impl Sender<'_> {
                 call.map(|call| call.into_inner().map_ok(|it| it.sequences).boxed())
             }
             None => {
-                let call = calls
-                    .send_stream(
-                        batches.map(|payloads| v1::SendBatch { payloads, machine: String::new() }),
-                    )
-                    .await;
+                let batch = |payloads| v1::SendBatch { payloads, machine: String::new() };
+                let call = calls.send_stream(batches.map(batch)).await;
                 call.map(|call| call.into_inner().map_ok(|it| it.positions).boxed())
             }
         };
+
         match opened {
             Err(error) if error.code() == Code::Unimplemented => Ok(None),
             opened => opened.map(Some),
         }
     }
 
-    /// Prints the answer for each line, until all lines have one.
+    async fn send_singly(&self, link: &mut Link, output: &Output) -> anyhow::Result<Infallible> {
+        loop {
+            let has_paused = self.backlog.is_empty();
+            let line = self.backlog.first().await;
+            if has_paused {
+                // The agent may have restarted. A failed write would not tell whether the line has reached it.
+                link.status().await?;
+            }
+
+            self.attempt(link, output, line).await?;
+            self.backlog.finish(1);
+        }
+    }
+
+    /// Prints the answer for each line. Returns the error that ends the call.
     async fn print_answers(
         &self,
+        link: &mut Link,
+        output: &Output,
         mut answers: Answers,
-        progress: &watch::Sender<Progress>,
-    ) -> anyhow::Result<()> {
-        let mut changes = progress.subscribe();
+    ) -> Result<Status, NoAgent> {
         loop {
-            let now = *changes.wait_for(|it| it.answered < it.sent || it.is_all_sent).await?;
-            if now.answered >= now.sent {
-                return Ok(());
-            }
-            let next =
-                answers.next().map(|it| it.unwrap_or_else(|| Err(Status::aborted("no answer"))));
-            let numbers = self.answer(next).await.map_err(|error| {
-                let first = now.answered + 1;
-                let last = progress.borrow().sent;
-                let many = || format!("lines {first} to {last}");
-                error.context(if first == last { format!("line {first}") } else { many() })
-            })?;
-            progress.send_modify(|it| it.answered += numbers.len() as u64);
-            let report = |number| match self.topic {
-                Some(_) => Answer::Published { sequence: number, reach: None },
-                None => Answer::Sent { position: number },
+            let watching = async {
+                self.backlog.sent().await;
+                self.delay.wait(&link.agent, output, pending::<Infallible>()).await
             };
-            self.output.report_all(numbers.into_iter().map(report)).await;
+            let numbers = tokio::select! {
+                biased;
+                next = answers.next() => match next {
+                    Some(Ok(numbers)) => numbers,
+                    Some(Err(status)) => return Ok(status),
+                    None => return Ok(Status::aborted("no answer")),
+                },
+                Err(silent) = Box::pin(watching) => return Err(silent),
+            };
+            link.confirm();
+
+            let report = |number: &u64| match self.topic {
+                Some(_) => Answer::Published { sequence: *number, reach: None },
+                None => Answer::Sent { position: *number },
+            };
+            output.report_all(numbers.iter().map(report)).await;
+            self.backlog.finish(numbers.len());
         }
     }
-
-    /// Waits for an answer that may take long, and explains the delay.
-    async fn answer<T>(&self, call: impl Future<Output = Result<T, Status>>) -> anyhow::Result<T> {
-        let answer = tokio::select! {
-            biased;
-            answer = long_call(self.agent, call, async |_| {}) => answer,
-            never = Box::pin(self.explain_delay()) => match never {},
-        };
-
-        let answer = answer.map_err(|silent| {
-            NoAgent(format!("{silent}; it may still deliver the message when it continues"))
-        });
-        answer?.map_err(|status| self.agent.explain(&status))
-    }
-
-    /// Prints why the message waits, and again whenever the reason changes.
-    async fn explain_delay(&self) -> Infallible {
-        let mut pause = CHECK_DELAY;
-        loop {
-            sleep(pause).await;
-            // The call itself reports an agent that does not respond.
-            if let Ok(Some(reason)) = self.delay_reason(pause > CHECK_DELAY).await
-                && self.explained.replace(reason) != reason
-            {
-                self.output.stderr_line(format!("the message is waiting: {reason}")).await;
-            }
-            pause = (2 * pause).min(CHECK_DELAY_MAX);
-        }
-    }
-
-    /// Without a fault, only a long delay has a reason. A large message takes a few seconds anyway.
-    async fn delay_reason(&self, is_long: bool) -> anyhow::Result<Option<&'static str>> {
-        if self.topic.is_none() {
-            return Ok(delay_reason(&status(self.agent).await?).or(is_long.then_some(UNORDERED)));
-        }
-        if self.audience.is_some() {
-            return Ok(is_long.then_some(TOO_FEW));
-        }
-
-        let members = members(self.agent).await?.members;
-        let connected = members.iter().filter(|member| member.state() == v1::member::State::Up);
-        // The agent lists itself.
-        Ok(if connected.count() > 1 { is_long.then_some(UNCONFIRMED) } else { Some(ALONE) })
-    }
-}
-
-/// Passes the lines to the call in batches. No line waits for later ones.
-async fn feed(
-    lines: &mut Lines,
-    batches: mpsc::Sender<Vec<Bytes>>,
-    progress: &watch::Sender<Progress>,
-) -> Result<(), Usage> {
-    let mut changes = progress.subscribe();
-    while let Some(first) = lines.next().await? {
-        let mut bytes = first.len();
-        let mut batch = vec![first];
-        let mut ended = Ok(());
-        while batch.len() < BATCH_LINES && bytes < BATCH_BYTES && ended.is_ok() {
-            match lines.next().now_or_never() {
-                Some(Ok(Some(line))) => {
-                    bytes += line.len();
-                    batch.push(line);
-                }
-                Some(Err(reason)) => ended = Err(reason),
-                Some(Ok(None)) | None => break,
-            }
-        }
-        progress.send_modify(|it| it.sent = lines.read);
-        // If the call has ended, `print_answers` reports why.
-        if batches.send(batch).await.is_err() || ended.is_err() {
-            return ended;
-        }
-        drop(changes.wait_for(|it| it.sent < it.answered + WINDOW).await);
-    }
-    Ok(())
 }

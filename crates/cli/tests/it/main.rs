@@ -27,6 +27,7 @@ mod maelstrom;
 mod messages;
 mod multicast;
 mod operations;
+mod outages;
 mod partition;
 mod released;
 mod replay;

@@ -1,18 +1,34 @@
 //! Topic patterns.
 
-use super::v1::listen_request::Topics;
+use super::v1::{TopicList, listen_request::Topics};
+
+/// The most topics and patterns of one subscription. Each message is compared with all of them.
+const LIST_MAX: usize = 1000;
 
 impl Topics {
-    /// The topic or the pattern.
-    pub fn text(&self) -> &str {
-        let (Self::Topic(text) | Self::Pattern(text)) = self;
-        text
+    /// Returns the reason if an agent cannot serve these topics.
+    pub fn validate(&self) -> Result<(), String> {
+        match self {
+            Self::Topic(text) | Self::Pattern(text) => super::topic(text).map(drop),
+            Self::List(TopicList { topics, patterns }) => {
+                if !(1..=LIST_MAX).contains(&(topics.len() + patterns.len())) {
+                    return Err(format!(
+                        "a subscription can list 1 to {LIST_MAX} topics; use a pattern"
+                    ));
+                }
+                topics.iter().chain(patterns).try_for_each(|text| super::topic(text).map(drop))
+            }
+        }
     }
 
     pub fn matches(&self, topic: &str) -> bool {
         match self {
             Self::Topic(wanted) => wanted == topic,
             Self::Pattern(pattern) => matches(pattern, topic),
+            Self::List(TopicList { topics, patterns }) => {
+                topics.iter().any(|wanted| wanted == topic)
+                    || patterns.iter().any(|pattern| matches(pattern, topic))
+            }
         }
     }
 }

@@ -869,7 +869,7 @@ pub struct ListenRequest {
     #[prost(uint32, tag = "7")]
     pub batch: u32,
     /// Not set: all topics.
-    #[prost(oneof = "listen_request::Topics", tags = "1, 2")]
+    #[prost(oneof = "listen_request::Topics", tags = "1, 2, 8")]
     pub topics: ::core::option::Option<listen_request::Topics>,
     /// Not set: the messages that arrive from now on.
     #[prost(oneof = "listen_request::Start", tags = "3, 4, 5")]
@@ -886,6 +886,9 @@ pub mod listen_request {
         /// All topics that match. A "\*" stands for any text, which may be empty or contain "/".
         #[prost(string, tag = "2")]
         Pattern(::prost::alloc::string::String),
+        /// Each message on any of these, once. Version 0.1.1 takes this for all topics.
+        #[prost(message, tag = "8")]
+        List(super::TopicList),
     }
     /// Not set: the messages that arrive from now on.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
@@ -900,6 +903,14 @@ pub mod listen_request {
         #[prost(uint64, tag = "5")]
         Last(u64),
     }
+}
+/// At most 1000 topics and patterns together, as in ListenRequest.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopicList {
+    #[prost(string, repeated, tag = "1")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub patterns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// An event can have neither gaps nor messages. Its cursor has then moved past messages on other topics.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -38,7 +38,20 @@ pub(super) enum Item {
 #[serde(rename_all = "snake_case")]
 pub(super) enum Position {
     Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
-    Order { group: Group, next: u64 },
+    Order {
+        group: Group,
+        next: u64,
+        /// Version 0.1.1 neither writes nor reads this.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        landmark: Option<Landmark>,
+    },
+}
+
+/// A message at which a reader continues, or the one before. A group that was restored from a backup uses its position again.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Landmark {
+    pub(super) position: u64,
+    pub(super) checksum: u32,
 }
 
 /// Identifies the group whose order a position belongs to.
@@ -47,6 +60,15 @@ pub(super) struct Group {
     pub(super) id: u64,
     /// The number of recoveries without a quorum.
     pub(super) epoch: u64,
+}
+
+impl Landmark {
+    pub(super) fn of(message: &v1::Message) -> Self {
+        let mut checksum = crc32fast::Hasher::new();
+        checksum.update(&message.time.to_be_bytes());
+        checksum.update(&message.payload);
+        Self { position: message.position, checksum: checksum.finalize() }
+    }
 }
 
 impl Item {
@@ -117,12 +139,16 @@ impl Position {
                 }
                 Ok(Self::Cursor(cursor.encode()))
             }
-            Self::Order { group, next } => {
-                let positions = items.filter_map(|item| match item {
-                    Item::Message(message) => Some(message.position),
+            Self::Order { group, .. } => {
+                // The messages are in their order.
+                let first = items.find_map(|item| match item {
+                    Item::Message(message) => Some(Landmark::of(message)),
                     _ => None,
                 });
-                Ok(Self::Order { group, next: positions.min().unwrap_or(next) })
+                Ok(first.map_or_else(
+                    || self.clone(),
+                    |first| Self::Order { group, next: first.position, landmark: Some(first) },
+                ))
             }
         }
     }

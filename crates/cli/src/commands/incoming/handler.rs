@@ -1,8 +1,8 @@
 //! Runs the program of `--exec` for one message or change.
 
-use super::{batch::Item, files};
+use super::{batch::Item, files, witness::Witness};
 use crate::{
-    args::receive::Handle,
+    args::receive::{Handle, OnFailure},
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
@@ -17,7 +17,9 @@ use rustix::{
 use serde::Serialize;
 use std::{
     cell::Cell,
-    env, io,
+    env,
+    fs::File,
+    io,
     os::unix::process::ExitStatusExt as _,
     path::Path,
     process::ExitStatus,
@@ -43,6 +45,16 @@ pub(super) struct Handler<'a> {
     stop: &'a Shutdown,
     /// The number of items whose last attempt has failed.
     pub(super) failures: Cell<u64>,
+    /// The lock that the running handlers of a named subscription hold.
+    pub(super) lock: Option<File>,
+}
+
+/// The end of one run.
+struct Run {
+    status: ExitStatus,
+    timed_out: bool,
+    /// Whether the program was told to stop together with this command.
+    is_interrupted: bool,
 }
 
 impl<'a> Handler<'a> {
@@ -62,7 +74,7 @@ impl<'a> Handler<'a> {
             let text = format!("--exec: \"{}\" is not an executable file", program.display());
             return Err(Usage(format!("{text}; {remedy}")));
         }
-        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0) }))
+        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0), lock: None }))
     }
 
     /// Runs the program until it succeeds or has no retries left. Returns false if stopped earlier.
@@ -71,10 +83,11 @@ impl<'a> Handler<'a> {
         let mut pause = RETRY_DELAY;
         loop {
             let started = Instant::now();
-            let (status, timed_out) = self.run(item, attempt).await?;
-            let ok = status.success() && !timed_out;
+            let Run { status, timed_out, is_interrupted } = self.run(item, attempt).await?;
+            let ok = status.success() && !timed_out && !is_interrupted;
             let is_stopping = self.stop.is_requested();
             let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
+
             let handled = Handled {
                 origin: item.origin().to_owned(),
                 id: item.id(),
@@ -88,10 +101,12 @@ impl<'a> Handler<'a> {
                 subject: subject(item),
             };
             self.output.report_aside(Answer::Handled(handled)).await;
-            if !ok && !retries && !is_stopping {
-                self.failures.update(|count| count + 1);
-                let text = format!("{}: skipped, because no --retries are left", subject(item));
-                self.output.stderr_line(text).await;
+
+            if is_interrupted {
+                let text = "its handler was interrupted, so it comes again at the next start";
+                self.output.stderr_line(format!("{}: {text}", subject(item))).await;
+            } else if !ok && !retries && !is_stopping {
+                self.give_up(item).await?;
             }
             if !retries {
                 return Ok(ok || !is_stopping);
@@ -103,32 +118,72 @@ impl<'a> Handler<'a> {
         }
     }
 
-    /// Returns how the program ended, and whether it exceeded its time.
-    async fn run(&self, item: &Item, attempt: u64) -> anyhow::Result<(ExitStatus, bool)> {
+    /// Does what `--on-failure` asks for.
+    async fn give_up(&self, item: &Item) -> anyhow::Result<()> {
+        let subject = subject(item);
+        if self.args.on_failure == OnFailure::Stop {
+            let next = if self.lock.is_some() { "; the next start begins with it" } else { "" };
+            anyhow::bail!("the handler has failed for {subject}{next}");
+        }
+
+        self.failures.update(|count| count + 1);
+        self.output.stderr_line(format!("{subject}: skipped, because no --retries are left")).await;
+        Ok(())
+    }
+
+    async fn run(&self, item: &Item, attempt: u64) -> anyhow::Result<Run> {
+        let mut child = self.spawn(item, attempt)?;
+        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+
+        let limit = self.args.exec_timeout;
+        let start = |(id, lock)| Witness::start(id, limit + GRACE, lock);
+        let witness = group.0.zip(self.lock.as_ref()).map(start).transpose();
+        let witness = witness.context("cannot start a process")?;
+
+        let ended = timeout(limit, child.wait()).await;
+        let is_interrupted = match witness {
+            Some(witness) if ended.is_ok() && self.stop.is_requested() => {
+                witness.saw_interruption().await
+            }
+            // A script may also signal its own group, to end its children.
+            Some(witness) => {
+                witness.dismiss().await;
+                false
+            }
+            None => false,
+        };
+
+        let Ok(status) = ended else {
+            return Ok(Run {
+                status: group.end(&mut child).await?,
+                timed_out: true,
+                is_interrupted,
+            });
+        };
+        // Services that the program has started keep running.
+        group.0 = None;
+        Ok(Run { status: status?, timed_out: false, is_interrupted })
+    }
+
+    fn spawn(&self, item: &Item, attempt: u64) -> anyhow::Result<Child> {
         let input = match item {
             Item::Member(member) => (to_json(member) + "\n").into(),
             _ => item.payload().cloned().unwrap_or_default(),
         };
         let input = files::anonymous(&input).context("cannot store the input of the handler")?;
+
         let mut command = Command::new(self.program);
         command.args(&self.args.arguments).stdin(input).process_group(0);
         command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
         if !self.output.is_human() {
             command.stdout(io::stderr());
         }
-        let mut child = command.spawn().map_err(|error| {
+
+        let child = command.spawn().map_err(|error| {
             let program = self.program.display();
             Usage(format!("cannot run {program}: {error}; check the file and its #! line"))
-        })?;
-        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
-        tokio::select! {
-            status = child.wait() => {
-                // Services that the program has started keep running.
-                group.0 = None;
-                Ok((status?, false))
-            }
-            () = sleep(self.args.exec_timeout) => Ok((group.end(&mut child).await?, true)),
-        }
+        });
+        Ok(child?)
     }
 }
 

@@ -1,14 +1,14 @@
 //! Detects membership changes by comparing member lists.
 
-use super::{
-    batch::{Batch, Item},
-    link::Link,
-};
+use super::batch::{Batch, Item};
 use crate::{
-    commands::calls::{POLL, short_call},
+    commands::calls::POLL,
     report::{MemberLine, Role},
 };
-use roundelay_client::api::{OUTCOME, v1};
+use roundelay_client::{
+    api::{OUTCOME, v1},
+    link::Link,
+};
 use roundelay_program::output::PeerState;
 use std::collections::BTreeMap;
 use tokio::{sync::mpsc, time::sleep};
@@ -19,7 +19,7 @@ type Known = BTreeMap<String, MemberLine>;
 
 pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
     let mut known = Known::new();
-    link.with_reconnect(async |link| {
+    link.repeat(async |link| {
         loop {
             if let Some(members) = member_list(link).await? {
                 let items: Vec<_> = changes(&mut known, members).map(Item::Member).collect();
@@ -36,7 +36,7 @@ pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow
 /// The member list, or None while the agent is outside its group and knows little about others.
 async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
     let mut calls = link.agent.calls.clone();
-    let answer = short_call(&link.agent, calls.members(v1::MembersRequest {})).await?;
+    let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
     if let Err(error) = &answer
         && error.metadata().contains_key(OUTCOME)
         && matches!(error.code(), Code::Unavailable | Code::Unknown)
@@ -45,7 +45,7 @@ async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>>
         return Ok(None);
     }
     let v1::MembersResponse { view, members, .. } = link.check(answer)?.into_inner();
-    link.confirm().await;
+    link.confirm();
     Ok((view > 0).then(|| members.into_iter().map(MemberLine::from).collect()))
 }
 
@@ -62,7 +62,7 @@ fn changes(
             known.extend(old.map(|old| (member.name, old)));
             continue;
         }
-        if old.is_none_or(|old| old.state != member.state) {
+        if old.is_none_or(|old| is_change(&old, &member)) {
             changes.push(member.clone());
         }
         known.insert(member.name.clone(), member);
@@ -71,10 +71,29 @@ fn changes(
     changes.into_iter().chain(left)
 }
 
+/// A dead node changes its role when the group removes it, which is no news.
+fn is_change(old: &MemberLine, new: &MemberLine) -> bool {
+    let has_moved = old.role != new.role || old.address != new.address;
+    old.state != new.state || new.state == PeerState::Up && has_moved
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use PeerState::{Down, Left, Suspect, Up};
+
+    #[test]
+    fn new_role_or_address_is_a_change() {
+        let mut known = Known::new();
+        let member = MemberLine::member("a", Up);
+        let moved = MemberLine { address: Some("10.0.0.2:7464".into()), ..member.clone() };
+        let retired = MemberLine { role: Role::Observer, ..moved.clone() };
+
+        for line in [member, moved, retired] {
+            assert_eq!(changes(&mut known, vec![line.clone()]).count(), 1);
+            assert_eq!(changes(&mut known, vec![line]).count(), 0);
+        }
+    }
 
     #[test]
     fn suspicion_is_no_change() {

@@ -1,10 +1,13 @@
 //! Reads totally ordered messages from the agent.
 
-use super::{
-    batch::{Batch, Group, Item, Position, batch_max},
-    link::{Link, RETRY_DELAY},
+use super::batch::{Batch, Group, Item, Landmark, Position, batch_max};
+use crate::{
+    args::client::Deliveries,
+    commands::{
+        calls::CHECK_DELAY,
+        doubt::{Doubt, Warning, settle},
+    },
 };
-use crate::args::client::Deliveries;
 use futures_util::FutureExt as _;
 use roundelay::core::view::EPOCH_VIEWS;
 use roundelay_client::{
@@ -12,44 +15,55 @@ use roundelay_client::{
         FROM,
         v1::{self, delivery::Kind},
     },
-    connection::{Client, NoAgent},
+    connection::{ANSWER_TIMEOUT, Client, NoAgent},
+    link::{Link, Patience, RETRY_DELAY},
 };
-use std::pin::pin;
-use tokio::{sync::mpsc, time::sleep};
+use roundelay_program::output::Output;
+use std::{convert::Infallible, path::PathBuf, pin::pin, time::Duration};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, timeout},
+};
 use tonic::{Code, Status, Streaming};
 
 /// The size at which a batch is full.
 const BATCH_BYTES: usize = 1 << 20;
+/// How long an agent that has just found its group may be behind a reader.
+const LAG_MAX: Duration = Duration::from_secs(3);
 
+const SILENT: &str = "the agent does not respond, so later messages may be missing; check whether its process is \
+                      suspended or overloaded";
+
+/// Reads from the `saved` position, which is kept in the file `place`.
 pub(super) async fn read(
     args: &Deliveries,
     mut link: Link,
     saved: Option<Position>,
+    place: Option<PathBuf>,
     batches: mpsc::Sender<Batch>,
+    output: &Output,
 ) -> anyhow::Result<()> {
-    let (group, next) = match saved {
-        Some(Position::Order { group, next }) => (Some(group), Some(next)),
-        _ => (None, args.from.or(args.once.then_some(1))),
+    let (group, next, landmark) = match saved {
+        Some(Position::Order { group, next, landmark }) => (Some(group), Some(next), landmark),
+        _ => (None, args.from.or(args.once.then_some(1)), None),
     };
 
-    link.is_final = args.once;
-    if args.once {
-        if args.receive.name.is_some() {
-            // A named subscription waits for its group without a limit.
-            link.check(joined(link.agent.calls.clone()).await)?;
-        }
-        link.expect_order(next.unwrap_or(1)).await?;
-    }
-
-    let mut reader = Reader { args, group, next, last: None, batches };
-    link.with_reconnect(async |link| reader.read(link).await).await
+    link.is_final = args.once && link.patience() == Patience::Brief;
+    let mut reader =
+        Reader { args, output, place, group, next, landmark, expected: None, last: None, batches };
+    link.repeat(async |link| reader.read(link).await).await
 }
 
 struct Reader<'a> {
     args: &'a Deliveries,
+    output: &'a Output,
+    place: Option<PathBuf>,
     /// The group and the next position may be unknown until the agent is in a group.
     group: Option<Group>,
     next: Option<u64>,
+    landmark: Option<Landmark>,
+    /// The landmark, until the current stream has shown it.
+    expected: Option<Landmark>,
     /// The position at which `--once` ends.
     last: Option<u64>,
     batches: mpsc::Sender<Batch>,
@@ -57,22 +71,97 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     async fn read(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        if self.group.is_some() || self.args.receive.name.is_some() {
+        let calls = link.agent.calls.clone();
+        let output = self.output;
+        let follows = !self.args.once;
+
+        tokio::select! {
+            biased;
+            ended = self.read_stream(link) => ended,
+            never = Box::pin(warn_of_doubts(calls, output)), if follows => match never {},
+        }
+    }
+
+    /// Makes sure that the positions of the agent are those of this reader, and finds the end for `--once`.
+    async fn prepare(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        let had_group = self.group;
+        if had_group.is_some() || self.args.receive.name.is_some() {
             // A position means nothing without its group.
             let status = link.check(joined(link.agent.calls.clone()).await)?;
             self.note_group(&status).await?;
         }
-        if self.args.once {
+
+        if self.args.once && self.last.is_none() {
+            let status = settle(link).await?;
+            if let Some(doubt) = Doubt::of(&status) {
+                let has_message = Some(status.position) >= self.next;
+                anyhow::ensure!(has_message || !doubt.lacks_state(), doubt);
+                self.output.stderr_line(format!("warning: {doubt}")).await;
+            }
+        }
+
+        if had_group.is_some() && had_group == self.group {
+            self.check_length(link).await?;
+        }
+        if self.args.once && self.last.is_none() {
             self.last = Some(link.status().await?.position);
         }
-        let request = v1::DeliveriesRequest { from: self.next.unwrap_or(0) };
+        Ok(())
+    }
+
+    /// Reports an order that ends before the messages that this reader has seen.
+    async fn check_length(&self, link: &mut Link) -> anyhow::Result<()> {
+        let Some(seen) = self.seen() else { return Ok(()) };
+        let deadline = Instant::now() + LAG_MAX;
+
+        let mut last = link.status().await?.position;
+        while last < seen && Instant::now() < deadline {
+            sleep(RETRY_DELAY).await;
+            last = link.status().await?.position;
+        }
+        if last >= seen {
+            return Ok(());
+        }
+
+        let problem = self.restored(&format!(
+            "this reader has reached position {seen}, but the agent has only {last} messages"
+        ));
+        anyhow::ensure!(!self.args.once, problem);
+        // The agent may only be slow. The landmark decides that later.
+        self.output.stderr_line(format!("warning: {problem}")).await;
+        Ok(())
+    }
+
+    /// The last position that is known to have existed. `--from` may name one that does not exist yet.
+    fn seen(&self) -> Option<u64> {
+        let passed = self.next.filter(|next| Some(*next) != self.args.from).map(|next| next - 1);
+        self.landmark.map(|landmark| landmark.position).or(passed)
+    }
+
+    fn restored(&self, evidence: &str) -> String {
+        let remove = self.place.as_ref().map(|path| format!("remove {} and ", path.display()));
+        format!(
+            "{evidence}. If the group was restored from a backup, {}start again with --from and the first position \
+             after that backup",
+            remove.unwrap_or_default()
+        )
+    }
+
+    async fn read_stream(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        self.prepare(link).await?;
+        self.expected = self.landmark;
+
+        let from = self.expected.map(|landmark| landmark.position).or(self.next);
+        let request = v1::DeliveriesRequest { from: from.unwrap_or(0) };
         let answer = link.agent.calls.deliveries(request).await;
         let (metadata, mut order, _) = link.check(answer)?.into_parts();
         let first = metadata.get(FROM).and_then(|first| first.to_str().ok()?.parse().ok());
         self.next = self.next.or(first.filter(|first| *first > 0));
+
         // Version 0.1 does not report where its stream begins, so the command cannot resume.
         link.is_final |= first.is_none() && self.group.is_none();
-        link.confirm().await;
+        link.confirm();
+
         let mut joining = pin!(joined(link.agent.calls.clone()));
         while !self.is_complete() {
             tokio::select! {
@@ -100,6 +189,8 @@ impl Reader<'_> {
                         at 1 again";
             items.push(Item::notice(text.into()));
             self.next = Some(1);
+            self.landmark = None;
+            self.last = None;
         }
         self.next.get_or_insert(status.position + 1);
         self.send_batch(items).await
@@ -126,6 +217,8 @@ impl Reader<'_> {
             }
             // An event of a newer agent, which this version cannot interpret.
             let Some(kind) = link.stream_item(next)?.kind else { continue };
+            let Some(kind) = self.unread(kind)? else { break };
+
             self.next = Some(kind.positions().1 + 1);
             let Kind::Message(message) = kind else {
                 items.push(Item::Notice(Box::new(kind.into())));
@@ -140,14 +233,65 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn send_batch(&self, items: Vec<Item>) -> anyhow::Result<()> {
+    /// Compares the first event of a stream with the landmark. Returns the part that this reader has not seen.
+    fn unread(&mut self, kind: Kind) -> anyhow::Result<Option<Kind>> {
+        let Some((expected, next)) = self.expected.take().zip(self.next) else {
+            return Ok(Some(kind));
+        };
+
+        if let Kind::Message(message) = &kind
+            && Landmark::of(message) != expected
+        {
+            let position = expected.position;
+            anyhow::bail!(self.restored(&format!(
+                "the message at position {position} is not the one that this reader has seen there"
+            )));
+        }
+
+        Ok(match kind {
+            _ if kind.positions().1 < next => None,
+            Kind::Missed(missed) => Some(Kind::Missed(v1::Missed { from: next, ..missed })),
+            kind => Some(kind),
+        })
+    }
+
+    async fn send_batch(&mut self, items: Vec<Item>) -> anyhow::Result<()> {
+        match items.last() {
+            Some(Item::Message(message)) => self.landmark = Some(Landmark::of(message)),
+            Some(_) => self.landmark = None,
+            None => {}
+        }
+
+        let Self { group, next, landmark, .. } = *self;
         let position =
-            self.group.zip(self.next).map(|(group, next)| Position::Order { group, next });
+            group.zip(next).map(|(group, next)| Position::Order { group, next, landmark });
         Ok(self.batches.send(Batch { items, position }).await?)
     }
 
     fn is_complete(&self) -> bool {
-        self.last.is_some() && self.last < self.next
+        self.last.is_some() && self.last < self.next && self.expected.is_none()
+    }
+}
+
+/// Tells the user while the agent may not get new messages.
+async fn warn_of_doubts(mut calls: Client, output: &Output) -> Infallible {
+    let mut warning = Warning::default();
+    let mut previous = None;
+
+    loop {
+        sleep(CHECK_DELAY).await;
+        let problem = match timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await {
+            Ok(Ok(status)) => Doubt::of(status.get_ref()).map(|doubt| doubt.to_string()),
+            // The reader reports a lost connection.
+            Ok(Err(_)) => continue,
+            Err(_) => Some(SILENT.to_owned()),
+        };
+
+        // A start or a change of the members passes before the next check.
+        if problem.is_none() || problem == previous {
+            warning.update(problem.clone(), output).await;
+        }
+        previous = problem;
     }
 }
 

@@ -3,7 +3,8 @@
 use super::batch::Position;
 use anyhow::Context as _;
 use roundelay::file::{self, Staged};
-use roundelay_program::Usage;
+use roundelay_client::link::RETRY_DELAY;
+use roundelay_program::{Usage, output::Output};
 use serde::{Deserialize, Serialize};
 use std::{
     env,
@@ -11,6 +12,7 @@ use std::{
     io,
     path::{Path, PathBuf},
 };
+use tokio::time::sleep;
 
 /// The place of a subscription, which only this process uses.
 pub(super) struct Place {
@@ -75,6 +77,26 @@ impl Place {
         Ok(Self { path, saved, subject: subject.to_owned(), _lock: lock })
     }
 
+    /// Waits for the handlers that a killed subscriber of this name has left. Their witnesses share the returned lock.
+    pub(super) async fn lock_handlers(&self, output: &Output) -> anyhow::Result<File> {
+        let path = self.path.with_extension("handlers");
+        let failure = || format!("cannot use {}", path.display());
+        let lock = file::create(&path).with_context(failure)?;
+
+        let mut is_explained = false;
+        loop {
+            match lock.try_lock() {
+                Ok(()) => return Ok(lock),
+                Err(TryLockError::Error(error)) => return Err(error).with_context(failure),
+                Err(TryLockError::WouldBlock) if is_explained => sleep(RETRY_DELAY).await,
+                Err(TryLockError::WouldBlock) => {
+                    is_explained = true;
+                    output.stderr_line("waiting for the handlers of the previous subscriber").await;
+                }
+            }
+        }
+    }
+
     pub(super) fn stage(&self, position: Position) -> anyhow::Result<Staged> {
         let record = serde_json::to_vec(&Record { subject: self.subject.clone(), position })?;
         let staged = Staged::private(self.path.with_extension("new"), &self.path, &record);
@@ -105,7 +127,10 @@ fn file_name(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::batch::Group, *};
+    use super::{
+        super::batch::{Group, Landmark},
+        *,
+    };
     use roundelay_fuzz::check;
     use std::path::Component;
 
@@ -117,6 +142,8 @@ mod tests {
                 _ => Position::Order {
                     group: Group { id: random.number(), epoch: random.number() },
                     next: random.number(),
+                    landmark: (random.below(2) == 0)
+                        .then(|| Landmark { position: random.number(), checksum: 7 }),
                 },
             };
             let record = Record {

@@ -1,9 +1,6 @@
 //! Reads published messages from the agent.
 
-use super::{
-    batch::{Batch, Item, Position, batch_max},
-    link::Link,
-};
+use super::batch::{Batch, Item, Position, batch_max};
 use crate::args::client::Subscribe;
 use roundelay_client::{
     api::v1::{
@@ -11,22 +8,28 @@ use roundelay_client::{
         listen_request::{Start, Topics},
     },
     connection::NoAgent,
+    link::Link,
 };
+use roundelay_program::Usage;
+use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use tonic::Code;
+
+/// The versions of agents that take a list of topics for all topics.
+const WITHOUT_LISTS: [&str; 2] = ["0.1.0", "0.1.1"];
 
 /// Whether the subscription covers more than one topic.
 pub(super) fn has_many_topics(args: &Subscribe) -> bool {
     !matches!(topics(args), Some(Topics::Topic(_)))
 }
 
-/// The command and topic that the name of a subscription belongs to.
+/// The command and topics that the name of a subscription belongs to.
 pub(super) fn subject(args: &Subscribe) -> String {
-    match topics(args) {
-        None => "subscribe".into(),
-        Some(Topics::Topic(text)) if text.contains('*') => format!("subscribe --exact '{text}'"),
-        Some(topics) => format!("subscribe '{}'", topics.text()),
-    }
+    let texts = texts(args);
+    let is_exact = args.exact && texts.iter().any(|text| text.contains('*'));
+
+    let command = if is_exact { "subscribe --exact" } else { "subscribe" };
+    texts.iter().fold(command.into(), |subject, text| format!("{subject} '{text}'"))
 }
 
 pub(super) async fn read(
@@ -46,14 +49,19 @@ pub(super) async fn read(
         fifo: args.fifo,
         batch: batch_max(&args.receive),
     };
-    link.with_reconnect(async |link| {
+
+    link.repeat(async |link| {
+        if matches!(request.topics, Some(Topics::List(_))) {
+            ensure_lists(link).await?;
+        }
+
         let answer = link.agent.calls.listen(request.clone()).await;
         if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
             let is_named = args.receive.name.is_some();
             return read_without_cursor(link, &request, is_named, &batches).await;
         }
         let mut events = link.check(answer)?.into_inner();
-        link.confirm().await;
+        link.confirm();
         loop {
             let room = batches.reserve().await?;
             let v1::ListenEvent { gaps, rumors, cursor } =
@@ -84,7 +92,7 @@ async fn read_without_cursor(
     }
     let topic = match &request.topics {
         Some(Topics::Topic(topic)) => Some(topic.clone()),
-        Some(Topics::Pattern(_)) | None => None,
+        Some(Topics::Pattern(_) | Topics::List(_)) | None => None,
     };
     let answer =
         link.agent.calls.subscribe(v1::SubscribeRequest { topic, fifo: request.fifo }).await;
@@ -103,10 +111,30 @@ async fn read_without_cursor(
     }
 }
 
+async fn ensure_lists(link: &mut Link) -> anyhow::Result<()> {
+    let v1::StatusResponse { node, version, .. } = link.status().await?;
+    let reason =
+        "runs a version that serves one topic per subscription; upgrade it, or use a pattern";
+    anyhow::ensure!(!WITHOUT_LISTS.contains(&version.as_str()), Usage(format!("{node} {reason}")));
+    Ok(())
+}
+
 fn topics(args: &Subscribe) -> Option<Topics> {
-    let text = args.topic.as_ref()?.to_string();
-    let is_pattern = text.contains('*') && !args.exact;
-    Some(if is_pattern { Topics::Pattern(text) } else { Topics::Topic(text) })
+    let is_pattern = |text: &String| text.contains('*') && !args.exact;
+
+    let mut texts = texts(args);
+    if texts.len() > 1 {
+        let (patterns, topics) = texts.into_iter().partition(is_pattern);
+        return Some(Topics::List(v1::TopicList { topics, patterns }));
+    }
+
+    let text = texts.pop_first()?;
+    Some(if is_pattern(&text) { Topics::Pattern(text) } else { Topics::Topic(text) })
+}
+
+/// The topics and patterns. Their order on the command line has no meaning.
+fn texts(args: &Subscribe) -> BTreeSet<String> {
+    args.topic.iter().map(ToString::to_string).collect()
 }
 
 fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {

@@ -7,7 +7,7 @@ use crate::{
     args::client::AgentTarget,
     commands::{
         front::{receive, send},
-        lock_request::local_agent,
+        lock_request::local_status,
     },
     failure::error_text,
 };
@@ -234,7 +234,8 @@ impl LockCall {
         let target = self.target.clone();
         let connecting = async move {
             sleep(RESUME_DELAY).await;
-            let (agent, status) = local_agent(&target).await?;
+            let agent = target.reach().await?;
+            let status = local_status(&agent).await?;
             // An earlier version would take the request for a new one.
             anyhow::ensure!(status.holds.is_some(), "{} runs a version without holds", status.node);
             Ok(agent)

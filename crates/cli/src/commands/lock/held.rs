@@ -4,7 +4,6 @@ use super::call::{CallEvent, LockCall, is_temporary};
 use crate::{
     args::client::Lock,
     commands::{
-        calls::AGENT_RESTART_MAX,
         deadline::Deadline,
         front::{Front, FrontEvent, USER_SIGNALS},
         guarded::{self, SCAN_INTERVAL, signal_all},
@@ -14,7 +13,7 @@ use crate::{
     report::LockReport,
 };
 use futures_util::FutureExt as _;
-use roundelay_client::{api::v1, boot, connection::Agent};
+use roundelay_client::{api::v1, boot, connection::Agent, link::RESTART_MAX};
 use rustix::process::{Signal, setsid};
 use std::{
     io,
@@ -166,7 +165,7 @@ impl HeldLock {
         stop: impl Future<Output = ()>,
     ) -> Option<String> {
         let valid_for = self.deadline.expires().saturating_sub(boot::now());
-        let patience = timeout(valid_for.min(AGENT_RESTART_MAX), async {
+        let patience = timeout(valid_for.min(RESTART_MAX), async {
             stop.await;
             sleep(RELEASE_TIMEOUT).await;
         });

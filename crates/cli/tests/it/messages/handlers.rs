@@ -98,3 +98,59 @@ fn signal_lets_handler_finish() {
     group.ok(0, "publish news two");
     assert_eq!(group.ok(0, "subscribe --as a --count 1 --raw"), "two\n");
 }
+
+#[test]
+fn interrupted_handler_has_not_finished() {
+    let group = agents(1, 0);
+    group.ok(0, "publish news one");
+
+    // A service manager signals all processes.
+    let script = "trap 'exit 0' TERM; sleep 0.3; kill $PPID; sleep 0.3; kill 0; sleep 100";
+    let ended = handle(&group, "subscribe --as a --last 1", script).finish();
+    ended.prints(0, r#""ok":false"#).reports(0, "comes again");
+
+    // A handler may signal its own group while the subscriber goes on.
+    handle(&group, "subscribe --as a --count 1", "trap '' TERM; kill 0; cat >log").expect_exit(0);
+    assert_eq!(group.dir.read("log"), "one");
+}
+
+#[test]
+fn next_subscriber_waits_for_orphaned_handlers() {
+    let group = agents(1, 0);
+    group.ok(0, "publish news one");
+
+    let script = "sleep 0.3; kill -9 $PPID; while [ ! -e go ]; do sleep 0.05; done; echo old >>log";
+    let mut killed = handle(&group, "subscribe --as a --last 1", script);
+    assert_eq!(killed.exit_code(), None);
+
+    // A service that a handler has started blocks nothing.
+    let mut next = handle(&group, "subscribe --as a --count 1", "echo new >>log; sleep 5 &");
+    next.wait_stderr("waiting for the handlers");
+    group.dir.write("go", "");
+    next.expect_exit(0);
+    assert_eq!(group.dir.read("log"), "old\nnew\n");
+
+    group.ok(0, "publish news two");
+    let ended = handle(&group, "subscribe --as a --count 1", "true").finish();
+    assert!(ended.code == Some(0) && !ended.stderr.contains("waiting"), "{ended:?}");
+}
+
+#[test]
+fn orphaned_handler_keeps_its_time_limit() {
+    let group = agents(1, 0);
+    group.ok(0, "publish news one");
+
+    let line = "subscribe --as a --last 1 --count 1 --exec-timeout 2s";
+    handle(&group, line, "sleep 0.3; kill -9 $PPID; sleep 1000").exit_code();
+    handle(&group, line, "true").expect_exit(0);
+}
+
+#[test]
+fn failed_message_can_stop_the_subscriber() {
+    let group = agents(1, 0);
+    group.spawn(0, "send").pipe("0\n7\n0\n").ok();
+
+    let line = "deliveries --as a --from 1 --on-failure stop";
+    handle(&group, line, "exit $(cat)").finish().reports(1, "failed for message 2");
+    assert_eq!(group.ok(0, "deliveries --as a --once --raw"), "70\n");
+}

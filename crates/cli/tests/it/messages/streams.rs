@@ -25,6 +25,25 @@ fn bad_line_ends_the_stream() {
     assert_eq!(group.ok(0, "send d"), "3\n");
 }
 
+#[test]
+fn publish_warns_of_an_empty_input() {
+    let group = agents(1, 0);
+    group.run(0, "publish forgotten-topic").reports(0, "nothing was published");
+    assert_eq!(group.spawn(0, "publish news").pipe("text\n").reports(0, "").stderr, "");
+}
+
+#[test]
+fn subscription_covers_several_topics() {
+    let group = agents(1, 0);
+    for (topic, text) in [("log/a", 1), ("news", 2), ("other", 3), ("log/b", 4), ("other", 5)] {
+        group.ok(0, &format!("publish {topic} {text}"));
+    }
+
+    assert_eq!(group.ok(0, "subscribe news log/* log/a --as a --last 3 --count 2 --raw"), "12\n");
+    assert_eq!(group.ok(0, "subscribe log/a log/* news --as a --count 1 --raw"), "4\n");
+    group.run(0, "subscribe news --as a").reports(2, "belongs to");
+}
+
 #[tokio::test]
 async fn refusal_covers_unanswered_messages() {
     let group = agents(1, 0);

@@ -36,7 +36,7 @@ fn stopped_agent_is_reported() {
     let lines = [
         "lock other -- true",
         "lock other --try -- true",
-        "lock other --timeout 1m -- true",
+        "lock other --timeout 8s -- true",
         "send text",
         "publish topic text",
         "status",

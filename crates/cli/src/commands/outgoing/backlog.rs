@@ -1,0 +1,126 @@
+//! The lines of a pipe that have no answer yet. They outlast a connection to the agent.
+
+use crate::commands::texts::Lines;
+use bytes::Bytes;
+use roundelay_program::Usage;
+use std::{collections::VecDeque, convert::Infallible, future::pending};
+use tokio::sync::{mpsc, watch};
+
+/// No further line is read while this many lines, or bytes, have no answer.
+const LINES_MAX: usize = 4096;
+const BYTES_MAX: usize = 16 << 20;
+const BATCH_LINES: usize = 1024;
+const BATCH_BYTES: usize = 64 << 10;
+
+#[derive(Default)]
+pub(super) struct Backlog(watch::Sender<State>);
+
+#[derive(Default)]
+struct State {
+    lines: VecDeque<Bytes>,
+    bytes: usize,
+    /// The number of lines before these.
+    answered: u64,
+    /// How many of the lines were passed to the current call.
+    under_way: usize,
+}
+
+impl Backlog {
+    /// Reads all lines, and waits for their answers. A bad line ends the input.
+    pub(super) async fn fill(&self, lines: &mut Lines) -> Result<(), Usage> {
+        let ended = loop {
+            match lines.next().await {
+                Ok(Some(line)) => self.0.send_modify(|state| state.push(line)),
+                ended => break ended.map(drop),
+            }
+            if !self.0.borrow().has_room() {
+                self.wait_until(State::has_room).await;
+            }
+        };
+
+        self.wait_until(|state| state.lines.is_empty()).await;
+        ended
+    }
+
+    /// Passes the lines to a call in batches. No line waits for later ones.
+    pub(super) async fn forward(&self, batches: mpsc::Sender<Vec<Bytes>>) -> Infallible {
+        while let Ok(room) = batches.reserve().await {
+            self.wait_until(|state| state.under_way < state.lines.len()).await;
+            self.0.send_modify(|state| room.send(state.next_batch()));
+        }
+
+        // The answers of the call say why it has ended.
+        pending().await
+    }
+
+    /// Waits until there is a line, and returns the first one.
+    pub(super) async fn first(&self) -> Bytes {
+        self.wait_until(|state| !state.lines.is_empty()).await;
+        self.0.borrow().lines[0].clone()
+    }
+
+    /// Waits until the call has a line to answer.
+    pub(super) async fn sent(&self) {
+        self.wait_until(|state| state.under_way > 0).await;
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.borrow().lines.is_empty()
+    }
+
+    pub(super) fn is_under_way(&self) -> bool {
+        self.0.borrow().under_way > 0
+    }
+
+    /// Removes lines that have got their answers.
+    pub(super) fn finish(&self, count: usize) {
+        self.0.send_modify(|state| {
+            let count = count.min(state.lines.len());
+            state.bytes -= state.lines.drain(..count).map(|line| line.len()).sum::<usize>();
+            state.answered += count as u64;
+            state.under_way = state.under_way.saturating_sub(count);
+        });
+    }
+
+    /// Notes that the agent has refused the lines that were under way.
+    pub(super) fn take_back(&self) {
+        self.0.send_modify(|state| state.under_way = 0);
+    }
+
+    /// Names the lines that are under way, or else the next one.
+    pub(super) fn describe(&self) -> String {
+        let State { answered, under_way, .. } = *self.0.borrow();
+        match under_way {
+            0 | 1 => format!("line {}", answered + 1),
+            _ => format!("lines {} to {}", answered + 1, answered + under_way as u64),
+        }
+    }
+
+    async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
+        drop(self.0.subscribe().wait_for(condition).await.expect("`self` holds the sender"));
+    }
+}
+
+impl State {
+    fn push(&mut self, line: Bytes) {
+        self.bytes += line.len();
+        self.lines.push_back(line);
+    }
+
+    fn has_room(&self) -> bool {
+        self.lines.len() < LINES_MAX && self.bytes < BYTES_MAX
+    }
+
+    fn next_batch(&mut self) -> Vec<Bytes> {
+        let mut bytes = 0;
+        let fitting = self.lines.range(self.under_way..).take(BATCH_LINES).take_while(|line| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += line.len();
+            has_room
+        });
+
+        let batch: Vec<Bytes> = fitting.cloned().collect();
+        self.under_way += batch.len();
+        batch
+    }
+}

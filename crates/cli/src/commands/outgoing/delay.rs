@@ -1,0 +1,93 @@
+//! Waits for the answer to a message, and explains a delay.
+
+use crate::commands::calls::{
+    CHECK_DELAY, CHECK_DELAY_MAX, delay_reason, long_call, members, status,
+};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, NoAgent},
+};
+use roundelay_program::output::Output;
+use std::{cell::Cell, convert::Infallible};
+use tokio::time::sleep;
+
+const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB of messages that no other node has; \
+                     `roundelay doctor` shows which nodes are missing";
+const UNCONFIRMED: &str =
+    "the other nodes have not yet received all data of this agent; a link may be slow";
+const TOO_FEW: &str =
+    "too few nodes have received it; `roundelay members` shows the nodes that are up";
+const UNORDERED: &str =
+    "the members have not yet confirmed it; `roundelay status` shows which one is slow";
+
+/// What the answer to a message depends on.
+#[derive(Clone, Copy)]
+pub(super) enum Awaited {
+    /// Its position in the order.
+    Position,
+    /// Room in the agent for a published message.
+    Room,
+    /// The nodes that `--wait` asks for.
+    Audience,
+}
+
+pub(super) struct Delay {
+    awaited: Awaited,
+    /// The last reason that was printed.
+    explained: Cell<&'static str>,
+}
+
+impl Delay {
+    pub(super) fn new(awaited: Awaited) -> Self {
+        Self { awaited, explained: Cell::default() }
+    }
+
+    /// Waits for a call that may take long. Fails if the agent stops responding.
+    pub(super) async fn wait<T>(
+        &self,
+        agent: &Agent,
+        output: &Output,
+        call: impl Future<Output = T>,
+    ) -> Result<T, NoAgent> {
+        let answer = tokio::select! {
+            biased;
+            answer = long_call(agent, call, async |_| {}) => answer,
+            never = Box::pin(self.explain(agent, output)) => match never {},
+        };
+
+        answer.map_err(|silent| {
+            NoAgent(format!("{silent}; it may still deliver the message when it continues"))
+        })
+    }
+
+    /// Prints why the message waits, and again whenever the reason changes.
+    async fn explain(&self, agent: &Agent, output: &Output) -> Infallible {
+        let mut pause = CHECK_DELAY;
+        loop {
+            sleep(pause).await;
+            // The call itself reports an agent that does not respond.
+            if let Ok(Some(reason)) = self.reason(agent, pause > CHECK_DELAY).await
+                && self.explained.replace(reason) != reason
+            {
+                output.stderr_line(format!("the message is waiting: {reason}")).await;
+            }
+            pause = (2 * pause).min(CHECK_DELAY_MAX);
+        }
+    }
+
+    /// Without a fault, only a long delay has a reason. A large message takes a few seconds anyway.
+    async fn reason(&self, agent: &Agent, is_long: bool) -> anyhow::Result<Option<&'static str>> {
+        Ok(match self.awaited {
+            Awaited::Position => {
+                delay_reason(&status(agent).await?).or(is_long.then_some(UNORDERED))
+            }
+            Awaited::Audience => is_long.then_some(TOO_FEW),
+            Awaited::Room => {
+                let members = members(agent).await?.members;
+                let connected = members.iter().filter(|it| it.state() == v1::member::State::Up);
+                // The agent lists itself.
+                if connected.count() > 1 { is_long.then_some(UNCONFIRMED) } else { Some(ALONE) }
+            }
+        })
+    }
+}

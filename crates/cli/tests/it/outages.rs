@@ -1,0 +1,246 @@
+//! Walks the table of `docs/outages.md`, on a member and on an observer.
+
+use crate::harness::{Group, Process, children, is_available, secs, signal, wait_until};
+use std::{fs, thread};
+
+const MEMBER: usize = 2;
+const OBSERVER: usize = 3;
+const FLAGS: &str = "--data-dir $NAME --durable";
+
+/// One call of each kind, with a part of its output.
+const CALLS: [(&str, &str); 7] = [
+    ("lock free $LIMIT -- echo mine", "mine"),
+    ("send text $LIMIT", ""),
+    ("publish other text $LIMIT", ""),
+    ("deliveries --from 1 --count 1 $LIMIT", "first"),
+    ("subscribe news --last 1 --count 1 $LIMIT", "first"),
+    ("deliveries --once $LIMIT", "first"),
+    ("locks taken $LIMIT", "held by web1"),
+];
+
+/// An agent, and the group around it.
+struct Walk {
+    group: Group,
+    index: usize,
+}
+
+#[test]
+fn table_holds_on_a_member() {
+    Walk::new(MEMBER).run();
+}
+
+#[test]
+fn table_holds_on_an_observer() {
+    Walk::new(OBSERVER).run();
+}
+
+impl Walk {
+    fn new(index: usize) -> Self {
+        let mut group = Group::joined(3, "--durable");
+        group.observe(OBSERVER);
+        for line in ["send first", "publish news first", "lock taken --ttl 1h --detach"] {
+            group.ok(0, line);
+        }
+        Self { group, index }
+    }
+
+    fn run(mut self) {
+        self.starting();
+        self.restarting();
+        self.frozen();
+        self.without_majority();
+        self.gone();
+    }
+
+    fn starting(&mut self) {
+        self.group.kill(&[self.index]);
+        for limit in ["", "--timeout 500ms"] {
+            for call in self.start_calls(limit) {
+                call.pipe("").reports(3, "no agent at");
+            }
+        }
+
+        let calls = self.start_calls("--timeout 2m");
+        for call in &calls {
+            call.wait_stderr("waiting");
+        }
+        self.start_agent();
+
+        for (call, (_, text)) in calls.into_iter().zip(CALLS) {
+            call.pipe("").prints(0, text);
+        }
+    }
+
+    fn restarting(&mut self) {
+        let mut pipes = ["send", "publish log"].map(|line| self.spawn(line));
+        let mut readers =
+            ["deliveries --from 1", "subscribe log --since 1h"].map(|it| self.spawn(it));
+        let mut watcher = self.spawn("locks --watch");
+        let mut exchange = |text: &str| {
+            for (pipe, reader) in pipes.iter_mut().zip(&mut readers) {
+                pipe.say(text);
+                pipe.line();
+                reader.wait_text(text);
+            }
+        };
+        exchange("before");
+        watcher.wait_text("held by web1");
+
+        self.group.remove(self.index).stop();
+        self.start_agent();
+        exchange("after");
+        self.group.ok(0, "lock later --ttl 1h --detach");
+        watcher.wait_text("later: held by web1");
+
+        for pipe in pipes {
+            pipe.pipe("").ok();
+        }
+    }
+
+    fn frozen(&mut self) {
+        self.group[self.index].signal("STOP");
+        let mut calls = self.start_calls("--timeout 2m");
+        let impatient = ["send text", "send text --timeout 1s"];
+        let impatient = impatient.map(|line| self.spawn(&format!("{line} --unknown-exit-code 9")));
+
+        for call in impatient {
+            call.pipe("").reports(9, "may still");
+        }
+        thread::sleep(secs(1));
+        assert!(calls.iter_mut().all(Process::is_running));
+
+        self.group[self.index].signal("CONT");
+        for (call, (line, text)) in calls.into_iter().zip(CALLS) {
+            let ended = call.pipe("");
+            // A member may accept a message before it learns that the group has removed it.
+            let is_unknown = line.starts_with("send") && ended.stderr.contains("unknown");
+            assert!(
+                is_unknown || ended.code == Some(0) && ended.stdout.contains(text),
+                "{ended:?}"
+            );
+        }
+    }
+
+    fn without_majority(&mut self) {
+        self.group.wait_ok(MEMBER, "send ready");
+        let mut followers = ["deliveries --from 1", "locks --watch"].map(|line| self.spawn(line));
+        for follower in &mut followers {
+            follower.line();
+        }
+
+        (0..2).for_each(|index| self.group[index].signal("STOP"));
+        self.group.kill(&[0, 1]);
+        for follower in &followers {
+            follower.wait_stderr("cannot reach a majority");
+        }
+
+        self.spawn("locks taken").pipe("").prints(1, "held by web1").reports(1, "out of date");
+        self.spawn("deliveries --once").pipe("").prints(0, "first").reports(0, "out of date");
+        self.spawn("lock free --timeout 1s -- true").pipe("").reports(3, "majority");
+        self.spawn("publish news still").pipe("").ok();
+
+        let sender = self.spawn("send late");
+        sender.wait_stderr("majority");
+        (0..2).for_each(|index| _ = self.group.start(index, FLAGS));
+        sender.pipe("").ok();
+        for follower in &followers {
+            follower.wait_stderr("up to date");
+        }
+    }
+
+    fn gone(&mut self) {
+        let mut follower = self.spawn("deliveries --from 1");
+        let mut named = self.spawn("deliveries --from 1 --as patient");
+        let mut pipe = self.spawn("publish log --unknown-exit-code 9");
+        pipe.say("sent");
+        for call in [&mut follower, &mut named, &mut pipe] {
+            call.line();
+        }
+
+        self.group.kill(&[self.index]);
+        follower.wait_stderr("lost the agent");
+        thread::sleep(secs(1));
+        pipe.say("not sent");
+
+        follower.expect_exit_within(3, secs(60));
+        pipe.finish().reports(3, "line 2");
+        assert!(named.is_running());
+    }
+
+    fn start_agent(&mut self) {
+        if self.index == OBSERVER {
+            self.group.observe(OBSERVER);
+        } else {
+            self.group.start(MEMBER, FLAGS).wait_for("ready");
+        }
+    }
+
+    fn start_calls(&self, limit: &str) -> Vec<Process> {
+        CALLS
+            .iter()
+            .map(|(line, _)| self.spawn(&line.replace(" $LIMIT", format!(" {limit}").trim_end())))
+            .collect()
+    }
+
+    fn spawn(&self, line: &str) -> Process {
+        self.group.spawn(self.index, line)
+    }
+}
+
+#[test]
+fn reader_notices_a_restored_group() {
+    let mut group = Group::joined(1, "--durable");
+    let restart = |group: &mut Group, script: &str| {
+        group.remove(0).stop();
+        group.dir.shell(script);
+        group.join(0, FLAGS);
+    };
+
+    group.ok(0, "send kept");
+    restart(&mut group, "cp -a web1 backup");
+    group.spawn(0, "send").pipe("lost\nlost\n").ok();
+    assert_eq!(group.ok(0, "deliveries --as app --once").lines().count(), 3);
+
+    restart(&mut group, "rm -r web1 && cp -a backup web1");
+    group.run(0, "deliveries --as app --once").reports(1, "the agent has only 1 messages");
+
+    // The new order grows beyond the place of the reader.
+    let mut follower = group.spawn(0, "deliveries --as app");
+    follower.wait_stderr("restored from a backup");
+    group.spawn(0, "send").pipe("new\nnew\nnew\n").ok();
+    assert_eq!(follower.finish().reports(1, "position 3 is not the one").stdout, "");
+
+    fs::remove_file(group.dir.join("state/subscriptions/web1/app.json")).unwrap();
+    assert_eq!(group.ok(0, "deliveries --as app --from 2 --once").matches("new").count(), 3);
+}
+
+#[test]
+fn first_process_reaps_orphans_and_ends_on_sigterm() {
+    const UNSHARE: &str = "unshare --map-root-user --pid --kill-child";
+    if !is_available("process namespaces", &format!("{UNSHARE} true")) {
+        return;
+    }
+
+    let group = Group::joined(1, "");
+    group.ok(0, "publish news x");
+    let start = |line: &str, arguments: &[&str]| {
+        let mut command = group.dir.command("sh", "");
+        let script = format!(r#"exec {UNSHARE} "$0" {line} --agent {} "$@""#, group.address(0));
+        Process::spawn(command.args(["-c", &script]).arg(&group.program).args(arguments))
+    };
+
+    let script = "(sleep 0.2; echo orphan) &";
+    let mut handling = start("subscribe --last 1 --exec sh --arg -c", &["--arg", script]);
+    handling.wait_text("orphan");
+    let first = handling.child();
+    wait_until("the end of the orphan", || children(&first).len() == 1);
+    signal(&first, "TERM");
+    handling.expect_exit(0);
+
+    for line in ["subscribe --last 1", "members --watch"] {
+        let mut command = start(line, &[]);
+        command.line();
+        signal(&command.child(), "TERM");
+        command.expect_exit(128 + 15);
+    }
+}

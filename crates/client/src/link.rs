@@ -1,0 +1,237 @@
+//! A connection to the agent that survives its restart. This implements the table in `docs/outages.md`.
+
+use crate::{
+    api::{OUTCOME, REFUSED, v1},
+    connection::{Agent, NoAgent, is_unreachable},
+};
+use roundelay::Credentials;
+use std::{fmt, future::pending, time::Duration};
+use tokio::time::{Instant, sleep, sleep_until};
+use tonic::{Code, Status};
+
+/// A client that has lost its agent waits at least this long for it.
+pub const RESTART_MAX: Duration = Duration::from_secs(30);
+/// The pause between two attempts to reach the agent.
+pub const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The agent that a client uses.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// An address, or the path of a socket.
+    pub address: String,
+    pub credentials: Option<Credentials>,
+}
+
+/// How long a client waits for an agent that is absent or does not respond.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Patience {
+    /// The agent has to run at the start. The client then waits for a restart.
+    Brief,
+    /// The client also waits until this time, which is its time limit.
+    Until(Instant),
+    Endless,
+}
+
+/// The agent has refused a request that it can accept after its restart.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Postponed(String);
+
+/// A connection that is replaced when it fails.
+pub struct Link {
+    pub agent: Agent,
+    /// Whether the next error ends the work, because repeating it would be wrong.
+    pub is_final: bool,
+    target: Target,
+    patience: Patience,
+    /// The start of the current outage.
+    lost_at: Option<Instant>,
+    /// Tells the user about the start and the end of an outage.
+    notify: Box<dyn Fn(&str)>,
+}
+
+impl Target {
+    /// Makes one attempt to connect.
+    pub async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
+        let mut agent = Agent::reach(&self.address, self.credentials.clone()).await?;
+        agent.waits_until = patience.deadline();
+        Ok(agent)
+    }
+}
+
+impl Patience {
+    /// The patience of a call that begins now, with this time limit.
+    pub fn within(limit: Option<Duration>) -> Self {
+        limit.map_or(Self::Brief, |limit| {
+            Instant::now().checked_add(limit).map_or(Self::Endless, Self::Until)
+        })
+    }
+
+    pub fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::Until(deadline) => Some(deadline),
+            Self::Brief | Self::Endless => None,
+        }
+    }
+
+    /// When the client gives up an agent that it has lost at this time. None if it never does.
+    pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
+        let restarted = lost_at + RESTART_MAX;
+        match self {
+            Self::Brief => Some(restarted),
+            Self::Until(deadline) => Some(deadline.max(restarted)),
+            Self::Endless => None,
+        }
+    }
+}
+
+impl Link {
+    /// Connects to the agent. Unless the patience is brief, the client may start before the agent does.
+    pub async fn open(
+        target: Target,
+        patience: Patience,
+        notify: impl Fn(&str) + 'static,
+    ) -> anyhow::Result<Self> {
+        let mut lost_at = None;
+        let agent = match target.reach(patience).await {
+            Err(error) if patience != Patience::Brief && error.is::<NoAgent>() => {
+                notify(&format!("waiting: {error}"));
+                lost_at = Some(Instant::now());
+                wait_for(&target, patience, patience.deadline(), error).await?
+            }
+            reached => reached?,
+        };
+
+        Ok(Self { agent, is_final: false, target, patience, lost_at, notify: Box::new(notify) })
+    }
+
+    pub fn patience(&self) -> Patience {
+        self.patience
+    }
+
+    /// Runs `work`, and runs it again on a new connection whenever the agent is lost or postpones it.
+    pub async fn repeat<T>(
+        &mut self,
+        mut work: impl AsyncFnMut(&mut Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        loop {
+            match work(self).await {
+                Err(error)
+                    if !self.is_final && (error.is::<NoAgent>() || error.is::<Postponed>()) =>
+                {
+                    self.reconnect(error).await?;
+                }
+                ended => return ended,
+            }
+        }
+    }
+
+    /// Ends an outage, after a call has succeeded.
+    pub fn confirm(&mut self) {
+        if self.lost_at.take().is_some() {
+            (self.notify)(&format!("connected to the agent at {}", self.agent.address));
+        }
+    }
+
+    pub async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+        let mut calls = self.agent.calls.clone();
+        let answer = self.agent.promptly(calls.status(v1::StatusRequest {})).await?;
+        Ok(self.check(answer)?.into_inner())
+    }
+
+    /// Converts the error of a call that is safe to repeat, and decides whether that makes sense.
+    pub fn check<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
+        answer.map_err(|status| {
+            // The pings have already waited for a machine that is unreachable.
+            let has_waited = self.patience == Patience::Brief && is_unreachable(&status);
+            self.is_final |= has_waited || status.code() == Code::Unimplemented;
+            self.agent.explain(&status)
+        })
+    }
+
+    /// Converts the error of a write. It is repeated only if the agent has refused it for now.
+    pub fn check_write<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
+        answer.map_err(|status| {
+            if is_refusal(&status) && status.code() == Code::Unavailable {
+                return Postponed(status.message().into()).into();
+            }
+
+            self.is_final = true;
+            self.agent.explain(&status)
+        })
+    }
+
+    /// The next item of a stream that should not end.
+    pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
+        self.check(next)?.ok_or_else(|| self.agent.stopped().into())
+    }
+
+    /// Waits until the agent accepts a new connection. Fails with `cause` if it stays away.
+    pub async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
+        let lost_at = self.lost_at.unwrap_or_else(Instant::now);
+        let deadline = self.patience.after_loss(lost_at);
+
+        if self.lost_at.replace(lost_at).is_none() {
+            (self.notify)(&format!("lost the agent at {}; waiting for it", self.agent.address));
+        }
+        self.agent = wait_for(&self.target, self.patience, deadline, cause).await?;
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Link").field("agent", &self.agent).finish_non_exhaustive()
+    }
+}
+
+/// Whether the agent has said that a request did not take effect, and never will.
+pub fn is_refusal(status: &Status) -> bool {
+    status.metadata().get(OUTCOME).is_some_and(|outcome| outcome == REFUSED)
+}
+
+/// Tries to connect until the deadline, and then fails with `cause`.
+async fn wait_for(
+    target: &Target,
+    patience: Patience,
+    deadline: Option<Instant>,
+    cause: anyhow::Error,
+) -> anyhow::Result<Agent> {
+    let attempts = async {
+        loop {
+            sleep(RETRY_DELAY).await;
+            match target.reach(patience).await {
+                Err(error) if error.is::<NoAgent>() => {}
+                reached => return reached,
+            }
+        }
+    };
+    let time_over = async {
+        match deadline {
+            Some(deadline) => sleep_until(deadline).await,
+            None => pending().await,
+        }
+    };
+
+    tokio::select! {
+        biased;
+        () = time_over => Err(cause),
+        reached = Box::pin(attempts) => reached,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_agent_gets_the_longer_of_restart_time_and_time_limit() {
+        let now = Instant::now();
+        let (soon, late) = (now + RESTART_MAX / 2, now + 2 * RESTART_MAX);
+
+        assert_eq!(Patience::Brief.after_loss(now), Some(now + RESTART_MAX));
+        assert_eq!(Patience::Until(soon).after_loss(now), Some(now + RESTART_MAX));
+        assert_eq!(Patience::Until(late).after_loss(now), Some(late));
+        assert_eq!(Patience::within(Some(Duration::MAX)).after_loss(now), None);
+    }
+}
