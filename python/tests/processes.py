@@ -2,9 +2,12 @@
 
 import os
 import shutil
+import signal
 import socket
 import subprocess
-from collections.abc import Iterator
+import sys
+import time
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -27,6 +30,26 @@ def run(*command: str | Path, cwd: Path = ROOT, **env: str) -> str:
     done = subprocess.run(command, cwd=cwd, env=os.environ | env, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
+
+
+def run_script(script: str, *arguments: str) -> str:
+    """Runs a Python program that uses the client, and returns its output."""
+    return run(
+        "timeout", "60", sys.executable, "-uc", script, *arguments, PYTHONPATH=str(ROOT / "python/src")
+    )
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    while not condition():
+        time.sleep(0.05)
+
+
+def released_program(commit: str) -> Path:
+    """Returns the program of a release, or skips the test."""
+    program = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "before", commit, "roundelay")
+    if not program.exists():
+        pytest.skip("`make before` builds the released program")
+    return program
 
 
 @contextmanager
@@ -91,3 +114,46 @@ def group(size: int, lease: float = 20) -> Iterator[list[Agent]]:
             join = ["--join", addresses[0]] if agents else []
             agents.append(stack.enter_context(Agent(f"web{number}", address, *flags, *join)))
         yield agents
+
+
+class Machine:
+    """Runs an agent that a test may stop and start again."""
+
+    def __init__(self, stack: ExitStack, name: str, *flags: str) -> None:
+        (self.address,) = stack.enter_context(reserved(1))
+        self.data = Path(stack.enter_context(TemporaryDirectory()), "data")
+        self.name = name
+        self._flags = ["--lease=20s", f"--data-dir={self.data}", *flags]
+        self._stack = stack
+        self.agent: Process | None = None
+        self._nodes = self.data.with_name("nodes.txt")
+        if "--join" not in flags:
+            self._flags.append(f"--join={self._nodes}")
+            self.found_with([self])
+
+    def found_with(self, founders: list["Machine"]) -> None:
+        """Lists the first members. Without a list, an agent looks for another group for some seconds."""
+        self._nodes.write_text("".join(f"{each.name} {each.address}\n" for each in founders))
+
+    def start(self, waits: bool = True) -> "Machine":
+        """Starts the agent. With `waits`, it is in its group afterwards."""
+        command = [PROGRAM, "agent", "--name", self.name, "--listen", self.address, *self._flags]
+        self.agent = self._stack.enter_context(Process(*command))
+        if waits:
+            self.wait_for_group()
+        return self
+
+    def wait_for_group(self) -> None:
+        self.agent.wait_for("observing the group" if "--observer" in self._flags else "in the group")
+
+    def stop(self) -> None:
+        self.agent.terminate()
+        self.agent.wait()
+
+    def suspend(self) -> None:
+        self.agent.send_signal(signal.SIGSTOP)
+        os.waitpid(self.agent.pid, os.WUNTRACED)
+
+    def kill(self) -> None:
+        self.agent.kill()
+        self.agent.wait()

@@ -1,10 +1,9 @@
 """Locks that outlive their agent, and detached holds."""
 
 import asyncio
-import os
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -13,7 +12,7 @@ import grpc
 import pytest
 
 import roundelay
-from processes import PROGRAM, ROOT, Agent, group, reserved, run
+from processes import PROGRAM, Agent, group, released_program, reserved, run, wait_until
 from roundelay import _api, aio
 
 #: Seconds. No such hold expires during a test.
@@ -37,11 +36,6 @@ def ask(agent: Agent, method: str, **fields: object) -> _api.Proto:
 def fences(agent: Agent, name: str) -> list[int]:
     """Asks who holds a lock. After a crash, an attempt to acquire it would have to wait for a lease."""
     return [holder.fence for holder in ask(agent, "Holders", lock=name).holders]
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    while not condition():
-        time.sleep(0.05)
 
 
 def await_event(call: _api.Call, kind: str) -> _api.Proto:
@@ -171,10 +165,7 @@ def test_broken_hold_blocks_its_lock_until_it_is_released(other: str) -> None:
 
 
 def test_released_agent_grants_only_ordinary_locks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "before/251e7268/roundelay")
-    if not program.exists():
-        pytest.skip("`make before` builds the released program")
-
+    program = released_program("251e7268")
     with (
         reserved(1) as (address,),
         Agent("old1", address, f"--data-dir={tmp_path}", program=program) as agent,

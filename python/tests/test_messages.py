@@ -8,6 +8,7 @@ import pytest
 import roundelay
 from processes import Agent, group, reserved
 from roundelay import aio
+from roundelay._streams import link
 
 
 def test_subscriber_gets_its_topic(other: str) -> None:
@@ -56,7 +57,8 @@ def test_bad_messages_are_refused() -> None:
         roundelay.send(None)
 
 
-def test_calls_work_while_the_agent_runs() -> None:
+def test_calls_work_while_the_agent_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(link, "RESTART_MAX", 0.3)
     with reserved(1) as (address,):
         with pytest.raises(roundelay.NoAgent, match=f"{address}; start one"):
             roundelay.publish("news", "early", agent=address)

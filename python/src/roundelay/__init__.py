@@ -8,7 +8,20 @@ Every function takes the address of the agent as `agent`. The default is $ROUNDE
 """
 
 from . import aio
-from ._blocking import Stream, acquire, break_lock, deliveries, lock, publish, release, renew, send, subscribe
+from ._blocking import (
+    Stream,
+    acquire,
+    break_lock,
+    deliveries,
+    jobs,
+    lock,
+    members,
+    publish,
+    release,
+    renew,
+    send,
+    subscribe,
+)
 from ._errors import (
     Error,
     LockBroken,
@@ -17,10 +30,15 @@ from ._errors import (
     MessagesMissed,
     NoAgent,
     NotHeld,
+    NotSent,
     OutcomeUnknown,
     Refused,
+    StreamClosed,
+    Unavailable,
 )
+from ._group import Member
 from ._holds import Hold, Holder
+from ._jobs import Job, NotDue, Run
 from ._lock import Lock
 from ._messages import Message, Rumor
 
@@ -28,23 +46,32 @@ __all__ = [
     "Error",
     "Hold",
     "Holder",
+    "Job",
     "Lock",
     "LockBroken",
     "LockBusy",
     "LockLost",
+    "Member",
     "Message",
     "MessagesMissed",
     "NoAgent",
+    "NotDue",
     "NotHeld",
+    "NotSent",
     "OutcomeUnknown",
     "Refused",
     "Rumor",
+    "Run",
     "Stream",
+    "StreamClosed",
+    "Unavailable",
     "acquire",
     "aio",
     "break_lock",
     "deliveries",
+    "jobs",
     "lock",
+    "members",
     "publish",
     "release",
     "renew",

@@ -6,7 +6,7 @@ one version of protobuf.
 
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib.resources import files
@@ -19,7 +19,8 @@ from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
-from ._errors import Error, LockBusy, NoAgent, OutcomeUnknown, Refused
+from . import _gevent
+from ._errors import Error, LockBusy, NoAgent, NotSent, OutcomeUnknown, Refused, Unavailable
 
 #: A message of client.proto.
 Proto: TypeAlias = Any
@@ -69,6 +70,7 @@ def target_of(address: str) -> str:
 
 
 def connect(address: str, *options: tuple[str, int]) -> grpc.Channel:
+    _gevent.prepare()
     return grpc.insecure_channel(target_of(address), [*OPTIONS, *options])
 
 
@@ -78,9 +80,9 @@ os.register_at_fork(after_in_child=shared_channel.cache_clear)
 
 
 def start(
-    channel: grpc.Channel | grpc.aio.Channel,
+    channel: grpc.Channel,
     name: str,
-    fields: dict[str, object],
+    fields: Mapping[str, object],
     timeout: float | None = None,
     *,
     wait_for_agent: bool = False,
@@ -100,7 +102,7 @@ def explained(address: str) -> Iterator[None]:
     try:
         yield
     except grpc.RpcError as failed:
-        error = _explain(failed, address)
+        error = explain(failed, address)
         if isinstance(error, NoAgent):
             # The channel would keep failing for a while after the agent is back.
             shared_channel.cache_clear()
@@ -116,13 +118,11 @@ def is_transient(failed: Call) -> bool:
     return _outcome(failed) is None or failed.code() == grpc.StatusCode.UNAVAILABLE
 
 
-def _outcome(failed: Call) -> object:
-    return dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")
-
-
-def _explain(failed: Call, address: str) -> Error:
+def explain(failed: Call, address: str) -> Error:
     outcome = _outcome(failed)
     is_late = failed.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+    if outcome == "refused" and failed.code() == grpc.StatusCode.UNAVAILABLE:
+        return Unavailable(failed.details())
     if outcome == "refused":
         return (LockBusy if is_late else Refused)(failed.details())
     if outcome is not None:
@@ -134,7 +134,14 @@ def _explain(failed: Call, address: str) -> Error:
             f"permission denied for the socket {address}; run this program as a user who may write to it "
             "and enter its directory, or change --socket-mode of the agent"
         )
-    return NoAgent(
+
+    # gRPC tells only by its text that a call has never had a connection. Another text counts as unknown.
+    is_unsent = failed.details().startswith(("failed to connect to all addresses", "DNS resolution failed"))
+    return (NotSent if is_unsent else NoAgent)(
         f"no connection to an agent at {address}; start one with `roundelay agent --name NAME`, "
         f"or set ROUNDELAY_AGENT ({failed.details()})"
     )
+
+
+def _outcome(failed: Call) -> object:
+    return dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")

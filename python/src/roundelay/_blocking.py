@@ -1,19 +1,27 @@
 """The client for synchronous code."""
 
+import os
 import threading
+import weakref
 from collections.abc import Callable, Iterator
 from concurrent import futures
 from contextlib import AbstractContextManager
-from typing import TypeVar
 
-from . import _api, _holds
-from ._errors import Error, LockLost
+from . import _api, _calls, _gevent, _group, _holds
+from ._calls import Deadline, run
+from ._errors import LockLost, StreamClosed
+from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import Interrupter, protected
-from ._lock import Lock, Session, lock_request, log_loss, patience
-from ._messages import Message, Rumor, encode, first_position, subscription, to_message
-
-T = TypeVar("T")
+from ._jobs import Job
+from ._lock import Lock, Session, log_loss
+from ._messages import Message, Rumor, encode
+from ._request import LockOptions
+from ._streams.feed import Feed
+from ._streams.inbox import T
+from ._streams.order import Order
+from ._streams.place import naming
+from ._streams.rumors import Rumors
 
 
 def lock(
@@ -24,6 +32,7 @@ def lock(
     permits: int | None = None,
     ttl: float | None = None,
     note: str | None = None,
+    every: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractContextManager[Lock]:
@@ -39,10 +48,12 @@ def lock(
         ttl: Seconds for which the lock outlasts its last renewal, as while the agent restarts. The default is
             twice the lease.
         note: One line for others who want the lock.
+        every: Makes the block a job, which one machine runs once per this many seconds. The others get
+            `NotDue`. The run has succeeded if the block ends without an exception.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
-    request = lock_request(name, timeout, shared, permits, ttl, note)
-    return _LockContextManager(Session(request, timeout, agent), on_lost)
+    options = LockOptions(name, timeout, shared, permits, ttl, note, every)
+    return _LockContextManager(Session(options, agent), on_lost)
 
 
 def acquire(
@@ -60,19 +71,17 @@ def acquire(
     Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
     those of `lock`.
     """
-    request = _holds.detach_request(lock_request(name, timeout, shared, permits, ttl, note), agent)
-    return _holds.to_hold(_ask("Detach", request, patience(timeout), agent, _holds.explained))
+    return run(_holds.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
 
 
 def renew(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Hold:
     """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
-    request = _holds.hold_request(name, hold)
-    return _holds.to_hold(_ask("Renew", request, timeout, agent, _holds.explained))
+    return run(_holds.renew(name, hold, timeout, agent))
 
 
 def release(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
     """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
-    _ask("Release", _holds.hold_request(name, hold), timeout, agent, _holds.explained)
+    run(_holds.release(name, hold, timeout, agent))
 
 
 def break_lock(
@@ -82,15 +91,25 @@ def break_lock(
 
     The lock is free once they have released it, or once their deadlines have passed.
     """
-    request = _holds.break_request(name, by)
-    return _holds.to_holders(name, _ask("Break", request, timeout, agent, _holds.explained))
+    return run(_holds.break_lock(name, by, timeout, agent))
+
+
+def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
+    """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
+    return run(_group.jobs(timeout, agent))
+
+
+def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:
+    """Returns the nodes that the agent knows. Raises `Unavailable` if it has not found its group."""
+    return run(_group.members(timeout, agent))
 
 
 def publish(
     topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> int:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    return int(_ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent).sequence)
+    request = {"topic": topic, "payload": encode(payload)}
+    return int(run(_calls.write("Publish", request, timeout, agent)).sequence)
 
 
 def subscribe(
@@ -98,81 +117,119 @@ def subscribe(
     *,
     fifo: bool = False,
     last: int | None = None,
+    since: float | None = None,
+    exact: bool = False,
+    name: str | None = None,
+    state_dir: str | os.PathLike[str] | None = None,
+    timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive from now on.
 
-    A "*" in the topic stands for any text. With `last`, the stream begins with that many earlier messages.
-    With `fifo`, the messages of each machine arrive in the order of their publication.
+    Args:
+        topic: A "*" in it stands for any text, unless `exact` is set.
+        fifo: Returns the messages of each machine in the order of their publication.
+        last: Begins with this many earlier messages.
+        since: Begins with the messages that the agent has received within this many seconds.
+        name: Continues where the subscription of this name has stopped, like `roundelay subscribe --as`.
+        state_dir: The directory in which a named subscription keeps its place.
+        timeout: Seconds to wait for the agent at the start. `Stream.get` limits the wait for a message.
     """
-    return Stream(*subscription(topic, fifo, last), agent)
+    return Stream(Feed(Rumors(topic, exact, fifo, last, since), naming(name, state_dir), timeout, agent))
 
 
 def send(payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None) -> int:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return int(_ask("Send", {"payload": encode(payload)}, timeout, agent).position)
+    return int(run(_calls.write("Send", {"payload": encode(payload)}, timeout, agent)).position)
 
 
-def deliveries(start: int | None = None, *, agent: _api.Address | None = None) -> "Stream[Message]":
+def deliveries(
+    start: int | None = None,
+    *,
+    once: bool = False,
+    name: str | None = None,
+    state_dir: str | os.PathLike[str] | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> "Stream[Message]":
     """Returns the ordered messages from position `start` on, or from now on.
 
     At a gap, the stream raises `MessagesMissed`. Iterate again to continue after the gap.
+
+    With `once`, the stream begins at position 1 by default, and ends after the messages that the agent has
+    now. The other options are those of `subscribe`.
     """
-    return Stream("Deliveries", {"from": first_position(start)}, to_message, agent)
+    return Stream(Feed(Order(start, once), naming(name, state_dir), timeout, agent))
 
 
 class Stream(Iterator[T]):
-    """Iterates over messages until it is closed, for example by a `with` statement."""
+    """Iterates over messages until it is closed, for example by a `with` statement.
 
-    def __init__(
-        self,
-        method: str,
-        fields: dict[str, object],
-        convert: Callable[[_api.Proto], T | None],
-        agent: _api.Address | None,
-    ) -> None:
-        self._address = _api.address_of(agent)
-        self._convert = convert
-        self._is_closed = False
-        self._channel = _api.connect(self._address)
-        self._call = _api.start(self._channel, method, fields)
-        # The agent sends the headers once it has subscribed.
-        self._call.initial_metadata()
+    The stream continues after a restart of its agent, and after an interrupted read. If threads share it,
+    each message goes to one of them.
+    """
+
+    def __init__(self, feed: Feed[T]) -> None:
+        self._feed = feed
+        # The application may drop a stream without closing it, as after a `break`.
+        weakref.finalize(self, feed.close).atexit = False
+
+        try:
+            feed.inbox.wait(feed.inbox.is_open, feed.opening)
+            feed.check_opened()
+        except BaseException:
+            self._close(is_finished=False)
+            raise
+
+    def get(self, timeout: float | None = None) -> T:
+        """Returns the next message, or raises `TimeoutError` after this many seconds.
+
+        The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
+        """
+        _calls.check_seconds("timeout", timeout)
+        self._feed.check_process()
+        inbox = self._feed.inbox
+        deadline = Deadline(timeout)
+
+        while (message := inbox.take(threading.current_thread())) is None:
+            if not inbox.wait(inbox.is_readable, deadline):
+                raise self._feed.timed_out()
+        return message
 
     def __next__(self) -> T:
         try:
-            with _api.explained(self._address):
-                for answer in self._call:
-                    if (item := self._convert(answer)) is not None:
-                        return item
-            raise _api.stopped(self._address)
-        except Error:
-            if self._is_closed:
-                raise StopIteration from None
-            raise
+            return self.get()
+        except StreamClosed:
+            raise StopIteration from None
 
     def close(self) -> None:
-        """Ends the iteration, also if another thread waits in it."""
-        self._is_closed = True
-        self._channel.close()
+        """Ends the iteration, also if another thread waits in it. The current message stays unfinished."""
+        self._close(is_finished=False)
 
     def __enter__(self) -> "Stream[T]":
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
+        # The arguments describe the exception that ends the block, if there is one.
+        self._close(is_finished=not any(_))
+
+    def _close(self, is_finished: bool) -> None:
+        self._feed.close(is_finished)
+        self._feed.inbox.wait(self._feed.is_released, Deadline(None))
+        if is_finished:
+            self._feed.check_saved()
 
 
 class _LockContextManager:
     def __init__(self, session: Session, on_lost: Callable[[LockLost], object] | None) -> None:
         self._session = session
         self._on_lost = on_lost
-        self._interrupter = Interrupter()
+        self._interrupter = _gevent.GreenletInterrupter() if _gevent.is_patched() else Interrupter()
 
     def __enter__(self) -> Lock:
         granted = self._session.request()
         try:
-            if not futures.wait([granted], self._session.patience).done:
+            if not futures.wait([granted], self._session.patience()).done:
                 raise self._session.unresponsive()
             held = granted.result()
             self._watch()
@@ -186,7 +243,8 @@ class _LockContextManager:
 
     @protected
     def _watch(self) -> None:
-        if self._on_lost or threading.current_thread() is not threading.main_thread():
+        is_interruptible = _gevent.is_patched() or threading.current_thread() is threading.main_thread()
+        if self._on_lost or not is_interruptible:
             self._session.watch(self._on_lost or log_loss)
         else:
             self._interrupter.arm()
@@ -194,24 +252,13 @@ class _LockContextManager:
 
     @protected
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        if self._session.is_inherited():
+            return
+
         self._interrupter.disarm()
         loss = self._session.finish()
-        self._session.release()
+        unrecorded = self._session.release(has_succeeded=error is None)
+
+        loss = loss or unrecorded
         if loss and (error is None or error is self._interrupter.exception):
             raise loss from error
-
-
-def _ask(
-    method: str,
-    fields: dict[str, object],
-    timeout: float | None,
-    agent: _api.Address | None,
-    explained: Callable[[str], AbstractContextManager[None]] = _api.explained,
-) -> _api.Proto:
-    address = _api.address_of(agent)
-    call = _api.start(_api.shared_channel(address), method, fields, timeout)
-    try:
-        with explained(address):
-            return call.result()
-    finally:
-        call.cancel()

@@ -13,6 +13,10 @@ class LockBusy(Refused):
     """Another client held the lock until the timeout."""
 
 
+class Unavailable(Refused):
+    """The agent cannot serve the request now, for example because it is not in its group. Try again later."""
+
+
 class NotHeld(Refused):
     """The lock has no hold with this id. The hold was released, has expired, or never existed."""
 
@@ -27,6 +31,14 @@ class OutcomeUnknown(Error):
 
 class NoAgent(OutcomeUnknown):
     """The agent cannot be reached, or has stopped during the call."""
+
+
+class NotSent(NoAgent):
+    """The request has not reached the agent or has no effect, so it is safe to repeat."""
+
+
+class StreamClosed(Error):
+    """The stream has no further messages, because it was closed or is complete."""
 
 
 class LockLost(Error):

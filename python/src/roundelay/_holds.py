@@ -8,9 +8,11 @@ from dataclasses import dataclass
 
 import grpc
 
-from . import _api
+from . import _api, _calls
+from ._calls import Steps
 from ._errors import LockBroken, NotHeld, OutcomeUnknown, Refused
 from ._lock import is_nested
+from ._request import LockOptions, LockRequest
 
 
 @dataclass(frozen=True)
@@ -40,28 +42,47 @@ class Holder:
     note: str | None
 
 
-def detach_request(request: dict[str, object], agent: _api.Address | None) -> dict[str, object]:
-    if request["ttl_ms"] is None:
+def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
+    if options.ttl is None:
         raise ValueError("ttl is None, but a detached hold has to expire; use seconds")
-    return request | {"nested": is_nested(_api.address_of(agent))}
+    address = _api.address_of(agent)
+    request = LockRequest(options, is_nested(address))
+
+    def attempt() -> Steps[_api.Proto]:
+        if options.timeout:
+            yield from _calls.probe(address, request.answer_timeout())
+        return (yield from _calls.ask(address, "Detach", request.fields(), request.patience(), _explained))
+
+    return _to_hold((yield from _calls.repeat(attempt, request.deadline)))
 
 
-def hold_request(name: str, hold: str) -> dict[str, object]:
+def renew(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[Hold]:
+    return _to_hold((yield from _calls.write("Renew", _hold_request(name, hold), timeout, agent, _explained)))
+
+
+def release(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
+    yield from _calls.write("Release", _hold_request(name, hold), timeout, agent, _explained)
+
+
+def break_lock(
+    name: str, by: str | None, timeout: float | None, agent: _api.Address | None
+) -> Steps[list[Holder]]:
+    answer = yield from _calls.write("Break", {"lock": name, "by": by or _user()}, timeout, agent, _explained)
+    return _to_holders(name, answer)
+
+
+def _hold_request(name: str, hold: str) -> dict[str, object]:
     if not isinstance(hold, str):
         raise TypeError(f"the id of a hold must be str, not {type(hold).__name__}; pass Hold.id")
     return {"lock": name, "hold": hold}
 
 
-def break_request(name: str, by: str | None) -> dict[str, object]:
-    return {"lock": name, "by": by or _user()}
-
-
-def to_hold(hold: _api.Proto) -> Hold:
+def _to_hold(hold: _api.Proto) -> Hold:
     slot = hold.slot if hold.HasField("slot") else None
     return Hold(hold.lock, hold.id, hold.fence, slot, hold.ttl_ms / 1e3, hold.valid_ms / 1e3)
 
 
-def to_holders(name: str, answer: _api.Proto) -> list[Holder]:
+def _to_holders(name: str, answer: _api.Proto) -> list[Holder]:
     """Returns the holders that were told to stop. Raises `OutcomeUnknown` if others remain."""
     if machines := sorted({holder.member for holder in answer.unreachable}):
         raise OutcomeUnknown(
@@ -72,7 +93,7 @@ def to_holders(name: str, answer: _api.Proto) -> list[Holder]:
 
 
 @contextmanager
-def explained(address: str) -> Iterator[None]:
+def _explained(address: str) -> Iterator[None]:
     """Converts the errors of the calls for holds."""
     with _api.explained(address):
         try:

@@ -4,6 +4,7 @@ Only a signal ends a blocking call, such as a sleep or a read. SIGURG has hardly
 """
 
 import math
+import os
 import signal
 import threading
 import time
@@ -23,6 +24,7 @@ _F = TypeVar("_F", bound=Callable[..., object])
 _protected: set[CodeType] = set()
 #: The interrupters of nested blocks, the outermost first.
 _armed: list["Interrupter"] = []
+os.register_at_fork(after_in_child=_armed.clear)
 
 
 class Interrupted(KeyboardInterrupt):

@@ -9,7 +9,6 @@ cancelled while the work may run.
 """
 
 import logging
-import math
 import os
 import threading
 import time
@@ -19,9 +18,12 @@ from contextvars import ContextVar
 
 import grpc
 
-from . import _api
-from ._errors import LockLost, NoAgent, Refused
+from . import _api, _calls
+from ._calls import PATIENCE
+from ._errors import LockLost, NoAgent, Refused, Unavailable
 from ._interrupt import protected
+from ._jobs import NotDue, Run, run_in, to_run
+from ._request import LockOptions, LockRequest
 
 #: A lock counts as lost when only this share of the lease remains, which leaves time to end the work.
 GRACE = 1 / 5
@@ -29,15 +31,12 @@ GRACE = 1 / 5
 CHECK_INTERVAL = 0.25
 #: Seconds to read the renewals that have arrived while this process was paused.
 CATCH_UP = 0.05
-#: Seconds after which an agent that owes an answer counts as unresponsive.
-PATIENCE = 30.0
 #: Seconds for the agent to confirm a release.
 RELEASE_TIMEOUT = 2.0
+#: Seconds for recording a job, which may wait until the group removes a silent member.
+RECORD_TIMEOUT = 30.0
 #: Seconds between attempts to resume or release a hold.
 RETRY = 0.05
-#: The limits of a time to live, in seconds.
-TTL_MIN = 2
-TTL_MAX = 366 * 24 * 3600
 
 DISCONNECTED = "the connection to the agent has ended"
 
@@ -57,11 +56,14 @@ class Lock:
     """The fencing token, which grows with every grant. Pass it to storage, so it can reject late writes."""
     slot: int | None
     """The number of the permit, from 0, if the lock has permits."""
+    previous: Run | None
+    """For a job, the run before this one. Without an exit code, it may have left its work half done."""
 
-    def __init__(self, name: str, granted: _api.Proto) -> None:
+    def __init__(self, name: str, granted: _api.Proto, previous: Run | None) -> None:
         self.name = name
         self.fence = granted.fence
         self.slot = granted.slot if granted.HasField("slot") else None
+        self.previous = previous
         #: Releases the lock. It is None while the agent is away.
         self._ticket: int | None = granted.ticket
         self._grace: float = granted.lease_ms / 1e3 * GRACE
@@ -120,66 +122,51 @@ def _outer_names(address: str) -> list[str]:
     return names
 
 
-def lock_request(
-    name: str, timeout: float | None, shared: bool, permits: int | None, ttl: float | None, note: str | None
-) -> dict[str, object]:
-    """Checks the options of a lock, and returns the fields of its request."""
-    if timeout is not None and not (isinstance(timeout, int | float) and 0 <= timeout < math.inf):
-        raise ValueError(f"timeout is {timeout!r}; use seconds from 0, or None to wait indefinitely")
-    if permits is not None and permits < 1:
-        raise ValueError(f"permits is {permits}, but must be at least 1")
-    if ttl is not None and not (isinstance(ttl, int | float) and TTL_MIN <= ttl <= TTL_MAX):
-        raise ValueError(f"ttl is {ttl!r}; use seconds from {TTL_MIN} to {TTL_MAX} (366 days)")
-    if not isinstance(note, str | None):
-        raise TypeError(f"a note must be str, not {type(note).__name__}")
-
-    return {
-        "lock": name,
-        "wait_ms": None if timeout is None else math.ceil(timeout * 1e3),
-        "shared": shared,
-        "permits": permits,
-        "hold": True,
-        "ttl_ms": None if ttl is None else math.ceil(ttl * 1e3),
-        "note": note,
-    }
-
-
-def patience(timeout: float | None) -> float | None:
-    """Returns the seconds after which the agent owes an answer to a request for a lock."""
-    return None if timeout is None else timeout + PATIENCE
-
-
 class Session:
     """One request for a lock, until it is released."""
 
-    def __init__(self, request: dict[str, object], timeout: float | None, agent: _api.Address | None) -> None:
-        self._request = request
-        self._name = str(request["lock"])
-        self._may_deadlock = timeout is None and not request["shared"] and request["permits"] is None
+    def __init__(self, options: LockOptions, agent: _api.Address | None) -> None:
+        self._options = options
+        self._name = options.name
         self._address = _api.address_of(agent)
         self._granted: Future[Lock] = Future()
         self._lock: Lock | None = None
+        #: The event that says that the job is due.
+        self._due: _api.Proto | None = None
         #: The id with which the lock can be resumed. It is empty for an ordinary lock.
         self._hold = ""
-        #: Whether the lock is no longer resumed.
+        #: Whether the lock is no longer requested or resumed.
         self._is_over = False
+        #: Why the agent has not confirmed the release, and so may not have recorded the result of a job.
+        self._unconfirmed: str | None = "the agent is away"
         #: A release ends the call, too. This keeps the lock from being resumed meanwhile.
         self._releasing = threading.Lock()
-        self.patience = patience(timeout)
 
     def request(self) -> Future[Lock]:
         """Requests the lock. The caller has to call `release` or `close` afterwards."""
         if self._granted.running() or self._granted.done():
             raise RuntimeError("this request was already used; call lock() for each block")
-        if self._may_deadlock and self._name in _outer_names(self._address):
+
+        options = self._options
+        may_deadlock = options.timeout is None and not options.shared and options.permits is None
+        if may_deadlock and self._name in _outer_names(self._address):
             _log.warning("the caller already holds the lock %s, so this may wait forever", self._name)
 
         self._granted.set_running_or_notify_cancel()
+        self._process = os.getpid()
         self._outer = [lock for _, lock in _still_held()]
-        self._request["nested"] = is_nested(self._address)
+        self._request = LockRequest(options, is_nested(self._address))
         self._channel = _api.connect(self._address, *_api.QUICK_RECONNECT)
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
         return self._granted
+
+    def patience(self) -> float | None:
+        """Returns the seconds after which the agent owes an answer."""
+        return self._request.patience()
+
+    def is_inherited(self) -> bool:
+        """Whether this is a forked child. The lock belongs to the parent, so the child must not touch it."""
+        return os.getpid() != self._process
 
     def unresponsive(self) -> NoAgent:
         return NoAgent(f"the agent at {self._address} does not respond; check whether it is suspended")
@@ -204,13 +191,17 @@ class Session:
             lock._end(None)
         return lock._error()
 
-    def release(self) -> None:
-        """Releases the lock after `finish`, and waits until the next client can acquire it."""
+    def release(self, has_succeeded: bool) -> LockLost | None:
+        """Releases the lock after `finish`, and waits until the next client can acquire it.
+
+        Returns an error if this is a job whose success may not be recorded.
+        """
         lock = self._granted.result()
+        exit_code = (0 if has_succeeded else 1) if self._options.every else None
         limit = _now() + PATIENCE
         try:
             # After a loss the agent may hang. Closing the connection releases the lock, too.
-            while lock._loss is None and not self._unlock(lock) and self._hold and not self._is_over:
+            while lock._loss is None and not self._unlock(lock, exit_code) and self._is_resumable():
                 # The block of a lost outer lock has to end its own work now.
                 if _now() > limit or lock._time_left() <= 0 or any(outer._loss for outer in self._outer):
                     _log.warning("the agent is away, so the lock %s stays held until it expires", self._name)
@@ -219,21 +210,35 @@ class Session:
         finally:
             self.close()
 
+        if exit_code != 0 or self._unconfirmed is None:
+            return None
+        return LockLost(
+            f"the success of the job {self._name} may not be recorded, so it may run again: "
+            f"{self._unconfirmed}"
+        )
+
     def close(self) -> None:
         """Withdraws the request."""
         self._is_over = True
         self._channel.close()
 
-    def _unlock(self, lock: Lock) -> bool:
+    def _is_resumable(self) -> bool:
+        return bool(self._hold) and not self._is_over
+
+    def _unlock(self, lock: Lock, exit_code: int | None) -> bool:
         """Tries to release the lock. Returns False if that needs a resumed call."""
         with self._releasing:
             ticket, lock._ticket = lock._ticket, None
             if ticket is None:
                 return False
 
-            call = _api.start(self._channel, "Unlock", {"ticket": ticket}, RELEASE_TIMEOUT)
+            limit = RELEASE_TIMEOUT if exit_code is None else RECORD_TIMEOUT
+            call = _api.start(self._channel, "Unlock", {"ticket": ticket, "exit_code": exit_code}, limit)
+            is_confirmed = call.code() == grpc.StatusCode.OK
+            self._unconfirmed = None if is_confirmed else str(_api.explain(call, self._address))
+
             # A slow agent releases the lock when it sees that the connection is closed.
-            if call.code() in (grpc.StatusCode.OK, grpc.StatusCode.DEADLINE_EXCEEDED):
+            if is_confirmed or call.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
                 self._is_over = True
                 return True
 
@@ -243,14 +248,35 @@ class Session:
 
     def _run(self) -> None:
         try:
-            with _api.explained(self._address):
-                self._check_agent()
-                # The call has to outlive this thread: ending it would free the lock while the work continues.
-                self._events = _api.start(self._channel, "Lock", self._request)
-                loss = self._follow_calls()
+            loss = self._follow_attempts()
             self._fail(loss, Refused(f"cannot acquire the lock {self._name}: {loss}"))
         except Exception as error:
             self._fail(DISCONNECTED, error)
+
+    def _follow_attempts(self) -> str:
+        """Requests the lock, again while the timeout lasts and the agent is away. Returns why it is lost."""
+        while True:
+            try:
+                return self._attempt()
+            except (NoAgent, Unavailable):
+                if self._granted.done() or self._is_over:
+                    raise
+                if not self._request.deadline.allows_retry():
+                    time.sleep(self._request.deadline.left() or 0)
+                    raise
+
+            # The work has not begun, and the call has ended, so the request can be repeated.
+            self._lock = None
+            self._due = None
+            self._hold = ""
+            time.sleep(_calls.RETRY)
+
+    def _attempt(self) -> str:
+        self._check_agent()
+        with _api.explained(self._address):
+            # The call has to outlive this thread: ending it would free the lock while the work continues.
+            self._events = _api.start(self._channel, "Lock", self._request.fields())
+            return self._follow_calls()
 
     def _fail(self, loss: str, error: Exception) -> None:
         """Reports a loss if the work has begun, and an error otherwise."""
@@ -262,14 +288,15 @@ class Session:
 
     def _check_agent(self) -> None:
         asked = _now()
-        status = _api.start(self._channel, "Status", {}, PATIENCE).result()
+        with _calls.harmless(), _api.explained(self._address):
+            status = _api.start(self._channel, "Status", {}, self._request.answer_timeout()).result()
         if not asked <= status.clock_ns / 1e9 <= _now():
             raise Refused(
                 f"the agent at {self._address} has another clock; locks need an agent on this machine"
             )
 
         # An older agent would ignore these options.
-        if (self._request["ttl_ms"] or self._request["note"]) and not status.HasField("holds"):
+        if (self._options.ttl or self._options.note) and not status.HasField("holds"):
             raise Refused(
                 f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
                 "holds; upgrade it to use ttl or note"
@@ -303,7 +330,7 @@ class Session:
         with self._releasing:
             if self._is_over or lock._loss is not None:
                 raise _api.stopped(self._address)
-            request = self._request | {"resume": self._hold}
+            request = self._request.fields() | {"resume": self._hold, "wait_ms": None}
             self._events = _api.start(self._channel, "Lock", request, wait_for_agent=True)
 
     def _follow(self, is_resumed: bool) -> str | None:
@@ -320,8 +347,14 @@ class Session:
                 case "granted" if self._lock:
                     self._lock._deadline = event.granted.deadline_ns / 1e9
                     self._lock._ticket = event.granted.ticket
+                case "granted" if self._options.every and self._due is None:
+                    return "the agent or its member runs a version without jobs; upgrade it"
                 case "granted":
-                    self._lock = Lock(self._name, event.granted)
+                    self._lock = Lock(self._name, event.granted, self._due and run_in(self._due, "previous"))
+                case "due":
+                    self._due = event.due
+                case "skipped":
+                    raise NotDue(self._name, to_run(event.skipped))
                 case "renewed" if self._lock:
                     self._lock._deadline = event.renewed.deadline_ns / 1e9
                 case "lost":

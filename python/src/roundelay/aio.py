@@ -2,27 +2,37 @@
 
 import asyncio
 import inspect
+import os
 import weakref
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
-from typing import TypeVar
+from contextlib import AbstractAsyncContextManager, closing, suppress
+from typing import Any, TypeVar
 
-import grpc
-
-from . import _api, _holds
-from ._errors import LockLost
+from . import _api, _calls, _group, _holds
+from ._calls import Deadline, Steps
+from ._errors import LockLost, StreamClosed
+from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import REPEAT
-from ._lock import Lock, Session, lock_request, patience
-from ._messages import Message, Rumor, encode, first_position, subscription, to_message
+from ._jobs import Job
+from ._lock import Lock, Session
+from ._messages import Message, Rumor, encode
+from ._request import LockOptions
+from ._streams.feed import Feed
+from ._streams.inbox import T
+from ._streams.order import Order
+from ._streams.place import naming
+from ._streams.rumors import Rumors
 
 __all__ = [
     "Stream",
     "acquire",
     "break_lock",
     "deliveries",
+    "jobs",
     "lock",
+    "members",
     "publish",
     "release",
     "renew",
@@ -30,7 +40,7 @@ __all__ = [
     "subscribe",
 ]
 
-T = TypeVar("T")
+R = TypeVar("R")
 
 
 def lock(
@@ -41,6 +51,7 @@ def lock(
     permits: int | None = None,
     ttl: float | None = None,
     note: str | None = None,
+    every: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
@@ -53,8 +64,8 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
-    request = lock_request(name, timeout, shared, permits, ttl, note)
-    return _LockContextManager(Session(request, timeout, agent), on_lost)
+    options = LockOptions(name, timeout, shared, permits, ttl, note, every)
+    return _LockContextManager(Session(options, agent), on_lost)
 
 
 async def acquire(
@@ -72,23 +83,21 @@ async def acquire(
     Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
     those of `lock`.
     """
-    request = _holds.detach_request(lock_request(name, timeout, shared, permits, ttl, note), agent)
-    return _holds.to_hold(await _ask("Detach", request, patience(timeout), agent, _holds.explained))
+    return await _run(_holds.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
 
 
 async def renew(
     name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> Hold:
     """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
-    request = _holds.hold_request(name, hold)
-    return _holds.to_hold(await _ask("Renew", request, timeout, agent, _holds.explained))
+    return await _run(_holds.renew(name, hold, timeout, agent))
 
 
 async def release(
     name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> None:
     """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
-    await _ask("Release", _holds.hold_request(name, hold), timeout, agent, _holds.explained)
+    await _run(_holds.release(name, hold, timeout, agent))
 
 
 async def break_lock(
@@ -98,15 +107,25 @@ async def break_lock(
 
     The lock is free once they have released it, or once their deadlines have passed.
     """
-    request = _holds.break_request(name, by)
-    return _holds.to_holders(name, await _ask("Break", request, timeout, agent, _holds.explained))
+    return await _run(_holds.break_lock(name, by, timeout, agent))
+
+
+async def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
+    """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
+    return await _run(_group.jobs(timeout, agent))
+
+
+async def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:
+    """Returns the nodes that the agent knows. Raises `Unavailable` if it has not found its group."""
+    return await _run(_group.members(timeout, agent))
 
 
 async def publish(
     topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> int:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    return int((await _ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent)).sequence)
+    request = {"topic": topic, "payload": encode(payload)}
+    return int((await _run(_calls.write("Publish", request, timeout, agent))).sequence)
 
 
 def subscribe(
@@ -114,75 +133,137 @@ def subscribe(
     *,
     fifo: bool = False,
     last: int | None = None,
+    since: float | None = None,
+    exact: bool = False,
+    name: str | None = None,
+    state_dir: str | os.PathLike[str] | None = None,
+    timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive once the stream has begun."""
-    return Stream(*subscription(topic, fifo, last), agent)
+    return _stream(Feed(Rumors(topic, exact, fifo, last, since), naming(name, state_dir), timeout, agent))
 
 
 async def send(
     payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> int:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return int((await _ask("Send", {"payload": encode(payload)}, timeout, agent)).position)
+    return int((await _run(_calls.write("Send", {"payload": encode(payload)}, timeout, agent))).position)
 
 
-def deliveries(start: int | None = None, *, agent: _api.Address | None = None) -> "Stream[Message]":
+def deliveries(
+    start: int | None = None,
+    *,
+    once: bool = False,
+    name: str | None = None,
+    state_dir: str | os.PathLike[str] | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> "Stream[Message]":
     """Returns the ordered messages from `start` on, or new ones. A gap raises `MessagesMissed`."""
-    return Stream("Deliveries", {"from": first_position(start)}, to_message, agent)
+    return _stream(Feed(Order(start, once), naming(name, state_dir), timeout, agent))
 
 
 class Stream(AsyncIterator[T]):
     """Iterates over messages. `async with` waits until the stream has begun, and closes it afterwards.
 
-    A read that is cancelled, for example by a timeout, loses no message.
+    The stream continues after a restart of its agent, and after a read that is cancelled. If tasks share it,
+    each message goes to one of them.
     """
 
-    def __init__(
-        self,
-        method: str,
-        fields: dict[str, object],
-        convert: Callable[[_api.Proto], T | None],
-        agent: _api.Address | None,
-    ) -> None:
-        self._address = _api.address_of(agent)
-        self._convert = convert
-        self._is_closed = False
-        self._reading: asyncio.Task[_api.Proto] | None = None
-        self._channel = grpc.aio.insecure_channel(_api.target_of(self._address), _api.OPTIONS)
-        self._call = _api.start(self._channel, method, fields)
-        # gRPC keeps a call alive that the application has dropped, as after a `break`.
-        weakref.finalize(self, self._call.cancel).atexit = False
+    def __init__(self, feed: Feed[T]) -> None:
+        self._feed = feed
+        self._is_open = False
+        # The application may drop a stream without closing it, as after a `break`.
+        weakref.finalize(self, feed.close).atexit = False
+
+    def get(self, timeout: float | None = None) -> Coroutine[Any, Any, T]:
+        """Returns the next message, or raises `TimeoutError` after this many seconds.
+
+        The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
+        """
+        _calls.check_seconds("timeout", timeout)
+        # The reader is the calling task, even if `asyncio.wait_for` runs the coroutine in another one.
+        return self._get(asyncio.current_task(), timeout)
 
     async def __anext__(self) -> T:
-        while not self._is_closed:
-            # The read has its own task, because cancelling it would cancel the whole call.
-            reading = self._reading = self._reading or asyncio.create_task(self._call.read())
-            await asyncio.wait([reading])
-            self._reading = None
-            if self._is_closed:
-                break
-            with _api.explained(self._address):
-                answer = reading.result()
-            if not answer:
-                raise _api.stopped(self._address)
-            if (item := self._convert(answer)) is not None:
-                return item
-        raise StopAsyncIteration
+        return await self._next(None)
 
     async def aclose(self) -> None:
-        """Ends the iteration, also if another task waits in it."""
-        self._is_closed = True
-        self._call.cancel()
-        await self._channel.close(None)
+        """Ends the iteration, also if another task waits in it. The current message stays unfinished."""
+        await self._close(is_finished=False)
 
     async def __aenter__(self) -> "Stream[T]":
-        # The agent sends the headers once it has subscribed.
-        await self._call.initial_metadata()
+        try:
+            await self._open(Deadline(None))
+        except BaseException:
+            await self.aclose()
+            raise
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self.aclose()
+        # The arguments describe the exception that ends the block, if there is one.
+        await self._close(is_finished=not any(_))
+
+    async def _open(self, deadline: Deadline) -> None:
+        """Waits until the stream has begun, but not beyond the deadline of a read."""
+        feed = self._feed
+        first = deadline if deadline.end < feed.opening.end else feed.opening
+        if not await self._wait(feed.inbox.is_open, first) and first is deadline:
+            raise feed.timed_out()
+
+        feed.check_opened()
+        self._is_open = True
+
+    async def _next(self, reader: object) -> T:
+        try:
+            return await self._get(reader, None)
+        except StreamClosed:
+            raise StopAsyncIteration from None
+
+    async def _get(self, reader: object, timeout: float | None) -> T:
+        self._feed.check_process()
+        inbox = self._feed.inbox
+        deadline = Deadline(timeout)
+        if not self._is_open:
+            await self._open(deadline)
+
+        # A busy stream must not keep other tasks, or the cancellation of this one, from running.
+        await asyncio.sleep(0)
+        while (message := inbox.take(reader)) is None:
+            if not await self._wait(inbox.is_readable, deadline):
+                raise self._feed.timed_out()
+        return message
+
+    async def _close(self, is_finished: bool) -> None:
+        self._feed.close(is_finished)
+        await self._wait(self._feed.is_released, Deadline(None))
+        if is_finished:
+            self._feed.check_saved()
+
+    async def _wait(self, condition: Callable[[], bool], deadline: Deadline) -> bool:
+        """Waits until the condition holds. Returns False if the deadline passes first."""
+        changed = asyncio.Event()
+        notify = _in_this_loop(asyncio.Event.set)
+
+        with self._feed.inbox.watched(lambda: notify(changed)), suppress(TimeoutError):
+            async with asyncio.timeout(deadline.left()):
+                while not condition():
+                    await changed.wait()
+                    changed.clear()
+            return True
+        return False
+
+
+class _NamedStream(Stream[T]):
+    """Has to know which task requests a message. The body of an `async def` may run in another one."""
+
+    def __anext__(self) -> Coroutine[Any, Any, T]:
+        return self._next(asyncio.current_task())
+
+
+def _stream(feed: Feed[T]) -> Stream[T]:
+    return _NamedStream(feed) if feed.is_named else Stream(feed)
 
 
 class _LockContextManager:
@@ -196,7 +277,7 @@ class _LockContextManager:
         granted = self._session.request()
         try:
             with suppress(TimeoutError):
-                await asyncio.wait_for(_completion(granted), self._session.patience)
+                await asyncio.wait_for(_completion(granted), self._session.patience())
             if not granted.done():
                 raise self._session.unresponsive()
             held = granted.result()
@@ -218,51 +299,52 @@ class _LockContextManager:
             asyncio.get_running_loop().call_later(REPEAT, self._report, loss)
 
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        if self._session.is_inherited():
+            return
+
         task, self._task = self._task, None
         loss = self._session.finish()
         is_own = False
         for _ in range(self._own_cancellations):
             # Another cancellation, by the application or an outer lock, takes precedence.
             is_own = task is not None and task.uncancel() <= self._cancellations
+
         # The default executor may be full of jobs that wait for this lock.
         executor = ThreadPoolExecutor(1)
-        released = executor.submit(self._session.release)
+        released = executor.submit(self._session.release, has_succeeded=error is None)
         executor.shutdown(wait=False)
         await _completion(released)
+
+        loss = loss or released.result()
         if loss and (error is None or (is_own and isinstance(error, asyncio.CancelledError))):
             raise loss from error
 
 
-def _in_this_loop(function: Callable[[T], object]) -> Callable[[T], None]:
+def _in_this_loop(function: Callable[[R], object]) -> Callable[[R], None]:
     """Returns a function for other threads that schedules this one."""
     loop = asyncio.get_running_loop()
 
-    def schedule(argument: T) -> None:
+    def schedule(argument: R) -> None:
         with suppress(RuntimeError):  # The loop is closed.
             loop.call_soon_threadsafe(function, argument)
 
     return schedule
 
 
-async def _completion(future: Future[T]) -> None:
+async def _completion(future: Future[R]) -> None:
     """Waits for a future of another thread, or of gRPC."""
     done = asyncio.Event()
     future.add_done_callback(_in_this_loop(lambda _: done.set()))
     await done.wait()
 
 
-async def _ask(
-    method: str,
-    fields: dict[str, object],
-    timeout: float | None,
-    agent: _api.Address | None,
-    explained: Callable[[str], AbstractContextManager[None]] = _api.explained,
-) -> _api.Proto:
-    address = _api.address_of(agent)
-    call = _api.start(_api.shared_channel(address), method, fields, timeout)
-    try:
-        await _completion(call)
-        with explained(address):
-            return call.result()
-    finally:
-        call.cancel()
+async def _run(steps: Steps[R]) -> R:
+    """Takes the steps of a call in this task."""
+    with closing(steps):
+        try:
+            while True:
+                step = next(steps)
+                await (asyncio.sleep(step) if isinstance(step, float) else _completion(step))
+        except StopIteration as done:
+            result: R = done.value
+            return result

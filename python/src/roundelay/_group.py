@@ -1,0 +1,79 @@
+"""Questions about the group: its nodes and its jobs."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Literal
+
+from . import _api, _calls
+from ._calls import Deadline, Steps
+from ._errors import Unavailable
+from ._jobs import Job, to_job
+from ._status import SETTLE_TIMEOUT, Doubt, doubt_of
+
+State = Literal["up", "suspect", "down", "left", "unknown"]
+_STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
+
+
+@dataclass(frozen=True)
+class Member:
+    """A node that the agent knows."""
+
+    name: str
+    role: Literal["member", "observer", "outside"]
+    """A node is "outside" if it has not joined yet, or if the group has removed it."""
+    state: State
+    """The state that the agent sees. If the agent is cut off, the others appear to be down."""
+    address: str | None
+    """Its address for other nodes."""
+    zone: str | None
+
+
+def members(timeout: float | None, agent: _api.Address | None) -> Steps[list[Member]]:
+    answer = yield from _read("Members", _doubt_of_members, timeout, agent)
+    return [_to_member(member) for member in answer.members]
+
+
+def jobs(timeout: float | None, agent: _api.Address | None) -> Steps[list[Job]]:
+    answer = yield from _read("Jobs", doubt_of, timeout, agent)
+    return [to_job(job) for job in answer.jobs]
+
+
+def _read(
+    method: str,
+    doubt_in: Callable[[_api.Proto], Doubt | None],
+    timeout: float | None,
+    agent: _api.Address | None,
+) -> Steps[_api.Proto]:
+    """Asks once the status of the agent leaves no doubt about its answer."""
+    _calls.check_seconds("timeout", timeout)
+    address = _api.address_of(agent)
+    deadline = Deadline(SETTLE_TIMEOUT if timeout is None else timeout)
+
+    def limit() -> float | None:
+        return deadline.left() if timeout else _calls.ANSWER_TIMEOUT
+
+    def attempt() -> Steps[_api.Proto]:
+        status = yield from _calls.read(address, "Status", limit())
+        if doubt := doubt_in(status):
+            raise Unavailable(f"the agent at {address} {doubt}")
+        return (yield from _calls.read(address, method, limit()))
+
+    if timeout is None:
+        # The call then waits for the group, but not for the agent.
+        yield from _calls.probe(address, limit())
+    return (yield from _calls.repeat(attempt, deadline))
+
+
+def _doubt_of_members(status: _api.Proto) -> Doubt | None:
+    """The list is most useful when the majority is missing, so any group will do."""
+    return doubt_of(status) if status.view == 0 or status.provisional else None
+
+
+def _to_member(member: _api.Proto) -> Member:
+    return Member(
+        name=member.name,
+        role="member" if member.member else "observer" if member.observer else "outside",
+        state=_STATES.get(member.state, "unknown"),
+        address=member.address or None,
+        zone=member.zone or None,
+    )

@@ -1,0 +1,80 @@
+"""The records of jobs, which one machine runs once per period."""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from ._api import Proto
+from ._errors import Refused
+
+
+@dataclass(frozen=True)
+class Run:
+    """One run of a job."""
+
+    machine: str
+    called: datetime
+    """When the lock was requested, on the clock of that machine."""
+    every: float
+    """The period in seconds."""
+    fence: int
+    duration: float | None
+    """Seconds that the run took. None until it has reported back."""
+    exit_code: int | None
+    """0 for a success. None until the run has reported back."""
+    next_due: datetime | None
+    """When the job is due again, if this run has succeeded."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """What the group remembers of a job."""
+
+    name: str
+    last: Run | None
+    """The last run that was started."""
+    success: Run | None
+    """The last run that succeeded."""
+    running: bool
+    """Whether the last run still holds the lock."""
+
+
+class NotDue(Refused):
+    """The job was skipped, because the run `success` has done the work of this period."""
+
+    def __init__(self, name: str, success: Run) -> None:
+        super().__init__(name, success)
+        self.name = name
+        self.success = success
+
+    def __str__(self) -> str:
+        run = self.success
+        due = f"; it is due again at {_shown(run.next_due)}" if run.next_due else ""
+        return f"skipped {self.name}: {run.machine} ran it at {_shown(run.called)}{due}"
+
+
+def to_job(job: Proto) -> Job:
+    return Job(job.lock, run_in(job, "last"), run_in(job, "success"), job.running)
+
+
+def run_in(message: Proto, field: str) -> Run | None:
+    return to_run(getattr(message, field)) if message.HasField(field) else None
+
+
+def to_run(run: Proto) -> Run:
+    return Run(
+        machine=run.machine,
+        called=_to_time(run.called_ms),
+        every=run.period_ms / 1e3,
+        fence=run.fence,
+        duration=run.duration_ms / 1e3 if run.HasField("duration_ms") else None,
+        exit_code=run.exit_code if run.HasField("exit_code") else None,
+        next_due=_to_time(run.next_due_ms) if run.HasField("next_due_ms") else None,
+    )
+
+
+def _to_time(milliseconds: int) -> datetime:
+    return datetime.fromtimestamp(milliseconds / 1e3, UTC)
+
+
+def _shown(moment: datetime) -> str:
+    return moment.isoformat(" ", "seconds")

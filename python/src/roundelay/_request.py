@@ -1,0 +1,95 @@
+"""The options of a lock, and the request that they result in."""
+
+import math
+import time
+from dataclasses import dataclass
+
+from ._calls import ANSWER_TIMEOUT, PATIENCE, Deadline, check_seconds
+
+#: The limits of a time to live and of the period of a job, in seconds.
+TTL_MIN = 2
+PERIOD_MIN = 1
+TIME_MAX = 366 * 24 * 3600
+#: A job waits for at most this share of its period.
+JOB_WAIT = 3 / 4
+
+
+@dataclass(frozen=True)
+class LockOptions:
+    name: str
+    timeout: float | None
+    shared: bool
+    permits: int | None
+    ttl: float | None
+    note: str | None
+    every: float | None = None
+
+    def __post_init__(self) -> None:
+        check_seconds("timeout", self.timeout)
+        _check_range("ttl", self.ttl, TTL_MIN)
+        _check_range("every", self.every, PERIOD_MIN)
+
+        if self.permits is not None and self.permits < 1:
+            raise ValueError(f"permits is {self.permits}, but must be at least 1")
+        if not isinstance(self.note, str | None):
+            raise TypeError(f"a note must be str, not {type(self.note).__name__}")
+        if self.every and (self.shared or self.permits or self.timeout == 0):
+            raise ValueError(
+                "a job has to wait for its lock and hold it alone; use every without shared, permits and "
+                "timeout=0"
+            )
+
+
+class LockRequest:
+    """A request that is made now. Further attempts keep its start time."""
+
+    def __init__(self, options: LockOptions, is_nested: bool) -> None:
+        self._options = options
+        self._is_nested = is_nested
+        self._called_ms = time.time_ns() // 1_000_000
+
+        limit = options.timeout
+        if options.every and limit is not None:
+            limit = min(limit, options.every * JOB_WAIT)
+        self.deadline = Deadline(limit)
+
+    def answer_timeout(self) -> float:
+        """Returns the seconds for the agent to show that it runs. Even a try needs some."""
+        left = self.deadline.left()
+        return PATIENCE if left is None else max(left, ANSWER_TIMEOUT)
+
+    def patience(self) -> float | None:
+        """Returns the seconds after which the agent owes an answer."""
+        left = self.deadline.left()
+        return None if left is None else left + PATIENCE
+
+    def fields(self) -> dict[str, object]:
+        """Returns the request for the next attempt."""
+        options = self._options
+        job = {"period_ms": _to_ms(options.every), "called_ms": self._called_ms} if options.every else None
+
+        wait_ms = _to_ms(self.deadline.left())
+        if options.timeout:
+            # With 0, the request would turn into a try.
+            wait_ms = wait_ms or 1
+
+        return {
+            "lock": options.name,
+            "wait_ms": wait_ms,
+            "shared": options.shared,
+            "permits": options.permits,
+            "job": job,
+            "nested": self._is_nested,
+            "hold": True,
+            "ttl_ms": _to_ms(options.ttl),
+            "note": options.note,
+        }
+
+
+def _check_range(name: str, seconds: float | None, shortest: int) -> None:
+    if seconds is not None and not (isinstance(seconds, int | float) and shortest <= seconds <= TIME_MAX):
+        raise ValueError(f"{name} is {seconds!r}; use seconds from {shortest} to {TIME_MAX} (366 days)")
+
+
+def _to_ms(seconds: float | None) -> int | None:
+    return None if seconds is None else math.ceil(seconds * 1e3)

@@ -1,0 +1,32 @@
+"""Decides whether an agent knows the current state of its group."""
+
+from enum import StrEnum
+
+from ._api import Proto
+
+#: Seconds for which a question without a timeout waits until the agent has found its group.
+SETTLE_TIMEOUT = 5.0
+
+
+class Doubt(StrEnum):
+    """The reason why the answer of an agent may be empty or old. The text follows the name of the agent."""
+
+    OUTSIDE = "is not in a group yet, or reaches none of its members; `roundelay doctor` shows why"
+    PROVISIONAL = "has just started, and is still looking for its group"
+    NO_MAJORITY = "cannot reach a majority of the group; `roundelay doctor` says what to do"
+
+
+def doubt_of(status: Proto) -> Doubt | None:
+    if status.HasField("joins_other"):
+        # A stray answers for its own group.
+        return None
+    if status.view == 0 or (status.observer and not status.through):
+        return Doubt.OUTSIDE
+    if status.provisional:
+        return Doubt.PROVISIONAL
+    return None if status.quorum else Doubt.NO_MAJORITY
+
+
+def is_searching(status: Proto) -> bool:
+    """Whether the agent has yet to find its group."""
+    return doubt_of(status) in (Doubt.OUTSIDE, Doubt.PROVISIONAL)

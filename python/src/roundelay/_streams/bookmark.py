@@ -1,0 +1,59 @@
+"""Saves the position of a named subscription in a thread, so that the disk never blocks an event loop."""
+
+import threading
+from collections.abc import Callable
+from queue import SimpleQueue
+
+from .place import Place, Position
+
+
+class Bookmark:
+    """Owns a place. Its methods take no locks, so a signal handler may call them."""
+
+    def __init__(self, place: Place, on_change: Callable[[], None]) -> None:
+        self._place = place
+        self._on_change = on_change
+        self._wanted = place.saved
+        self._saved = place.saved
+        #: Wakes the thread. True tells it to end.
+        self._signals: SimpleQueue[bool] = SimpleQueue()
+        #: Whether the name is free again.
+        self.is_closed = False
+        #: Why the position is no longer saved.
+        self.error: Exception | None = None
+        threading.Thread(target=self._run, name="roundelay bookmark", daemon=True).start()
+
+    @property
+    def is_saved(self) -> bool:
+        return self._saved == self._wanted
+
+    def move(self, position: Position | None) -> None:
+        if position is not None:
+            self._wanted = position
+        if not self.is_saved:
+            self._signals.put(False)
+
+    def close(self) -> None:
+        """Lets the thread save the last position and end."""
+        self._signals.put(True)
+
+    def _run(self) -> None:
+        try:
+            self._save_until_closed()
+        except Exception as error:
+            self.error = error
+        finally:
+            self._place.close()
+            self.is_closed = True
+            self._on_change()
+
+    def _save_until_closed(self) -> None:
+        is_closing = False
+        while not is_closing:
+            is_closing = self._signals.get()
+
+            wanted = self._wanted
+            if wanted is not None and wanted != self._saved:
+                self._place.save(wanted)
+                self._saved = wanted
+                self._on_change()

@@ -1,0 +1,104 @@
+"""The part of a stream that the blocking client and the one for asyncio share."""
+
+import os
+import threading
+from typing import Generic, Protocol
+
+from .. import _api
+from .._calls import ANSWER_TIMEOUT, Deadline, check_seconds
+from .._errors import NoAgent, StreamClosed
+from .inbox import Inbox, T
+from .link import Link
+from .place import Naming, Place, Position
+
+
+class Source(Protocol[T]):
+    """Reads one kind of messages, and remembers how far it has come."""
+
+    @property
+    def subject(self) -> str:
+        """The command and topic that the name of a subscription belongs to."""
+
+    def resume(self, saved: Position) -> None:
+        """Continues from the position of an earlier run."""
+
+    def read(self, link: Link, inbox: Inbox[T]) -> None:
+        """Reads until the connection fails, or until the stream is complete."""
+
+
+class Feed(Generic[T]):
+    """Runs a source in a thread, which does not keep the stream of the application alive."""
+
+    def __init__(
+        self, source: Source[T], naming: Naming | None, timeout: float | None, agent: _api.Address | None
+    ) -> None:
+        check_seconds("timeout", timeout)
+
+        self.inbox: Inbox[T] = Inbox()
+        #: The stream has to begin by then. With a timeout of 0, it makes one attempt.
+        self.opening = Deadline(ANSWER_TIMEOUT if timeout == 0 else timeout)
+        self.is_named = naming is not None
+        self._reports_early = self.is_named or timeout is not None
+        self._source = source
+        self._naming = naming
+        self._process = os.getpid()
+
+        waits_at_first = self.is_named if timeout is None else timeout > 0
+        self._link = Link(_api.address_of(agent), self.is_named, waits_at_first)
+        threading.Thread(target=self._run, name="roundelay stream", daemon=True).start()
+
+    def check_opened(self) -> None:
+        """Raises the reason why the stream has not begun. Without a name or timeout, its first read does."""
+        if not self.inbox.is_open():
+            raise self._link.outage or NoAgent(
+                f"the agent at {self._link.address} was not ready in time; run `roundelay doctor`"
+            )
+        if self._reports_early and (error := self.inbox.opening_error()):
+            raise error
+
+    def check_process(self) -> None:
+        if self._is_inherited():
+            raise RuntimeError("this stream belongs to the parent process; open another one after the fork")
+
+    def timed_out(self) -> TimeoutError:
+        outage = self._link.outage
+        return TimeoutError(f"no message has arrived in time{f': {outage}' if outage else ''}")
+
+    def close(self, is_finished: bool = False) -> None:
+        """Ends the stream without waiting. `is_finished` says that readers are done with their messages."""
+        if self._is_inherited():
+            return
+
+        if is_finished:
+            self.inbox.finish_all()
+        self.inbox.close()
+        self._link.stop()
+
+    def is_released(self) -> bool:
+        """Whether a closed stream has saved its position and freed its name."""
+        return self.inbox.bookmark is None or self.inbox.bookmark.is_closed or self._is_inherited()
+
+    def check_saved(self) -> None:
+        if error := self.inbox.saving_error():
+            raise error
+
+    def _is_inherited(self) -> bool:
+        return os.getpid() != self._process
+
+    def _run(self) -> None:
+        try:
+            self._link.run(self._read)
+            self.inbox.fail(StreamClosed("the stream has returned all of its messages"))
+        except Exception as error:
+            self.inbox.fail(error)
+        finally:
+            self._link.stop()
+
+    def _read(self) -> None:
+        if self._naming and not self.inbox.bookmark:
+            place = Place(self._naming, self._link.status().node, self._source.subject)
+            self.inbox.keep_in(place)
+            if place.saved is not None:
+                self._source.resume(place.saved)
+
+        self._source.read(self._link, self.inbox)

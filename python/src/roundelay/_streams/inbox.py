@@ -1,0 +1,218 @@
+"""The messages that have arrived, until the application has finished them.
+
+KeyboardInterrupt can appear after any call, and leaves `threading.Condition` in an undefined state. So this
+module uses only a plain lock and `SimpleQueue`, which are implemented in C.
+"""
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from queue import Empty, SimpleQueue
+from typing import Generic, TypeVar
+
+from .._calls import Deadline
+from .._errors import MessagesMissed, StreamClosed
+from .bookmark import Bookmark
+from .place import Place, Position
+
+#: The stream stops reading from its agent while it has this many unread messages, or bytes.
+ENTRIES_MAX = 1024
+BYTES_MAX = 4 << 20
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class _Entry(Generic[T]):
+    """A message or a gap."""
+
+    number: int
+    #: A subscription that continues from this position receives the entry again.
+    before: Position | None
+    message: T | None
+    gap: MessagesMissed | None
+    size: int
+
+
+class Inbox(Generic[T]):
+    """Passes each message from the thread of the stream to one reader, which is a thread or a task."""
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()
+        self._unread: deque[_Entry[T]] = deque()
+        self._bytes = 0
+        self._count = 0
+        #: The position after the last entry.
+        self._position: Position | None = None
+        #: The entry that each reader of a named subscription works on.
+        self._unfinished: dict[object, _Entry[T]] = {}
+        self._waiting: set[Callable[[], object]] = set()
+        self._has_begun = False
+        self._is_closed = False
+        self._error: Exception | None = None
+        self.bookmark: Bookmark | None = None
+
+    # The thread of the stream calls these methods.
+
+    def keep_in(self, place: Place) -> None:
+        """Saves the position in this place from now on."""
+        self.bookmark = Bookmark(place, self._notify)
+        if self._is_closed:
+            self.bookmark.close()
+
+    def begin(self) -> None:
+        """Notes that the stream receives all messages from now on."""
+        self._has_begun = True
+        self._notify()
+
+    def add(self, items: list[T] | list[MessagesMissed], position: Position | None) -> None:
+        """Adds items, and notes the position after them. Waits while the readers are too far behind."""
+        with self._mutex:
+            for item in items:
+                self._append(item)
+            self._position = position
+            self._move_bookmark()
+
+        if items:
+            self._notify()
+        if not self._has_room():
+            self.wait(self._is_half_empty, Deadline(None))
+
+    def fail(self, error: Exception) -> None:
+        """Ends the stream. Readers get this error after the remaining messages."""
+        self._error = error
+        self._notify()
+
+    # Readers call these methods.
+
+    def take(self, reader: object) -> T | None:
+        """Finishes the last message of this reader, and returns the next one if it is ready."""
+        entry = None
+        try:
+            with self._mutex:
+                self._unfinished.pop(reader, None)
+                self._move_bookmark()
+                if not self.is_readable():
+                    return None
+                if error := self.error():
+                    raise error.with_traceback(None)
+
+                # No call stands between these lines, so no interruption separates them.
+                entry = self._unread[0]
+                del self._unread[0]
+                self._bytes -= entry.size
+                if self.bookmark:
+                    self._unfinished[reader] = entry
+
+            if self._waiting and self._is_half_empty():
+                self._notify()
+        except BaseException:
+            if entry:
+                self._put_back(entry, reader)
+            raise
+
+        # From here to the application, nothing may be called: an interruption would lose the message.
+        if entry.gap:
+            raise entry.gap
+        return entry.message
+
+    def finish_all(self) -> None:
+        """Finishes the messages that readers have taken."""
+        with self._mutex:
+            self._unfinished.clear()
+            self._move_bookmark()
+
+    def close(self) -> None:
+        """Takes no lock, so that signal handlers and finalizers may call it."""
+        self._is_closed = True
+        if self.bookmark:
+            self.bookmark.close()
+        self._notify()
+
+    def is_readable(self) -> bool:
+        """Whether `take` would return a message or raise an error."""
+        if self._is_closed or self.saving_error():
+            return True
+        # A finished message must not come again because the next one crashes the process.
+        return self._is_saved() and bool(self._unread or self._error)
+
+    def is_open(self) -> bool:
+        """Whether the stream has begun, or never will."""
+        return (self._has_begun and self._is_saved()) or self.error() is not None
+
+    def opening_error(self) -> Exception | None:
+        return self.saving_error() or (None if self._has_begun else self._error)
+
+    def error(self) -> Exception | None:
+        """Returns the reason why no further message comes."""
+        if self._is_closed:
+            return StreamClosed("the stream is closed")
+        return self.saving_error() or (None if self._unread else self._error)
+
+    def saving_error(self) -> Exception | None:
+        return self.bookmark.error if self.bookmark else None
+
+    def wait(self, condition: Callable[[], bool], deadline: Deadline) -> bool:
+        """Blocks until the condition holds. Returns False if the deadline passes first."""
+        changes: SimpleQueue[None] = SimpleQueue()
+        with self.watched(lambda: changes.put(None)):
+            while not condition():
+                try:
+                    changes.get(timeout=deadline.left())
+                except Empty:
+                    return False
+        return True
+
+    @contextmanager
+    def watched(self, on_change: Callable[[], object]) -> Iterator[None]:
+        """Calls a function after each change, in any thread."""
+        try:
+            self._waiting.add(on_change)
+            yield
+        finally:
+            self._waiting.discard(on_change)
+
+    def _append(self, item: T | MessagesMissed) -> None:
+        self._count += 1
+        size = len(getattr(item, "payload", b""))
+        if isinstance(item, MessagesMissed):
+            entry = _Entry[T](self._count, self._position, None, item, size)
+        else:
+            entry = _Entry(self._count, self._position, item, None, size)
+
+        self._unread.append(entry)
+        self._bytes += entry.size
+
+    def _put_back(self, entry: _Entry[T], reader: object) -> None:
+        with self._mutex:
+            self._bytes += entry.size
+            self._unread.appendleft(entry)
+            self._unfinished.pop(reader, None)
+        self._notify()
+
+    def _move_bookmark(self) -> None:
+        """Moves the bookmark to the oldest entry that is not finished."""
+        if not self.bookmark or self._is_closed:
+            return
+
+        entries = [*self._unfinished.values()]
+        if self._unread:
+            entries.append(self._unread[0])
+
+        oldest = min(entries, key=lambda entry: entry.number, default=None)
+        self.bookmark.move(oldest.before if oldest else self._position)
+
+    def _is_saved(self) -> bool:
+        return self.bookmark is None or self.bookmark.is_saved
+
+    def _has_room(self) -> bool:
+        return len(self._unread) < ENTRIES_MAX and self._bytes < BYTES_MAX
+
+    def _is_half_empty(self) -> bool:
+        return self._is_closed or (len(self._unread) <= ENTRIES_MAX / 2 and self._bytes <= BYTES_MAX / 2)
+
+    def _notify(self) -> None:
+        for on_change in self._waiting.copy():
+            on_change()

@@ -1,0 +1,204 @@
+"""The file in which a named subscription keeps its position. The commands use the same files."""
+
+import base64
+import fcntl
+import json
+import os
+import weakref
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any, TypeAlias
+
+from .._errors import Error, Refused
+
+#: The longest name of a subscription, in bytes.
+NAME_BYTES_MAX = 64
+
+
+@dataclass(frozen=True)
+class Group:
+    """Identifies the group whose order a position belongs to."""
+
+    id: int
+    epoch: int
+    """The number of recoveries without a quorum."""
+
+
+@dataclass(frozen=True)
+class OrderPosition:
+    group: Group
+    next: int
+
+
+#: The point at which a subscription continues: a cursor, or a position in the total order.
+Position: TypeAlias = bytes | OrderPosition
+
+
+@dataclass(frozen=True)
+class Naming:
+    """The options of a named subscription."""
+
+    name: str
+    state_dir: Path
+
+
+def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming | None:
+    if name is None:
+        return None
+    if not isinstance(name, str):
+        raise TypeError(f"a name must be str, not {type(name).__name__}")
+
+    has_controls = any(letter < " " or "\x7f" <= letter <= "\x9f" for letter in name)
+    if has_controls or not 1 <= len(name.encode()) <= NAME_BYTES_MAX:
+        raise ValueError(f"a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters")
+    return Naming(name, Path(state_dir or _default_dir()).absolute())
+
+
+class Place:
+    """The place of a subscription, which only this object uses until it is closed."""
+
+    def __init__(self, naming: Naming, agent: str, subject: str) -> None:
+        # Each agent has a directory of its own, because machines may share a home directory.
+        directory = naming.state_dir / "subscriptions" / _file_name(agent)
+        self._path = directory / f"{_file_name(naming.name)}.json"
+        self._name = naming.name
+        self._subject = subject
+
+        try:
+            directory.mkdir(parents=True, exist_ok=True)
+            _sync(directory.parent)
+            self._lock = open(self._path.with_suffix(".lock"), "wb", 0, opener=_private)  # noqa: SIM115
+        except OSError as error:
+            raise self._unusable(error) from None
+
+        _places.add(self)
+        try:
+            #: The position at the start. It is None for a new subscription.
+            self.saved = self._claim()
+        except BaseException:
+            self.close()
+            raise
+
+    def save(self, position: Position) -> None:
+        """Replaces the file. After a crash, it has either the old or the new content."""
+        record = {"subject": self._subject, "position": _encode(position)}
+        temporary = self._path.with_suffix(".new")
+
+        try:
+            with open(temporary, "wb", opener=_private) as file:
+                file.write(json.dumps(record).encode())
+                file.flush()
+                os.fsync(file.fileno())
+            temporary.replace(self._path)
+            _sync(self._path.parent)
+        except OSError as error:
+            raise Error(f"cannot write {self._path}: {error.strerror}") from None
+
+    def close(self) -> None:
+        # A child that was just forked may still share the file, so closing it would not be enough.
+        with self._lock:
+            fcntl.flock(self._lock, fcntl.LOCK_UN)
+
+    def _claim(self) -> Position | None:
+        """Locks the place, and reads it."""
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            content = self._path.read_bytes()
+        except BlockingIOError:
+            raise Refused(
+                f"another stream or process uses the subscription {self._name}; stop it, or choose "
+                "another name"
+            ) from None
+        except FileNotFoundError:
+            return None
+        except OSError as error:
+            raise self._unusable(error) from None
+
+        try:
+            record = json.loads(content)
+            subject = record["subject"]
+            position = _decode(record["position"])
+        except (ValueError, LookupError, TypeError):
+            raise Refused(
+                f"{self._path} is damaged; restore it, or remove it if the subscription may start anew"
+            ) from None
+
+        # A cursor skips the messages on other topics, so it must not be used for them.
+        if subject != self._subject:
+            raise Refused(
+                f"the name {self._name} belongs to `roundelay {subject}`; choose another name, or remove "
+                f"{self._path} if that subscription is no longer needed"
+            )
+        return position
+
+    def _unusable(self, error: OSError) -> Refused:
+        return Refused(
+            f"cannot use {self._path}: {error.strerror}; check its permissions, or choose another state_dir"
+        )
+
+
+def _default_dir() -> Path:
+    """Returns the state directory of a systemd service, or that of the user."""
+    if chosen := os.environ.get("ROUNDELAY_STATE_DIR"):
+        return Path(chosen)
+    if of_service := _first_absolute("STATE_DIRECTORY"):
+        return of_service
+
+    try:
+        return (_first_absolute("XDG_STATE_HOME") or Path.home() / ".local/state") / "roundelay"
+    except RuntimeError:
+        raise Refused("a name needs a directory, and this user has no home; pass state_dir") from None
+
+
+def _first_absolute(variable: str) -> Path | None:
+    paths = map(Path, os.environ.get(variable, "").split(os.pathsep))
+    return next((path for path in paths if path.is_absolute()), None)
+
+
+def _file_name(name: str) -> str:
+    """Escapes the characters that have a meaning in a path."""
+    name = name.replace("%", "%25").replace("/", "%2F")
+    return f"%2E{name[1:]}" if name.startswith(".") else name
+
+
+def _encode(position: Position) -> dict[str, object]:
+    if isinstance(position, bytes):
+        return {"cursor": base64.b64encode(position).decode()}
+    return {"order": asdict(position)}
+
+
+def _decode(stored: dict[str, Any]) -> Position:
+    if "cursor" in stored:
+        return base64.b64decode(stored["cursor"], validate=True)
+
+    order = stored["order"]
+    group = Group(_number(order["group"]["id"]), _number(order["group"]["epoch"]))
+    return OrderPosition(group, _number(order["next"]))
+
+
+def _number(value: object) -> int:
+    if type(value) is not int or not 0 <= value < 1 << 64:
+        raise ValueError(value)
+    return value
+
+
+def _private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
+
+
+def _sync(directory: Path) -> None:
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _close_inherited() -> None:
+    """A forked child would keep the names in use after its parent has died."""
+    for place in _places:
+        place._lock.close()
+
+
+_places: weakref.WeakSet[Place] = weakref.WeakSet()
+os.register_at_fork(after_in_child=_close_inherited)
