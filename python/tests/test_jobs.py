@@ -1,0 +1,76 @@
+"""Jobs, and the list of members."""
+
+import asyncio
+from contextlib import ExitStack, suppress
+
+import pytest
+
+import roundelay
+from processes import PROGRAM, Machine, run, wait_until
+from roundelay import aio
+
+HOUR = 3600
+
+
+def job(name: str, agent: str) -> roundelay.Job:
+    return next(job for job in roundelay.jobs(agent=agent) if job.name == name)
+
+
+def test_job_runs_until_it_has_succeeded(local: Machine, remote: str, topic: str) -> None:
+    with suppress(KeyError), roundelay.lock(topic, every=HOUR) as failed:
+        assert failed.previous is None
+        assert job(topic, remote).running
+        raise KeyError
+
+    with roundelay.lock(topic, every=HOUR) as lock:
+        assert (lock.previous.fence, lock.previous.exit_code) == (failed.fence, 1)
+    success = job(topic, remote).success
+    assert (success.machine, success.fence, success.every) == (local.name, lock.fence, HOUR)
+
+    with pytest.raises(roundelay.NotDue, match="due again") as skipped, roundelay.lock(topic, every=HOUR):
+        pass
+    assert skipped.value.success == success
+    assert run(PROGRAM, "lock", topic, "--every=1h", "--quiet", "--", "echo", "ran") == ""
+
+
+def test_only_one_task_runs_a_job(other: str, topic: str) -> None:
+    async def attempt(agent: str | None) -> bool:
+        with suppress(roundelay.NotDue):
+            async with aio.lock(topic, every=HOUR, agent=agent):
+                return True
+        return False
+
+    async def main() -> None:
+        assert sorted(await asyncio.gather(attempt(None), attempt(other))) == [False, True]
+        assert topic in [job.name for job in await aio.jobs()]
+
+    asyncio.run(main())
+
+
+def test_success_is_recorded_after_a_restart(local: Machine, remote: str, topic: str) -> None:
+    with roundelay.lock(topic, every=HOUR, ttl=HOUR) as lock:
+        local.stop()
+        local.start(waits=False)
+    assert job(topic, remote).success.fence == lock.fence
+    local.wait_for_group()
+
+
+def test_unrecorded_success_is_an_error(stack: ExitStack) -> None:
+    machine = Machine(stack, "web1").start()
+    request = roundelay.lock("nightly", every=HOUR, ttl=3, agent=machine.address)
+    with pytest.raises(roundelay.LockLost, match="may run again"), request:
+        machine.kill()
+
+
+def test_bad_jobs_are_explained() -> None:
+    for options in ({"every": 0.5}, {"every": HOUR, "shared": True}, {"every": HOUR, "timeout": 0}):
+        with pytest.raises(ValueError, match="every"):
+            roundelay.lock("nightly", **options)
+
+
+def test_members_have_roles_and_states(local: Machine) -> None:
+    def listed() -> set[tuple[str, str, str]]:
+        return {(member.name, member.role, member.state) for member in roundelay.members()}
+
+    wait_until(lambda: {("first", "member", "up"), ("observer", "observer", "up")} <= listed())
+    assert local.address in [member.address for member in asyncio.run(aio.members())]

@@ -1,0 +1,136 @@
+"""Named subscriptions, which share their places with the commands."""
+
+import asyncio
+import shutil
+import signal
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+import roundelay
+from processes import PROGRAM, ROOT, Machine, Process, run
+from roundelay import aio
+
+
+@pytest.mark.parametrize("kind", ["subscribe", "deliveries"])
+def test_client_and_command_continue_each_other(kind: str, local: Machine, topic: str) -> None:
+    name = ".app/100%"
+    arguments = [f"{topic}*"] if kind == "subscribe" else []
+    stream = partial(getattr(roundelay, kind), *arguments, name=name)
+    write = partial(roundelay.publish, topic) if kind == "subscribe" else roundelay.send
+
+    write("before")
+    stream().close()
+    for text in ("one", "two", "three"):
+        write(text)
+
+    with stream() as messages:
+        assert next(messages).text == "one"
+    assert run(PROGRAM, kind, *arguments, "--as", name, "--count=1", "--raw", "--timeout=60s") == "two"
+    with stream() as messages:
+        assert next(messages).text == "three"
+
+
+@pytest.fixture
+def subscribe(other: str, topic: str) -> Callable[[], roundelay.Stream[roundelay.Rumor]]:
+    """Opens a subscription that has three messages to read."""
+    roundelay.subscribe(topic, name="app").close()
+    for text in ("one", "two", "three"):
+        roundelay.publish(topic, text)
+    return partial(roundelay.subscribe, topic, name="app")
+
+
+Subscribe = Callable[[], roundelay.Stream[roundelay.Rumor]]
+
+
+def first_text(subscribe: Subscribe) -> str:
+    with subscribe() as rumors:
+        return rumors.get(timeout=60).text
+
+
+def test_failure_leaves_only_the_current_message_unfinished(subscribe: Subscribe) -> None:
+    with suppress(KeyError), subscribe() as rumors:
+        next(rumors)
+        next(rumors)
+        raise KeyError
+    assert [first_text(subscribe), first_text(subscribe)] == ["two", "three"]
+
+
+def test_killed_process_repeats_only_its_current_message(subscribe: Subscribe, topic: str) -> None:
+    script = f"""
+import os, roundelay
+for rumor in roundelay.subscribe({topic!r}, name="app"):
+    if rumor.text == "three":
+        os.kill(os.getpid(), 9)
+"""
+    with Process(sys.executable, "-c", script, PYTHONPATH=str(ROOT / "python/src")) as program:
+        assert program.wait() == -signal.SIGKILL
+    assert first_text(subscribe) == "three"
+
+
+def test_thread_finishes_only_its_own_message(subscribe: Subscribe) -> None:
+    with suppress(KeyError), subscribe() as rumors, ThreadPoolExecutor(1) as pool:
+        pool.submit(next, rumors).result()
+        next(rumors)
+        next(rumors)
+        raise KeyError
+    assert first_text(subscribe) == "one"
+
+
+def test_task_finishes_only_its_own_message(subscribe: Subscribe, topic: str) -> None:
+    async def take(rumors: aio.Stream[roundelay.Rumor]) -> None:
+        await anext(rumors)
+
+    async def main() -> None:
+        async with aio.subscribe(topic, name="app") as rumors:
+            await asyncio.wait_for(anext(rumors), 60)
+            await asyncio.create_task(take(rumors))
+            await asyncio.wait_for(anext(rumors), 60)
+            raise KeyError
+
+    with suppress(KeyError):
+        asyncio.run(main())
+    assert first_text(subscribe) == "two"
+
+
+def test_end_of_an_async_block_finishes_its_message(subscribe: Subscribe, topic: str) -> None:
+    async def first() -> str:
+        async with aio.subscribe(topic, name="app") as rumors:
+            return (await rumors.get()).text
+
+    assert [asyncio.run(first()) for _ in range(2)] == ["one", "two"]
+
+
+def test_misuse_of_a_name_is_explained(subscribe: Subscribe, topic: str, state_dir: Path) -> None:
+    with subscribe(), pytest.raises(roundelay.Refused, match="uses the subscription app"):
+        subscribe()
+    with Process(PROGRAM, "subscribe", topic, "--as=app") as command:
+        command.wait_for("three")
+        with pytest.raises(roundelay.Refused, match="uses the subscription app"):
+            subscribe()
+
+    with pytest.raises(roundelay.Refused, match="belongs to `roundelay subscribe"):
+        roundelay.deliveries(name="app")
+    with pytest.raises(ValueError, match="1 to 64 bytes"):
+        roundelay.deliveries(name="a\n")
+
+    place = state_dir / "subscriptions/web1/app.json"
+    for content in ("", "[]", '{"subject": "deliveries", "position": {"order": {"next": 1}}}'):
+        place.write_text(content)
+        with pytest.raises(roundelay.Refused, match="is damaged"):
+            subscribe()
+
+
+def test_place_is_private_and_its_loss_ends_the_stream(subscribe: Subscribe, state_dir: Path) -> None:
+    assert (state_dir / "subscriptions/web1/app.json").stat().st_mode & 0o777 == 0o600
+
+    with pytest.raises(roundelay.Error, match="cannot write"), subscribe() as rumors:  # noqa: PT012
+        next(rumors)
+        shutil.rmtree(state_dir)
+        next(rumors)
+        pytest.fail("the stream has continued without its place")

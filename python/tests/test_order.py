@@ -1,0 +1,158 @@
+"""A reader of ordered messages learns when it cannot get any, and when its position has lost its meaning."""
+
+import shutil
+import signal
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+import roundelay
+from processes import Machine, wait_until
+from roundelay import _group
+from roundelay._streams import order, watch
+
+
+@pytest.fixture(autouse=True)
+def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watch, "INTERVAL", 0.05)
+    monkeypatch.setattr(watch, "TOLERANCE", 0.1)
+    monkeypatch.setattr(order, "CATCH_UP", 0.3)
+    monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
+    monkeypatch.setattr(_group, "SETTLE_TIMEOUT", 0.5)
+
+
+def read_once(agent: str) -> list[tuple[str, bool]]:
+    with roundelay.deliveries(name="app", once=True, agent=agent) as messages:
+        return [(message.text, message.reset) for message in messages]
+
+
+def test_reader_is_warned_once_per_outage(stack: ExitStack, caplog: pytest.LogCaptureFixture) -> None:
+    def warnings(machine: Machine) -> int:
+        return caplog.text.count(f"may be delayed: the agent at {machine.address} ")
+
+    first = Machine(stack, "web1").start()
+    second = Machine(stack, "web2", "--join", first.address).start()
+    observer = Machine(stack, "app1", "--join", first.address, "--observer").start()
+    streams = [stack.enter_context(roundelay.deliveries(agent=each.address)) for each in (second, observer)]
+
+    # Of two members, only the first one can continue alone.
+    caplog.clear()
+    first.kill()
+    wait_until(lambda: warnings(second) and warnings(observer))
+    with pytest.raises(roundelay.Unavailable, match="majority"):
+        roundelay.jobs(agent=second.address)
+    assert "web1" in [member.name for member in roundelay.members(agent=second.address)]
+    assert warnings(second) == 1
+
+    first.start()
+    roundelay.send("back", agent=second.address)
+    assert [next(messages).text for messages in streams] == ["back", "back"]
+
+
+@pytest.mark.parametrize("flags", [[], ["--observer"]], ids=["member", "observer"])
+def test_agent_outside_its_group_gives_no_empty_answer(
+    flags: list[str], stack: ExitStack, caplog: pytest.LogCaptureFixture
+) -> None:
+    first = Machine(stack, "web1")
+    agent = Machine(stack, "web2", "--join", first.address, *flags).start(waits=False).address
+
+    with roundelay.deliveries(timeout=60, agent=agent) as messages:
+        wait_until(lambda: "is not in a group yet" in caplog.text)
+        with roundelay.deliveries(once=True, agent=agent) as once, pytest.raises(roundelay.Unavailable):
+            next(once)
+        for question in (roundelay.jobs, roundelay.members):
+            with pytest.raises(roundelay.Unavailable, match="not in a group"):
+                question(agent=agent)
+
+        first.start()
+        assert roundelay.jobs(timeout=60, agent=agent) == []
+        roundelay.send("joined", agent=agent)
+        assert next(messages).text == "joined"
+
+
+@pytest.mark.parametrize("role", ["member", "observer"])
+def test_readers_start_again_in_a_new_group(
+    role: str, stack: ExitStack, caplog: pytest.LogCaptureFixture
+) -> None:
+    member = Machine(stack, "web1").start()
+    local = member
+    if role == "observer":
+        local = Machine(stack, "app1", "--join", member.address, "--observer").start()
+
+    roundelay.send("old", agent=local.address)
+    assert read_once(local.address) == [("old", False)]
+    with roundelay.deliveries(1, agent=local.address) as messages:
+        assert next(messages).text == "old"
+
+        member.kill()
+        shutil.rmtree(member.data)
+        member.start()
+        for text in ("one", "two"):
+            roundelay.send(text, agent=member.address)
+        assert [(message.text, message.reset) for message in (next(messages), next(messages))] == [
+            ("one", True),
+            ("two", False),
+        ]
+
+    assert read_once(local.address) == [("one", True), ("two", False)]
+    assert caplog.text.count("a new group has replaced") == 2
+
+
+def restore(machine: Machine, backup: Path) -> None:
+    machine.kill()
+    shutil.rmtree(machine.data)
+    shutil.copytree(backup, machine.data)
+    machine.start()
+
+
+@pytest.fixture
+def backed_up(stack: ExitStack, tmp_path: Path) -> Machine:
+    """A group with three messages. The directory "backup" has only the first one."""
+    machine = Machine(stack, "web1", "--durable").start()
+    roundelay.send("saved", agent=machine.address)
+
+    machine.suspend()
+    shutil.copytree(machine.data, tmp_path / "backup")
+    machine.agent.send_signal(signal.SIGCONT)
+
+    for text in ("lost", "also lost"):
+        roundelay.send(text, agent=machine.address)
+    return machine
+
+
+def test_saved_position_beyond_the_end_starts_again(
+    backed_up: Machine, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    agent = backed_up.address
+    assert len(read_once(agent)) == 3
+
+    restore(backed_up, tmp_path / "backup")
+    roundelay.send("new", agent=agent)
+    assert read_once(agent) == [("saved", True), ("new", False)]
+    assert "restore from a backup" in caplog.text
+
+
+def test_open_stream_notices_a_restore_that_has_passed_its_position(
+    backed_up: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(order, "CATCH_UP", 600)
+    with roundelay.deliveries(3, agent=backed_up.address) as messages:
+        assert next(messages).text == "also lost"
+
+        restore(backed_up, tmp_path / "backup")
+        for text in ("new", "newer"):
+            roundelay.send(text, agent=backed_up.address)
+        assert [next(messages).text for _ in range(3)] == ["saved", "new", "newer"]
+
+
+@pytest.mark.usefixtures("other")
+def test_future_start_is_no_restore(caplog: pytest.LogCaptureFixture) -> None:
+    start = roundelay.send("now") + 3
+    roundelay.deliveries(start, name="app").close()
+
+    with roundelay.deliveries(start, name="app") as messages:
+        wait_until(lambda: f"this reader starts at {start}" in caplog.text)
+        for text in ("one", "two", "three"):
+            roundelay.send(text)
+        assert next(messages).text == "three"

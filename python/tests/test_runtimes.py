@@ -1,0 +1,109 @@
+"""The client in a forked process and under gevent. Each test runs a program of its own."""
+
+import importlib.util
+
+import pytest
+
+from processes import run_script
+
+pytestmark = pytest.mark.usefixtures("other")
+
+FORK = """
+import asyncio, os, sys, roundelay
+from roundelay import aio
+
+def fork_and_check():
+    if os.fork() == 0:
+        sys.exit()
+    assert os.wait()[1] == 0
+
+    try:
+        with roundelay.lock(sys.argv[1], timeout=0.3):
+            print("free")
+    except roundelay.LockBusy:
+        print("busy")
+
+async def main():
+    try:
+        async with aio.lock(sys.argv[1], ttl=600):
+            fork_and_check()
+    except SystemExit:
+        # A child that closed the event loop would break that of its parent, too.
+        os._exit(0)
+
+with roundelay.lock(sys.argv[1], every=600):
+    fork_and_check()
+asyncio.run(main())
+fork_and_check()
+"""
+
+FORK_IN_A_STREAM = """
+import os, sys, roundelay
+topic = sys.argv[1]
+
+with roundelay.subscribe(topic, name="app") as rumors:
+    roundelay.publish(topic, "one")
+    next(rumors)
+    parent_ends, parent_runs = os.pipe()
+    child_began, began = os.pipe()
+    if os.fork() == 0:
+        os.close(parent_runs)
+        try:
+            next(rumors)
+        except RuntimeError as error:
+            print(error)
+        os.write(began, b"!")
+        os.read(parent_ends, 1)
+        sys.exit()
+
+    os.read(child_began, 1)
+    roundelay.publish(topic, "two")
+    print(next(rumors).text)
+    rumors.close()
+
+with roundelay.subscribe(topic, name="app") as rumors:
+    print(next(rumors).text)
+"""
+
+GEVENT = """
+from gevent import monkey
+monkey.patch_all()
+import sys, time, gevent, roundelay
+name = sys.argv[1]
+
+def work(number):
+    with roundelay.lock(name, timeout=50):
+        roundelay.publish(name, str(number))
+
+def lose():
+    try:
+        with roundelay.lock(name):
+            gevent.spawn(roundelay.break_lock, name)
+            time.sleep(600)
+    except roundelay.LockLost:
+        print("lost")
+
+with roundelay.subscribe(name, name="app") as rumors:
+    # They are more than the threads that gevent's pool has by default.
+    gevent.joinall([gevent.spawn(work, number) for number in range(15)], raise_error=True)
+    print(sum(int(next(rumors).text) for _ in range(15)))
+
+lose()
+gevent.spawn(lose).get()
+"""
+
+
+def test_child_does_not_release_the_lock_of_its_parent(topic: str) -> None:
+    assert run_script(FORK, topic).split() == ["busy", "busy", "free"]
+
+
+def test_child_leaves_the_stream_to_its_parent(topic: str) -> None:
+    refusal, *texts = run_script(FORK_IN_A_STREAM, topic).splitlines()
+    assert "belongs to the parent process" in refusal
+    assert texts == ["two", "two"]
+
+
+def test_greenlets_use_locks_and_streams(topic: str) -> None:
+    if not importlib.util.find_spec("gevent"):
+        pytest.skip("gevent is not installed")
+    assert run_script(GEVENT, topic).split() == ["105", "lost", "lost"]
