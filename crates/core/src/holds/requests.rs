@@ -89,6 +89,16 @@ impl Requests {
         }
     }
 
+    /// Takes a hold out of the answers of breaks, because the new view lacks it although it has not ended. Its take was
+    /// incomplete, and may add it again as held (L7).
+    pub(super) fn forget_broken(&mut self, id: HoldId) {
+        for request in self.waiting.values_mut() {
+            if let Request::Break { broken, .. } = request {
+                broken.retain(|hold| hold.id != id);
+            }
+        }
+    }
+
     /// Drops all requests, and returns their tickets. Call [`Self::end_view`] first.
     pub(super) fn clear(&mut self) -> impl Iterator<Item = Ticket> + use<> {
         mem::take(self).waiting.into_keys()

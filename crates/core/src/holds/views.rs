@@ -217,6 +217,9 @@ impl Holds {
         for hold in before.holds().filter(|hold| !self.table.contains(hold.id)) {
             self.expiry.remove(hold.id);
             self.notices.push_back(Notice::Ended(hold.clone()));
+            if hold.state != State::Closed {
+                self.requests.forget_broken(hold.id);
+            }
         }
 
         let ids = self.table.holds().map(|hold| hold.id);

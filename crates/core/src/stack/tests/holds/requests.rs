@@ -194,6 +194,28 @@ fn break_waits_for_a_take_that_it_has_overtaken() {
 }
 
 #[test]
+fn break_does_not_claim_a_take_that_the_next_view_repeats() {
+    let mut fleet = Fleet::new(4, None);
+    let guard = fleet.guard(1, Access::Exclusive);
+    fleet.group.cut.extend([(1, 0), (1, 3)]);
+    fleet.begin_take(guard, terms(TTL));
+    fleet.run(MOMENT);
+
+    let ticket = fleet.send(2, breaking);
+    fleet.run(MOMENT);
+    let hold = fleet.holds(2).of_lock(&lock()).next().unwrap().id;
+
+    // The proposer of the next view lacks the hold.
+    fleet.group.command(3, Command::Leave);
+    fleet.run(MOMENT);
+    fleet.group.cut.clear();
+    fleet.run(TTL / 4);
+
+    let Some(Answer::Broken(broken)) = fleet.answer(ticket) else { panic!("no answer") };
+    assert_eq!(broken.is_empty(), fleet.state(0, hold) == Some(State::Held));
+}
+
+#[test]
 fn live_hold_forbids_a_downgrade() {
     let mut fleet = Fleet::new(3, None);
     assert!(!fleet.forbids_downgrade(1));
