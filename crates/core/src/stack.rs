@@ -373,7 +373,6 @@ impl Stack {
                 cx.emit(Event::Holders(from, clients));
             }
             _ if self.is_dormant() => {}
-            Message::Bootstrap(message) if self.leads_astray(&message) => {}
             Message::Change(change::Message {
                 cluster: group_id,
                 body: change::Body::Claim(claim),
@@ -381,10 +380,7 @@ impl Stack {
             }) => {
                 self.on_claim(from, group_id, *claim, cx);
             }
-            Message::Bootstrap(message) if let Some(group) = &mut self.group => {
-                group.on_bootstrap_message(from, message, cx);
-                self.update_peer(from, cx);
-            }
+            Message::Bootstrap(message) => self.on_bootstrap_message(from, message, cx),
             Message::Change(message) if let Some(group) = &mut self.group => {
                 group.on_change_message(from, message, cx);
             }

@@ -51,6 +51,11 @@ impl<'a> Fleet<'a> {
         self.0.live_group().any(|member| member.is_announced() && !knows_roles(member.life))
     }
 
+    /// Whether an automatic node apart from this one does not take part in a group.
+    pub(super) fn has_observer(self, own: &Name) -> bool {
+        self.0.members().any(|it| is_automatic(it) && !it.in_group && it.name != *own)
+    }
+
     /// The nodes that take part in a group, apart from these.
     pub(super) fn members_but(self, listed: &[Name]) -> impl Iterator<Item = NodeId> {
         self.0
@@ -78,7 +83,13 @@ impl<'a> Fleet<'a> {
     /// Returns what is left of a plan if only members of earlier versions remain. They send no further plans.
     pub(super) fn remains_of(self, plan: &Plan) -> Option<Plan> {
         // A node that has started since has no records of the dead.
-        let runs = |it: &&Voter| self.0.member(it.name.id()).is_some() && !self.has_ended(it);
+        let runs = |voter: &&Voter| {
+            // After its clock was set back, the next instance of a voter has a smaller id.
+            let is_replaced = |known: &Member| known.life != voter.instance && !known.in_group;
+            let known = self.0.member(voter.name.id());
+            known.is_some_and(|known| !is_replaced(known)) && !self.has_ended(voter)
+        };
+
         let remaining = plan.voters.iter().filter(runs);
         if remaining.clone().any(Voter::knows_roles) || !self.has_old_member() {
             return None;

@@ -27,6 +27,8 @@ pub(super) type Cx<'a> = Context<'a, Roles>;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(48);
 /// A member tries to change the size for this time.
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Members of earlier versions send no plans. A new node waits this long for one from an observer.
+const PLAN_WAIT: Duration = Duration::from_secs(2);
 /// An observer repeats its plan to one peer after this number of heartbeats.
 const REPEAT_BEATS: u64 = 8;
 /// A peer that is up for this number of heartbeats would have named its group.
@@ -294,7 +296,9 @@ impl Roles {
         }
 
         let Some(plan) = self.plan().cloned() else {
-            if self.phase == Phase::Starting && fleet.has_old_member() {
+            let awaits_plan =
+                now.since(self.started) < PLAN_WAIT && fleet.has_observer(&self.me.name);
+            if self.phase == Phase::Starting && fleet.has_old_member() && !awaits_plan {
                 self.enter(Phase::Provisional, cx);
             }
             return;

@@ -57,17 +57,35 @@ impl Stack {
         self.role.as_ref().is_some_and(|role| role.hidden.contains(&peer))
     }
 
-    /// Returns whether this message would lead a joiner into another group than that of its plan.
-    pub(super) fn leads_astray(&self, message: &bootstrap::Message) -> bool {
-        let (bootstrap::Message::Announce { run, .. } | bootstrap::Message::Active { run, .. }) =
-            message
-        else {
-            return false;
-        };
+    /// Passes a message to the bootstrap. A joiner with a plan follows any member of that group, and no other node.
+    pub(super) fn on_bootstrap_message(
+        &mut self,
+        from: NodeId,
+        message: bootstrap::Message,
+        cx: &mut Cx<'_>,
+    ) {
+        let planned = self.planned_group();
+        let Some(group) = &mut self.group else { return };
 
-        let Some((role, gossip)) = self.role.as_ref().zip(self.gossip()) else { return false };
-        let has_no_group = self.open_group().is_none();
-        has_no_group && role.roles.machine.group_to_join(gossip).is_some_and(|id| id != *run)
+        if let Some(planned) = planned
+            && let bootstrap::Message::Announce { run, .. } | bootstrap::Message::Active { run, .. } =
+                message
+        {
+            if run != planned {
+                return;
+            }
+            // The contact of gossip may be another volunteer, which waits for this one.
+            group.bootstrap.command(bootstrap::Command::Follow(from), cx);
+        }
+
+        group.on_bootstrap_message(from, message, cx);
+        self.update_peer(from, cx);
+    }
+
+    /// Returns the group that this node has to join, if it has none yet.
+    fn planned_group(&self) -> Option<u64> {
+        let (role, gossip) = self.role.as_ref().zip(self.gossip())?;
+        role.roles.machine.group_to_join(gossip).filter(|_| self.open_group().is_none())
     }
 
     pub(super) fn drive_roles(&mut self, input: InputOf<Roles>, cx: &mut Cx<'_>) {

@@ -90,6 +90,22 @@ fn observers_replace_dead_members() {
 }
 
 #[test]
+fn volunteers_do_not_wait_for_each_other() {
+    for seed in 0..10 {
+        let mut fleet = fleet(9, seed);
+        let [first, second] = fleet.observers()[..] else { panic!("seed {seed}") };
+        for (i, contact) in [(first, second), (second, first)] {
+            let join = gossip::Command::Join { name: name(contact), address: format!("{contact}") };
+            fleet.command(i, Command::Gossip(join));
+        }
+
+        fleet.voters()[..2].iter().for_each(|i| fleet.kill(*i));
+        fleet.run(8000 * MS);
+        fleet.check_roles(7);
+    }
+}
+
+#[test]
 fn observer_with_less_storage_is_not_promoted() {
     let mut fleet = fleet(3, 1);
     fleet.resize(3);
