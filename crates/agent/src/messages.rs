@@ -12,7 +12,9 @@ use bytes::Bytes;
 use futures_util::TryFutureExt as _;
 use payloads::Payloads;
 use roundelay::{Name, Node, NodeId, PublishError, Reach, SendError, Topic};
-use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
+use roundelay_client::api::{
+    UNKNOWN, invalid, refused, topic, unavailable, unknown, v1, with_outcome,
+};
 use roundelay_program::Shutdown;
 use std::{
     collections::BTreeSet,
@@ -173,7 +175,8 @@ impl Messages {
 
         let busy = "the message is published, but too many callers wait for delivery reports";
         let tracking = timeout(TRACKING_TIMEOUT, self.node.spread(sequence)).await;
-        let tracking = tracking.map_err(|_| refused(Code::ResourceExhausted, busy))?;
+        let tracking =
+            tracking.map_err(|_| with_outcome(Code::ResourceExhausted, busy, UNKNOWN))?;
         let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
 
         let is_enough = |reach: &Reach| match nodes {

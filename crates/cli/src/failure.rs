@@ -1,6 +1,6 @@
 //! Errors and their exit codes.
 
-use roundelay_client::connection::{Misconfigured, NoAgent};
+use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported};
 use roundelay_program::Usage;
 use std::process::ExitCode;
 
@@ -29,7 +29,7 @@ pub(crate) fn without_codes(mut text: String) -> String {
 pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
     ExitCode::from(match error {
         _ if error.is::<Usage>() || error.is::<Misconfigured>() => 2,
-        _ if error.is::<NoAgent>() => 3,
+        _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
         _ if error.is::<TimedOut>() => 4,
         _ => 1,
     })

@@ -89,7 +89,8 @@ pub fn unknown(reason: impl Display) -> Status {
     with_outcome(Code::Unknown, reason, UNKNOWN)
 }
 
-fn with_outcome(code: Code, reason: impl Display, outcome: &'static str) -> Status {
+/// An error with this code, and the outcome [`REFUSED`] or [`UNKNOWN`].
+pub fn with_outcome(code: Code, reason: impl Display, outcome: &'static str) -> Status {
     let mut status = Status::new(code, reason.to_string());
     status.metadata_mut().insert(OUTCOME, MetadataValue::from_static(outcome));
     status

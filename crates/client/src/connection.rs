@@ -72,6 +72,11 @@ pub struct MemberTarget {
 #[error("{0}")]
 pub struct NoAgent(pub String);
 
+/// The program at this address does not know the call, so waiting for it makes no sense.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0} is not an agent, or its version does not support this command; check --agent")]
+pub struct Unsupported(String);
+
 /// The address or the credentials are wrong, so another attempt would fail, too. The message names
 /// the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -184,21 +189,19 @@ impl Agent {
     /// Converts the error of a call into a message and an exit code.
     pub fn explain(&self, status: &Status) -> anyhow::Error {
         let Self { address, .. } = self;
-        let text = if status.code() == Code::Unimplemented {
-            format!(
-                "{address} is not an agent, or its version does not support this command; check --agent"
-            )
+        if status.code() == Code::Unimplemented {
+            Unsupported(address.to_string()).into()
         } else if status.code() == Code::PermissionDenied {
-            return Misconfigured(format!("cannot use {address}: {}", status.message())).into();
+            Misconfigured(format!("cannot use {address}: {}", status.message())).into()
         } else if status.metadata().contains_key(OUTCOME) {
-            return anyhow::anyhow!("{}", status.message());
+            anyhow::anyhow!("{}", status.message())
         } else {
-            format!(
+            NoAgent(format!(
                 "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
                  check that the agent is running"
-            )
-        };
-        NoAgent(text).into()
+            ))
+            .into()
+        }
     }
 
     /// Waits for a call that a working agent answers at once.

@@ -9,7 +9,7 @@ use std::{fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::{Code, Status};
 
-/// A client that has lost its agent waits at least this long for it.
+/// How long a client without a time limit waits for an agent that it has lost.
 pub const RESTART_MAX: Duration = Duration::from_secs(30);
 /// The pause between two attempts to reach the agent.
 pub const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ pub struct Target {
 pub enum Patience {
     /// The agent has to run at the start. The client then waits for a restart.
     Brief,
-    /// The client also waits until this time, which is its time limit.
+    /// The client waits until this time, which is its time limit.
     Until(Instant),
     Endless,
 }
@@ -76,12 +76,7 @@ impl Patience {
 
     /// When the client gives up an agent that it has lost at this time. None if it never does.
     pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
-        let restarted = lost_at + RESTART_MAX;
-        match self {
-            Self::Brief => Some(restarted),
-            Self::Until(deadline) => Some(deadline.max(restarted)),
-            Self::Endless => None,
-        }
+        if self == Self::Brief { Some(lost_at + RESTART_MAX) } else { self.deadline() }
     }
 }
 
@@ -143,8 +138,7 @@ impl Link {
     pub fn check<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| {
             // The pings have already waited for a machine that is unreachable.
-            let has_waited = self.patience == Patience::Brief && is_unreachable(&status);
-            self.is_final |= has_waited || status.code() == Code::Unimplemented;
+            self.is_final |= self.patience == Patience::Brief && is_unreachable(&status);
             self.agent.explain(&status)
         })
     }
@@ -217,21 +211,5 @@ async fn wait_for(
         biased;
         () = time_over => Err(cause),
         reached = Box::pin(attempts) => reached,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lost_agent_gets_the_longer_of_restart_time_and_time_limit() {
-        let now = Instant::now();
-        let (soon, late) = (now + RESTART_MAX / 2, now + 2 * RESTART_MAX);
-
-        assert_eq!(Patience::Brief.after_loss(now), Some(now + RESTART_MAX));
-        assert_eq!(Patience::Until(soon).after_loss(now), Some(now + RESTART_MAX));
-        assert_eq!(Patience::Until(late).after_loss(now), Some(late));
-        assert_eq!(Patience::within(Some(Duration::MAX)).after_loss(now), None);
     }
 }

@@ -395,7 +395,9 @@ impl Stored {
     }
 
     /// The first position that a connected reader still needs.
-    fn first_unread(&self) -> u64 {
+    fn first_unread(&mut self) -> u64 {
+        self.bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
+
         let bookmarks = self.bookmarks.iter().filter_map(Weak::upgrade);
         bookmarks.map(|bookmark| bookmark.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX)
     }

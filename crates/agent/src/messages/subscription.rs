@@ -54,7 +54,9 @@ pub(crate) async fn listen(
                 Some(event) => return Some((event, (subscription, log))),
                 None if subscription.next < end => tokio::task::yield_now().await,
                 None if has_ended => return None,
-                None if subscription.needs_timer() => drop(timeout(TICK, log.changed()).await),
+                None if subscription.needs_timer() => {
+                    timeout(TICK, log.changed()).await.unwrap_or(Ok(())).ok()?;
+                }
                 None => log.changed().await.ok()?,
             }
         }

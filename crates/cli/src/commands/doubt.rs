@@ -72,15 +72,17 @@ impl Warning {
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
 pub(super) async fn settle(link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
-    let limit = link.patience().deadline();
-    let is_awaited = |doubt: Doubt| doubt.lacks_state() || limit.is_some();
-    let deadline = match limit {
-        Some(limit) => limit.checked_sub(ANSWER_TIME).unwrap_or(limit),
-        None => Instant::now() + SETTLE_TIMEOUT,
+    let now = Instant::now();
+    // The work needs a part of the time limit, especially with the old state of an agent without a majority.
+    let (group_by, majority_by) = match link.patience().deadline() {
+        Some(limit) => (limit.checked_sub(ANSWER_TIME).unwrap_or(limit), now + (limit - now) / 2),
+        None => (now + SETTLE_TIMEOUT, now),
     };
+    let is_awaited =
+        |doubt: Doubt| Instant::now() < if doubt.lacks_state() { group_by } else { majority_by };
 
     let mut status = link.status().await?;
-    while Doubt::of(&status).is_some_and(is_awaited) && Instant::now() < deadline {
+    while Doubt::of(&status).is_some_and(is_awaited) {
         sleep(POLL).await;
         match link.status().await {
             // An agent restarts to return to its previous group.

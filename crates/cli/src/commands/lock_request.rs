@@ -27,7 +27,7 @@ use roundelay_program::{
     output::{OtherGroup, describe_holders},
 };
 use std::{
-    env,
+    env, mem,
     process::ExitCode,
     time::{Duration, UNIX_EPOCH},
 };
@@ -92,8 +92,10 @@ impl<'a> Request<'a> {
         let limit =
             [try_limit, args.timeout, args.every.map(longest_wait)].into_iter().flatten().min();
         let called_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+
         // A job also has a limit without `--timeout`, but does not wait that long for its agent.
-        let patience = Patience::within(args.timeout.filter(|it| !it.is_zero()).and(limit));
+        let has_timeout = args.timeout.is_some_and(|timeout| !timeout.is_zero());
+        let patience = if has_timeout { Patience::within(limit) } else { Patience::Brief };
         Ok(Self { args, reporter, called: boot::now(), called_ms, limit, patience })
     }
 
@@ -121,11 +123,13 @@ impl<'a> Request<'a> {
         attempt: impl AsyncFn(&Agent) -> anyhow::Result<T>,
     ) -> anyhow::Result<(Agent, T)> {
         let mut absent_since: Option<Instant> = None;
+        let mut has_connected = false;
+
         loop {
             let asked = Instant::now();
             let requested = async {
                 let (mut agent, status) = self.connect().await?;
-                if absent_since.is_none() {
+                if !mem::replace(&mut has_connected, true) {
                     self.warn_of_strays(status);
                 }
                 let on_delay = async |reason| self.explain_wait(&agent, reason).await;

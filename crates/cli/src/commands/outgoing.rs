@@ -29,7 +29,10 @@ use roundelay_client::{
 };
 use roundelay_program::{log, output::Output};
 use std::{cell::Cell, convert::Infallible, future::pending, process::ExitCode, time::Duration};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep_until},
+};
 use tonic::{Code, Status};
 
 /// The sequence numbers or positions of the messages in a stream.
@@ -57,11 +60,17 @@ async fn run(args: MessageArgs, sender: Sender) -> anyhow::Result<ExitCode> {
         let ended = match (text, file) {
             (Some(text), _) => sender.send_one(link, output, text.into()).await,
             (None, Some(path)) => {
-                sender.send_one(link, output, read_file(path, bytes_max).await?).await
+                let payload = read_file(path, bytes_max).await?;
+                link.repeat(check_connection).await?;
+                sender.send_one(link, output, payload).await
             }
             (None, None) => sender.send_lines(link, output).await,
         };
-        output.flush().await;
+
+        // The time limit would replace the error.
+        if patience.deadline().is_none_or(|deadline| Instant::now() < deadline) || ended.is_ok() {
+            output.flush().await;
+        }
         ended
     })
     .await;
@@ -82,7 +91,7 @@ struct Sender {
     audience: Option<u64>,
     delay: Delay,
     backlog: Backlog,
-    /// Whether a message with a call of its own has neither an answer nor a refusal.
+    /// Whether a message with a call of its own has left, and was not refused.
     is_under_way: Cell<bool>,
 }
 
@@ -150,7 +159,7 @@ impl Sender {
         let answer = self.delay.wait(&link.agent, output, call).await;
         let answer = answer.inspect_err(|_| link.is_final = true)?;
 
-        self.is_under_way.set(answer.as_ref().is_err_and(|status| !is_refusal(status)));
+        self.is_under_way.set(!answer.as_ref().is_err_and(is_refusal));
         let answer = link.check_write(answer)?;
         link.confirm();
         Ok(answer.into_inner())
@@ -159,20 +168,23 @@ impl Sender {
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
     async fn send_lines(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
         let mut lines = Lines::start(output).await;
+        let time_over = self.time_over(link.patience());
         let sending = async {
             loop {
                 self.backlog.first().await;
                 if let Err(error) = link.repeat(async |link| self.stream(link, output).await).await
                 {
-                    return error.context(self.backlog.describe());
+                    return error;
                 }
             }
         };
 
+        let name_lines = |error: anyhow::Error| Err(error.context(self.backlog.describe()));
         tokio::select! {
             biased;
             filled = self.backlog.fill(&mut lines) => filled?,
-            error = Box::pin(sending) => return Err(error),
+            error = Box::pin(sending) => return name_lines(error),
+            error = time_over => return name_lines(error.into()),
         }
 
         if let Some(topic) = self.topic.as_ref().filter(|_| lines.read == 0) {
@@ -183,6 +195,15 @@ impl Sender {
             output.stderr_line(text).await;
         }
         Ok(())
+    }
+
+    /// Waits until the time limit has passed while lines are under way.
+    async fn time_over(&self, patience: Patience) -> TimedOut {
+        let Some(deadline) = patience.deadline() else { return pending().await };
+
+        sleep_until(deadline).await;
+        self.backlog.sent().await;
+        TimedOut("no answer within --timeout; the request may still take effect".into())
     }
 
     /// Sends lines over the current connection. Returns without an error if that ends while no line waits.
@@ -244,15 +265,14 @@ impl Sender {
 
     async fn send_singly(&self, link: &mut Link, output: &Output) -> anyhow::Result<Infallible> {
         loop {
-            let has_paused = self.backlog.is_empty();
-            let line = self.backlog.first().await;
-            if has_paused {
-                // The agent may have restarted. A failed write would not tell whether the line has reached it.
-                link.status().await?;
-            }
+            self.backlog.first().await;
+            check_connection(link).await?;
 
-            self.attempt(link, output, line).await?;
-            self.backlog.finish(1);
+            while !self.backlog.is_empty() {
+                self.attempt(link, output, self.backlog.first().await).await?;
+                self.is_under_way.set(false);
+                self.backlog.finish(1);
+            }
         }
     }
 
@@ -287,4 +307,9 @@ impl Sender {
             self.backlog.finish(numbers.len());
         }
     }
+}
+
+/// The agent may have restarted while the command waited for its input. A failed write would have an unknown outcome.
+async fn check_connection(link: &mut Link) -> anyhow::Result<()> {
+    link.status().await.map(drop)
 }

@@ -96,15 +96,28 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
             self.warning.update(doubt.map(|doubt| doubt.to_string()), self.output).await;
 
             if !doubt.is_some_and(Doubt::lacks_state) {
-                let report = without_times((self.read)(&link.agent).await?);
-                if self.shown.as_ref() != Some(&report) {
-                    self.output.report(self.shown.insert(report).clone()).await;
-                }
+                self.print_change(link).await?;
             }
 
             link.confirm();
             sleep(POLL).await;
         }
+    }
+
+    async fn print_change(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        let report = match (self.read)(&link.agent).await {
+            Ok(report) => without_times(report),
+            // An observer has just lost its member.
+            Err(_) if Doubt::of(&link.status().await?).is_some_and(Doubt::lacks_state) => {
+                return Ok(());
+            }
+            Err(error) => return Err(error),
+        };
+
+        if self.shown.as_ref() != Some(&report) {
+            self.output.report(self.shown.insert(report).clone()).await;
+        }
+        Ok(())
     }
 
     /// The answer of a stray is about its own group. The status says so itself.

@@ -47,7 +47,7 @@ pub(super) enum Position {
     },
 }
 
-/// A message at which a reader continues, or the one before. A group that was restored from a backup uses its position again.
+/// The last finished message of a reader, or its first unfinished one. A restored group has another one at that position.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Landmark {
     pub(super) position: u64,

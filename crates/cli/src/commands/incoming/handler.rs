@@ -1,6 +1,10 @@
 //! Runs the program of `--exec` for one message or change.
 
-use super::{batch::Item, files, witness::Witness};
+use super::{
+    batch::Item,
+    files,
+    witness::{GRACE, Witness},
+};
 use crate::{
     args::receive::{Handle, OnFailure},
     report::{Answer, Handled},
@@ -30,8 +34,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// The time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(2);
 /// The interval between checks whether the children of a handler have ended.
 const POLL: Duration = Duration::from_millis(20);
 /// The pause before the first retry. It doubles up to the maximum.
@@ -136,7 +138,7 @@ impl<'a> Handler<'a> {
         let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
 
         let limit = self.args.exec_timeout;
-        let start = |(id, lock)| Witness::start(id, limit + GRACE, lock);
+        let start = |(id, lock)| Witness::start(id, limit, lock);
         let witness = group.0.zip(self.lock.as_ref()).map(start).transpose();
         let witness = witness.context("cannot start a process")?;
 

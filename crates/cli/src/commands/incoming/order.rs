@@ -51,7 +51,17 @@ pub(super) async fn read(
     link.is_final = args.once && link.patience() == Patience::Brief;
     let mut reader =
         Reader { args, output, place, group, next, landmark, expected: None, last: None, batches };
-    link.repeat(async |link| reader.read(link).await).await
+    let mut warning = Warning::default();
+
+    link.repeat(async |link| {
+        let warnings = Box::pin(warn_of_doubts(link.agent.calls.clone(), &mut warning, output));
+        tokio::select! {
+            biased;
+            ended = reader.read(link) => ended,
+            never = warnings, if !args.once => match never {},
+        }
+    })
+    .await
 }
 
 struct Reader<'a> {
@@ -70,22 +80,10 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    async fn read(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let calls = link.agent.calls.clone();
-        let output = self.output;
-        let follows = !self.args.once;
-
-        tokio::select! {
-            biased;
-            ended = self.read_stream(link) => ended,
-            never = Box::pin(warn_of_doubts(calls, output)), if follows => match never {},
-        }
-    }
-
     /// Makes sure that the positions of the agent are those of this reader, and finds the end for `--once`.
     async fn prepare(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let had_group = self.group;
-        if had_group.is_some() || self.args.receive.name.is_some() {
+        let had_group = self.group.is_some();
+        if had_group || self.args.receive.name.is_some() {
             // A position means nothing without its group.
             let status = link.check(joined(link.agent.calls.clone()).await)?;
             self.note_group(&status).await?;
@@ -100,7 +98,7 @@ impl Reader<'_> {
             }
         }
 
-        if had_group.is_some() && had_group == self.group {
+        if had_group {
             self.check_length(link).await?;
         }
         if self.args.once && self.last.is_none() {
@@ -114,20 +112,23 @@ impl Reader<'_> {
         let Some(seen) = self.seen() else { return Ok(()) };
         let deadline = Instant::now() + LAG_MAX;
 
-        let mut last = link.status().await?.position;
-        while last < seen && Instant::now() < deadline {
+        let mut status = link.status().await?;
+        while status.position < seen && Instant::now() < deadline {
             sleep(RETRY_DELAY).await;
-            last = link.status().await?.position;
+            status = link.status().await?;
         }
-        if last >= seen {
+        // An agent without a majority may be far behind, and the reader warns of that.
+        if status.position >= seen || Doubt::of(&status).is_some() {
             return Ok(());
         }
 
+        let last = status.position;
         let problem = self.restored(&format!(
             "this reader has reached position {seen}, but the agent has only {last} messages"
         ));
-        anyhow::ensure!(!self.args.once, problem);
-        // The agent may only be slow. The landmark decides that later.
+        anyhow::ensure!(!self.args.once || self.landmark.is_none(), problem);
+
+        // The agent may only be slow, or the place may come from an earlier `--from`.
         self.output.stderr_line(format!("warning: {problem}")).await;
         Ok(())
     }
@@ -147,9 +148,10 @@ impl Reader<'_> {
         )
     }
 
-    async fn read_stream(&mut self, link: &mut Link) -> anyhow::Result<()> {
+    async fn read(&mut self, link: &mut Link) -> anyhow::Result<()> {
         self.prepare(link).await?;
-        self.expected = self.landmark;
+        let is_in_reach = |it: &Landmark| self.last.is_none_or(|last| it.position <= last);
+        self.expected = self.landmark.filter(is_in_reach);
 
         let from = self.expected.map(|landmark| landmark.position).or(self.next);
         let request = v1::DeliveriesRequest { from: from.unwrap_or(0) };
@@ -274,8 +276,7 @@ impl Reader<'_> {
 }
 
 /// Tells the user while the agent may not get new messages.
-async fn warn_of_doubts(mut calls: Client, output: &Output) -> Infallible {
-    let mut warning = Warning::default();
+async fn warn_of_doubts(mut calls: Client, warning: &mut Warning, output: &Output) -> Infallible {
     let mut previous = None;
 
     loop {
@@ -295,11 +296,11 @@ async fn warn_of_doubts(mut calls: Client, output: &Output) -> Infallible {
     }
 }
 
-/// Waits until the agent is in a group, and returns its status.
+/// Waits until the agent is in a group that it will keep, and returns its status.
 async fn joined(mut calls: Client) -> Result<v1::StatusResponse, Status> {
     loop {
         let status = calls.status(v1::StatusRequest {}).await?.into_inner();
-        if status.view > 0 && status.group != 0 {
+        if status.view > 0 && status.group != 0 && !status.provisional {
             return Ok(status);
         }
         sleep(RETRY_DELAY).await;

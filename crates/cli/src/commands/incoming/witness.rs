@@ -24,6 +24,8 @@ use tokio::process::{Child, Command};
 const NAME: &str = "handler-witness";
 /// The signals that ask a handler to give up.
 const INTERRUPTIONS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
+/// The time between SIGTERM and SIGKILL for a handler.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
 /// The interval between checks whether a handler without a subscriber has ended.
 const POLL: Duration = Duration::from_millis(50);
 
@@ -75,12 +77,23 @@ pub(crate) fn run_witness() -> anyhow::Result<ExitCode> {
     io::copy(&mut io::stdin(), &mut io::sink())?;
 
     // The handler still runs only if the subscriber was killed.
-    while guarded::is_running(getpgrp()) {
-        if started.elapsed() >= limit {
-            kill_current_process_group(Signal::KILL)?;
+    for (signal, after) in [(Signal::TERM, limit), (Signal::KILL, limit + GRACE)] {
+        if has_ended_by(started + after) {
+            break;
         }
-        thread::sleep(POLL);
+        kill_current_process_group(signal)?;
     }
 
     Ok(if is_interrupted.load(Ordering::Relaxed) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// Waits for the end of the handler, which leads the group of this process.
+fn has_ended_by(deadline: Instant) -> bool {
+    while guarded::is_running(getpgrp()) {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        thread::sleep(POLL);
+    }
+    true
 }

@@ -4,6 +4,10 @@ use super::{agents, handle, numbers};
 use crate::harness::{is_alive, wait_until};
 use serde_json::json;
 
+/// Makes a handler wait until its subscriber has a second child.
+const AWAIT_WITNESS: &str =
+    "until [ $(wc -w </proc/$PPID/task/$PPID/children) -gt 1 ]; do sleep 0.05; done";
+
 #[test]
 fn handlers_run_one_at_a_time() {
     let group = agents(1, 0);
@@ -105,8 +109,8 @@ fn interrupted_handler_has_not_finished() {
     group.ok(0, "publish news one");
 
     // A service manager signals all processes.
-    let script = "trap 'exit 0' TERM; sleep 0.3; kill $PPID; sleep 0.3; kill 0; sleep 100";
-    let ended = handle(&group, "subscribe --as a --last 1", script).finish();
+    let script = format!("trap 'exit 0' TERM; {AWAIT_WITNESS}; kill $PPID; sleep 0.5; kill 0");
+    let ended = handle(&group, "subscribe --as a --last 1", &script).finish();
     ended.prints(0, r#""ok":false"#).reports(0, "comes again");
 
     // A handler may signal its own group while the subscriber goes on.
@@ -119,8 +123,9 @@ fn next_subscriber_waits_for_orphaned_handlers() {
     let group = agents(1, 0);
     group.ok(0, "publish news one");
 
-    let script = "sleep 0.3; kill -9 $PPID; while [ ! -e go ]; do sleep 0.05; done; echo old >>log";
-    let mut killed = handle(&group, "subscribe --as a --last 1", script);
+    let work = "until [ -e go ]; do sleep 0.05; done; echo old >>log";
+    let script = format!("{AWAIT_WITNESS}; kill -9 $PPID; {work}");
+    let mut killed = handle(&group, "subscribe --as a --last 1 --exec-timeout 1m", &script);
     assert_eq!(killed.exit_code(), None);
 
     // A service that a handler has started blocks nothing.
@@ -141,7 +146,8 @@ fn orphaned_handler_keeps_its_time_limit() {
     group.ok(0, "publish news one");
 
     let line = "subscribe --as a --last 1 --count 1 --exec-timeout 2s";
-    handle(&group, line, "sleep 0.3; kill -9 $PPID; sleep 1000").exit_code();
+    let script = format!("trap '' TERM; {AWAIT_WITNESS}; kill -9 $PPID; sleep 100");
+    handle(&group, line, &script).exit_code();
     handle(&group, line, "true").expect_exit(0);
 }
 

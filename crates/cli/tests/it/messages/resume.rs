@@ -58,6 +58,24 @@ fn name_follows_a_new_group() {
 }
 
 #[test]
+fn name_ignores_a_provisional_group() {
+    let mut group = Group::new(3);
+    (0..3).for_each(|index| group.join(index, ""));
+    group.ok(0, "send old");
+    assert_eq!(group.ok(0, "deliveries --as a --once --raw"), "old\n");
+
+    // The first agent creates a group, until the others find it.
+    group.remove(0).stop();
+    (1..3).for_each(|index| group[index].signal("STOP"));
+    group.start(0, "").wait_for("ready");
+    let reader = group.spawn(0, "deliveries --as a --once --raw");
+    thread::sleep(ms(300));
+
+    (1..3).for_each(|index| group[index].signal("CONT"));
+    assert_eq!(reader.pipe("").ok(), "");
+}
+
+#[test]
 fn misuse_of_a_name_is_refused() {
     let group = agents(1, 0);
     let path = "state/subscriptions/web1/a.json";

@@ -1,9 +1,10 @@
 //! Many messages in one call.
 
 use super::{agents, numbers};
-use crate::harness::{Dir, calls::connect};
+use crate::harness::{Dir, calls::connect, secs};
 use futures_util::{StreamExt as _, stream};
 use roundelay_client::api::{OUTCOME, REFUSED, v1};
+use std::thread;
 
 #[test]
 fn observer_keeps_order_of_lines() {
@@ -23,6 +24,32 @@ fn bad_line_ends_the_stream() {
     let ended = group.spawn(0, "send").pipe(&format!("a\nb\n{}\nc\n", "x".repeat(1 << 20)));
     assert_eq!(ended.reports(2, "line 3").stdout, "1\n2\n");
     assert_eq!(group.ok(0, "send d"), "3\n");
+}
+
+#[test]
+fn input_may_come_after_a_restart() {
+    let mut group = agents(1, 0);
+    let writers = ["publish a --file -", "publish b --wait 1"];
+    let writers = writers.map(|line| group.spawn(0, &format!("{line} --timeout 1m")));
+    thread::sleep(secs(1));
+
+    group.remove(0).stop();
+    group.join(0, "--data-dir $NAME");
+    for writer in writers {
+        writer.pipe("text\n").ok();
+    }
+}
+
+#[test]
+fn timeout_names_the_lines_under_way() {
+    let mut group = agents(2, 0);
+    group.kill(&[0]);
+    group[1].find_quorum("lost");
+
+    let ended = group.spawn(1, "send --timeout 2s --unknown-exit-code 9").pipe("a\nb\n");
+    ended.reports(9, "lines 1 to 2");
+    let line = "publish news x --wait 2 --timeout 1s --unknown-exit-code 9";
+    group.run(1, line).reports(9, "keeps spreading");
 }
 
 #[test]
