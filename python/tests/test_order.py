@@ -29,7 +29,7 @@ def read_once(agent: str) -> list[tuple[str, bool]]:
 
 def test_reader_is_warned_once_per_outage(stack: ExitStack, caplog: pytest.LogCaptureFixture) -> None:
     def warnings(machine: Machine) -> int:
-        return caplog.text.count(f"may be delayed: the agent at {machine.address} ")
+        return caplog.text.count(f"may be late or missing: the agent at {machine.address} ")
 
     first = Machine(stack, "web1").start()
     second = Machine(stack, "web2", "--join", first.address).start()
@@ -146,13 +146,30 @@ def test_open_stream_notices_a_restore_that_has_passed_its_position(
         assert [next(messages).text for _ in range(3)] == ["saved", "new", "newer"]
 
 
+def test_reader_at_an_observer_learns_of_a_restore(
+    backed_up: Machine, stack: ExitStack, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    observer = Machine(stack, "app1", "--join", backed_up.address, "--observer").start()
+    with roundelay.deliveries(3, agent=observer.address) as messages:
+        assert next(messages).text == "also lost"
+        wait_until(lambda: 3 in messages._feed._source._stable.values())
+
+        restore(backed_up, tmp_path / "backup")
+        roundelay.send("new", agent=backed_up.address)
+        wait_until(lambda: "restore from a backup" in caplog.text)
+
+        observer.stop()
+        observer.start()
+        assert [next(messages).text for _ in range(2)] == ["saved", "new"]
+
+
 @pytest.mark.usefixtures("other")
 def test_future_start_is_no_restore(caplog: pytest.LogCaptureFixture) -> None:
     start = roundelay.send("now") + 3
     roundelay.deliveries(start, name="app").close()
 
     with roundelay.deliveries(start, name="app") as messages:
-        wait_until(lambda: f"this reader starts at {start}" in caplog.text)
+        wait_until(lambda: f"has not reached position {start}" in caplog.text)
         for text in ("one", "two", "three"):
             roundelay.send(text)
         assert next(messages).text == "three"

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from .. import _api, _calls
 from .._errors import Error
-from .._status import is_searching
+from .._status import Doubt, is_searching
 from .link import Link
 
 #: Seconds between two checks of the agent.
@@ -25,16 +25,20 @@ class Watch:
         self._link = link
         self._problem_of = problem_of
         self._problem_since: float | None = None
-        self._has_warned = False
+        self._warned: str | None = None
         #: The first status of the agent in a group.
         self.joined: _api.Proto | None = None
         threading.Thread(target=self._run, name="roundelay watch", daemon=True).start()
 
     def warn(self, problem: str) -> None:
         """Logs a problem, unless this outage was already reported."""
-        if not self._has_warned:
-            self._has_warned = True
-            _log.warning("ordered messages may be delayed: the agent at %s %s", self._link.address, problem)
+        # An outage may change from one doubt to another, but other problems are news.
+        kind = "doubt" if isinstance(problem, Doubt) else problem
+        if kind != self._warned:
+            self._warned = kind
+            _log.warning(
+                "ordered messages may be late or missing: the agent at %s %s", self._link.address, problem
+            )
 
     def _run(self) -> None:
         while not self._link.is_stopped:
@@ -54,7 +58,7 @@ class Watch:
         problem = self._problem_of(status)
         if problem is None:
             self._problem_since = None
-            self._has_warned = False
+            self._warned = None
         elif self._problem_since is None:
             self._problem_since = time.monotonic()
         elif time.monotonic() - self._problem_since >= TOLERANCE and not self._link.is_stopped:
