@@ -1,6 +1,7 @@
 """Named subscriptions, which share their places with the commands."""
 
 import asyncio
+import fcntl
 import shutil
 import signal
 import sys
@@ -13,7 +14,7 @@ from pathlib import Path
 import pytest
 
 import roundelay
-from processes import PROGRAM, ROOT, Machine, Process, run
+from processes import PROGRAM, ROOT, Machine, Process, run, wait_until
 from roundelay import aio
 
 
@@ -104,6 +105,18 @@ def test_end_of_an_async_block_finishes_its_message(subscribe: Subscribe, topic:
             return (await rumors.get()).text
 
     assert [asyncio.run(first()) for _ in range(2)] == ["one", "two"]
+
+
+def test_stream_waits_for_the_handlers_of_a_killed_command(
+    subscribe: Subscribe, state_dir: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with ThreadPoolExecutor() as pool:
+        with (state_dir / "subscriptions/web1/app.handlers").open("w") as handlers:
+            fcntl.flock(handlers, fcntl.LOCK_EX)
+            first = pool.submit(first_text, subscribe)
+            wait_until(lambda: "waiting for the handlers" in caplog.text)
+            assert not first.done()
+        assert first.result() == "one"
 
 
 def test_misuse_of_a_name_is_explained(subscribe: Subscribe, topic: str, state_dir: Path) -> None:

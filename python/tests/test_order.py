@@ -133,10 +133,12 @@ def test_saved_position_beyond_the_end_starts_again(
     assert "restore from a backup" in caplog.text
 
 
-def test_open_stream_notices_a_restore_that_has_passed_its_position(
+def test_readers_notice_a_restore_that_has_passed_their_position(
     backed_up: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(order, "CATCH_UP", 600)
+    assert len(read_once(backed_up.address)) == 3
+
     with roundelay.deliveries(3, agent=backed_up.address) as messages:
         assert next(messages).text == "also lost"
 
@@ -144,6 +146,8 @@ def test_open_stream_notices_a_restore_that_has_passed_its_position(
         for text in ("new", "newer"):
             roundelay.send(text, agent=backed_up.address)
         assert [next(messages).text for _ in range(3)] == ["saved", "new", "newer"]
+
+    assert read_once(backed_up.address) == [("saved", True), ("new", False), ("newer", False)]
 
 
 def test_reader_at_an_observer_learns_of_a_restore(

@@ -1,5 +1,6 @@
 """The part of a stream that the blocking client and the one for asyncio share."""
 
+import logging
 import os
 import threading
 from typing import Generic, Protocol
@@ -10,6 +11,8 @@ from .._errors import NoAgent, StreamClosed
 from .inbox import Inbox, T
 from .link import Link
 from .place import Naming, Place, Position
+
+_log = logging.getLogger("roundelay")
 
 
 class Source(Protocol[T]):
@@ -100,5 +103,14 @@ class Feed(Generic[T]):
             self.inbox.keep_in(place)
             if place.saved is not None:
                 self._source.resume(place.saved)
+            self._await_handlers(place)
 
         self._source.read(self._link, self.inbox)
+
+    def _await_handlers(self, place: Place) -> None:
+        if place.has_handlers():
+            _log.warning(
+                "waiting for the handlers that a killed `roundelay %s` has left", self._source.subject
+            )
+        while place.has_handlers():
+            self._link.pause()

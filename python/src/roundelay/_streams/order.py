@@ -6,6 +6,7 @@ that is restored from a backup. The reader then begins at 1 again, because it ca
 
 import logging
 import time
+import zlib
 
 import grpc
 
@@ -16,7 +17,7 @@ from .._messages import Message
 from .._status import SETTLE_TIMEOUT, doubt_of, is_searching
 from .inbox import Inbox
 from .link import Link
-from .place import Group, OrderPosition, Position
+from .place import Group, Landmark, OrderPosition, Position
 from .watch import Watch
 
 #: A recovery without a quorum continues with the next multiple of this view number.
@@ -49,8 +50,10 @@ class Order:
         self._next = start or (1 if once else None)
         #: Whether the order has ever reached the next position. The caller may ask for a future one.
         self._was_reached = False
-        #: The message before the next position, which identifies the history.
-        self._previous: _api.Proto | None = None
+        #: Identifies the history.
+        self._landmark: Landmark | None = None
+        #: The landmark, until the current call has shown it.
+        self._expected: Landmark | None = None
         self._is_reset = False
         self._watch: Watch | None = None
         #: The highest position that all members have had, by group. Only the thread of the watch uses it.
@@ -58,9 +61,11 @@ class Order:
 
     def resume(self, saved: Position) -> None:
         if isinstance(saved, OrderPosition):
+            # A command also saves a start that is still in the future.
+            self._was_reached = saved.landmark is not None or saved.next != self._next
             self._group = saved.group
             self._next = saved.next
-            self._was_reached = True
+            self._landmark = saved.landmark
 
     def read(self, link: Link, inbox: Inbox[Message]) -> None:
         self._watch = self._watch or Watch(link, self._problem_of)
@@ -95,8 +100,8 @@ class Order:
                 if not (is_named or self._was_reached) and self._begins_without_group(link, status, settling):
                     return status
             elif not self._note_group(status):
-                # Without the previous message, nothing tells an agent that was slow from new messages.
-                if beyond_since and self._previous is None and not self._is_reset:
+                # Without a landmark, nothing tells an agent that was slow from new messages.
+                if beyond_since and self._landmark is None and not self._is_reset:
                     _log.warning(OVERTAKEN, link.address, self._next)
                 return status
             elif doubt_of(status) or status.changing:
@@ -139,7 +144,8 @@ class Order:
 
     def _follow(self, link: Link, inbox: Inbox[Message], status: _api.Proto) -> bool:
         """Reads one call. Returns True if the stream is complete, and False if it needs another call."""
-        first = self._previous.position if self._previous else self._next
+        self._expected = self._landmark
+        first = self._landmark.position if self._landmark else self._next
         deliveries = link.open("Deliveries", {"from": first})
         headers = dict(deliveries.initial_metadata())
 
@@ -166,11 +172,13 @@ class Order:
 
     def _accept(self, delivery: _api.Proto, inbox: Inbox[Message]) -> bool:
         """Passes a delivery on. Returns False if it belongs to another history."""
+        expected = self._expected
+        self._expected = None
+
         match delivery.WhichOneof("kind"):
-            case "message" if self._previous and delivery.message.position == self._previous.position:
-                again = delivery.message
-                return (again.time, again.payload) == (self._previous.time, self._previous.payload)
-            case "message":
+            case "message" if expected and _landmark_of(delivery.message) != expected:
+                return False
+            case "message" if delivery.message.position >= (self._next or 0):
                 self._add_message(delivery.message, inbox)
             case "missed":
                 self._add_gap(getattr(delivery.missed, "from"), delivery.missed.to, inbox)
@@ -181,18 +189,18 @@ class Order:
     def _add_message(self, message: _api.Proto, inbox: Inbox[Message]) -> None:
         item = Message(message.payload, message.position, message.sender, self._is_reset)
         self._is_reset = False
-        self._previous = message
+        self._landmark = _landmark_of(message)
         self._next = message.position + 1
         self._was_reached = True
         inbox.add([item], self._position())
 
     def _add_gap(self, first: int, last: int, inbox: Inbox[Message]) -> None:
-        # The call may have begun with the previous message.
+        # The call may have begun with the landmark.
         first = max(first, self._next or first)
         if first > last:
             return
 
-        self._previous = None
+        self._landmark = None
         self._next = last + 1
         self._was_reached = True
         inbox.add([MessagesMissed(first, last)], self._position())
@@ -202,20 +210,21 @@ class Order:
         self._group = None
         self._next = 1
         self._end = None
-        self._previous = None
+        self._landmark = None
         self._is_reset = True
 
     def _position(self) -> OrderPosition | None:
         # The next run would take a future position for the sign of a restore.
         if self._group and self._next and self._was_reached:
-            return OrderPosition(self._group, self._next)
+            return OrderPosition(self._group, self._next, self._landmark)
         return None
 
     def _is_beyond(self, status: _api.Proto) -> bool:
         return bool(self._next and self._next > max(status.position, status.stable) + 1)
 
     def _is_complete(self) -> bool:
-        return self._end is not None and self._end < (self._next or 1)
+        first_needed = self._expected.position if self._expected else self._next or 1
+        return self._end is not None and self._end < first_needed
 
     def _problem_of(self, status: _api.Proto) -> str | None:
         if doubt := doubt_of(status):
@@ -234,3 +243,7 @@ class Order:
                 "replaced or restored from a backup, read from position 1"
             )
         return None
+
+
+def _landmark_of(message: _api.Proto) -> Landmark:
+    return Landmark(message.position, zlib.crc32(message.payload, zlib.crc32(message.time.to_bytes(8))))

@@ -25,9 +25,18 @@ class Group:
 
 
 @dataclass(frozen=True)
+class Landmark:
+    """The last finished message, or the first unfinished one. A restored group has another one there."""
+
+    position: int
+    checksum: int
+
+
+@dataclass(frozen=True)
 class OrderPosition:
     group: Group
     next: int
+    landmark: Landmark | None
 
 
 #: The point at which a subscription continues: a cursor, or a position in the total order.
@@ -94,6 +103,19 @@ class Place:
         except OSError as error:
             raise Error(f"cannot write {self._path}: {error.strerror}") from None
 
+    def has_handlers(self) -> bool:
+        """Whether a command of this name was killed, and has left handlers that still run."""
+        try:
+            with self._path.with_suffix(".handlers").open("rb") as handlers:
+                fcntl.flock(handlers, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        except FileNotFoundError:
+            pass
+        except OSError as error:
+            raise self._unusable(error) from None
+        return False
+
     def close(self) -> None:
         # A child that was just forked may still share the file, so closing it would not be enough.
         with self._lock:
@@ -118,7 +140,7 @@ class Place:
             record = json.loads(content)
             subject = record["subject"]
             position = _decode(record["position"])
-        except (ValueError, LookupError, TypeError):
+        except (ValueError, LookupError, TypeError, AttributeError):
             raise Refused(
                 f"{self._path} is damaged; restore it, or remove it if the subscription may start anew"
             ) from None
@@ -164,7 +186,7 @@ def _file_name(name: str) -> str:
 def _encode(position: Position) -> dict[str, object]:
     if isinstance(position, bytes):
         return {"cursor": base64.b64encode(position).decode()}
-    return {"order": asdict(position)}
+    return {"order": {name: value for name, value in asdict(position).items() if value is not None}}
 
 
 def _decode(stored: dict[str, Any]) -> Position:
@@ -173,7 +195,10 @@ def _decode(stored: dict[str, Any]) -> Position:
 
     order = stored["order"]
     group = Group(_number(order["group"]["id"]), _number(order["group"]["epoch"]))
-    return OrderPosition(group, _number(order["next"]))
+    landmark = None
+    if mark := order.get("landmark"):
+        landmark = Landmark(_number(mark["position"]), _number(mark["checksum"]))
+    return OrderPosition(group, _number(order["next"]), landmark)
 
 
 def _number(value: object) -> int:
