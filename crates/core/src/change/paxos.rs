@@ -146,9 +146,20 @@ impl Proposer {
     }
 
     /// The value that an earlier ballot may have decided (V3.1).
-    pub(super) fn last_accepted(&self) -> Option<&Value> {
+    pub(super) fn last_accepted(&self, view: &View) -> Option<&Value> {
         let accepted = self.promises.values().filter_map(|promise| promise.accepted.as_deref());
-        accepted.max_by_key(|(ballot, _)| *ballot).map(|(_, value)| value)
+        let (_, value) = accepted.max_by_key(|(ballot, _)| *ballot)?;
+        (!self.is_abandoned(view)).then_some(value)
+    }
+
+    /// Whether no value can have been decided, and the messages of the accepted ones may be lost (V3.3).
+    fn is_abandoned(&self, view: &View) -> bool {
+        let mut acceptors = self.promises.iter().filter(|(_, promise)| promise.accepted.is_some());
+        let positions = set_of(acceptors.clone().map(|(position, _)| *position));
+        let is_undecided = self.promises.len() == view.len() && !view.is_quorum(positions);
+
+        let has_holder = acceptors.any(|(_, promise)| promise.has_memory());
+        is_undecided && !has_holder && self.promises.values().any(Promise::has_memory)
     }
 
     /// The messages of the cut that each other member holds: all, if it has accepted the value.

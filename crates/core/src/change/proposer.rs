@@ -67,7 +67,7 @@ impl MemberState {
 
         let Some(value) = self.choose(proposer, keep, node, cx) else { return };
         let holders = proposer.holders(self.view(), &value);
-        let purpose = Purpose::Propose { is_new: proposer.last_accepted().is_none() };
+        let purpose = Purpose::Propose { is_new: proposer.last_accepted(self.view()).is_none() };
 
         self.paxos.enter(Phase::Gathering);
         cx.set_timer(Timer::Patience, node.config.patience);
@@ -77,7 +77,7 @@ impl MemberState {
     /// Chooses a value that may have been decided already (V3.1), or computes a new one from the
     /// reports (V3.2). Returns `None` while too little is known.
     fn choose(&self, proposer: &Proposer, keep: u64, node: &Local, cx: &Cx<'_>) -> Option<Value> {
-        if let Some(value) = proposer.last_accepted()
+        if let Some(value) = proposer.last_accepted(self.view())
             && !cx.has(Mutation::ProposesAnew)
         {
             return Some(value.clone());

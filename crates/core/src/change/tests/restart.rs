@@ -83,14 +83,24 @@ fn cut_needs_three_memories_of_five() {
 /// unchanged.
 #[test]
 fn new_value_needs_all_its_messages() {
-    for (accepted, expected) in [(None, true), (Some((ballot(1, 1), second(5))), false)] {
-        let mut p1 = restarted(None, Record { accepted, ..record() });
+    let value = (ballot(1, 1), second(5));
+    let report = idle_report(5, 1).into();
+    let accepted = Some(value.clone().into());
+    let has_accepted = message(1, Body::Promise { ballot: ballot(1, 0), accepted, report });
+
+    for (accepted, p2, expected) in [
+        (None, promise(1), true),
+        (Some(value.clone()), has_accepted, false),
+        // Only the member without memory has accepted the value, so it was not decided (V3.3).
+        (Some(value), promise(1), true),
+    ] {
+        let mut p1 = restarted(None, Record { accepted, ceiling: 1, ..record() });
         p1.link_up(1..5);
         p1.feed(&[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
 
         // The others had time to report that the group has moved on.
         p1.pass(3000 * MS);
-        let inputs = [Input::Timer(Timer::Grace), promise(1), promise(2), promise(3), promise(4)];
+        let inputs = [Input::Timer(Timer::Grace), p2, promise(2), promise(3), promise(4)];
         let insists = p1.feed(&inputs).into_iter().find_map(|effect| match effect {
             Effect::Emit(Event::Gather { insists, .. }) => Some(insists),
             _ => None,
