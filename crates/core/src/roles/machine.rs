@@ -187,6 +187,11 @@ impl Roles {
         }
     }
 
+    /// Gives a change of the size its full time again, because the view waits for slow transfers (V10).
+    pub(crate) fn postpone_resize(&mut self, now: Time) {
+        self.resize_until = now + RESIZE_TIMEOUT;
+    }
+
     /// Takes the plan of a view that lists this instance or an earlier one.
     pub(crate) fn on_view(&mut self, plan: Plan, gossip: &Gossip, cx: &mut Cx<'_>) {
         let plan = Arc::new(plan);

@@ -132,6 +132,10 @@ impl Stack {
             for peer in self.group.iter().flat_map(Group::peers_up) {
                 roles.introduce(peer, cx);
             }
+            if self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers()) {
+                roles.postpone_resize(cx.now());
+            }
+
             let is_waiting = |peer| self.group.as_ref().is_some_and(|group| group.is_waiting(peer));
             action = roles.on_beat(standing, &gossip.machine, is_waiting, cx);
         });
