@@ -257,6 +257,11 @@ pub(crate) fn explain(error: &HoldError) -> Status {
     refused(code, format!("{error}{advice}"))
 }
 
+/// Whether a call has failed because somebody has broken the hold.
+pub(super) fn is_broken(error: &Status) -> bool {
+    error.code() == Code::Aborted
+}
+
 /// Returns the request that names a hold.
 pub(crate) fn name_of(hold: &v1::Hold) -> v1::HoldRequest {
     v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), ..Default::default() }

@@ -7,7 +7,7 @@ use super::{
     client::{Client, Work, deadline_of},
     drain::{Drain, extend_stop_timeout},
     grants::Grants,
-    holds::{GROUP_TIMEOUT, check_available, name_of},
+    holds::{GROUP_TIMEOUT, check_available, is_broken, name_of},
     renewer::{ENDED, Kept, Renewer},
     tenure::{Form, HAND_OVER_TIME, Tenure},
 };
@@ -290,7 +290,9 @@ impl LockSessions {
                 return Ok(Form::Ordinary(grant));
             }
             Ok(()) => match self.take_hold(call, &grant, first).await {
-                Err(_) if !needs_hold => return Ok(Form::Ordinary(grant)),
+                Err(error) if !needs_hold && !is_broken(&error) => {
+                    return Ok(Form::Ordinary(grant));
+                }
                 taken => taken.map(Form::Held),
             },
             Err(error) => Err(error),
@@ -314,7 +316,7 @@ impl LockSessions {
             renewed = self.renewer.members.renew(&request) => renewed,
         };
         let renewed = match renewed {
-            Err(error) if error.code() == Code::Aborted => {
+            Err(error) if is_broken(&error) => {
                 self.end_broken(call, &request, error.message()).await;
                 return Ok(());
             }

@@ -8,7 +8,7 @@ use super::{
     acquire::Grant,
     call::FirstGrant,
     client::{Client, End, Work, deadline_of},
-    holds::{GROUP_TIMEOUT, name_of},
+    holds::{GROUP_TIMEOUT, is_broken, name_of},
     renewer::Kept,
     sessions::{LEAVING, LockSessions},
 };
@@ -156,6 +156,9 @@ impl Tenure<'_> {
                 biased;
                 taken = &mut take => match taken {
                     Ok(kept) => return Ok(kept),
+                    Err(error) if is_broken(&error) => {
+                        return Err(self.end(End::Lost(error.message().into()), None).await);
+                    }
                     Err(_) if is_last => return Err(self.end(End::Lost(LEAVING.into()), None).await),
                     Err(_) => continue,
                 },

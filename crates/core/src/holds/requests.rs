@@ -349,10 +349,13 @@ impl Holds {
         if batch.refused.contains(&hold.id) {
             return Err(Refusal::TooMany);
         }
-        if !self.table.is_held(hold.id) {
-            return Err(Refusal::Lost);
+
+        match self.table.get(hold.id).map(|hold| &hold.state) {
+            Some(State::Held) => Ok(()),
+            // The client must not go on with its guard, because the break reports it as stopped.
+            Some(State::Broken(by)) => Err(Refusal::Broken(by.clone())),
+            Some(State::Closed) | None => Err(Refusal::Lost),
         }
-        Ok(())
     }
 
     /// Refuses a take. Some members may have its hold, which nobody uses.

@@ -248,8 +248,10 @@ pub enum Refusal {
     NoDisk(Name),
     /// The table is full, or too many requests wait.
     TooMany,
-    /// The guard has not lasted until all members had the hold, or the hold was broken meanwhile (L1).
+    /// The guard has not lasted until all members had the hold (L1).
     Lost,
+    /// This person or program has broken the hold before its take was complete. The client has to stop (L7).
+    Broken(Note),
     /// The take has lasted longer than its time to live. The guard may still be valid.
     TooLate,
     /// There is no such hold. It was released, has expired, or never existed.

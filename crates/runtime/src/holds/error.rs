@@ -85,6 +85,7 @@ impl HoldError {
             Refusal::NoDisk(name) => Self::NoDisk(name),
             Refusal::TooMany => Self::TooMany,
             Refusal::Lost | Refusal::TooLate => Self::Lost,
+            Refusal::Broken(by) => Self::Broken(by),
             Refusal::Unknown => Self::Unknown,
             Refusal::OtherLock(lock) => Self::OtherLock(lock),
             Refusal::Running(machine) => Self::Running(machine),

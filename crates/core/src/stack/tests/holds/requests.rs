@@ -179,7 +179,7 @@ fn break_waits_for_a_take_that_it_has_overtaken() {
     let mut fleet = Fleet::new(3, None);
     let guard = fleet.guard(1, Access::Exclusive);
     fleet.group.cut.insert((1, 0));
-    fleet.begin_take(guard, terms(TTL));
+    let take = fleet.begin_take(guard, terms(TTL));
     fleet.run(MOMENT);
 
     let ticket = fleet.send(2, breaking);
@@ -191,6 +191,10 @@ fn break_waits_for_a_take_that_it_has_overtaken() {
     fleet.run(MOMENT);
     assert!(matches!(fleet.answer(ticket), Some(Answer::Broken(_))));
     assert_eq!(fleet.state(0, hold.id), Some(hold.state));
+
+    fleet.group.cut.clear();
+    fleet.run(TTL / 4);
+    assert!(matches!(fleet.answer(take), Some(Answer::Refused(Refusal::Broken(_)))));
 }
 
 #[test]
