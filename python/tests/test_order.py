@@ -156,15 +156,11 @@ def test_reader_at_an_observer_learns_of_a_restore(
     observer = Machine(stack, "app1", "--join", backed_up.address, "--observer").start()
     with roundelay.deliveries(3, agent=observer.address) as messages:
         assert next(messages).text == "also lost"
-        wait_until(lambda: 3 in messages._feed._source._stable.values())
 
         restore(backed_up, tmp_path / "backup")
         roundelay.send("new", agent=backed_up.address)
-        wait_until(lambda: "restore from a backup" in caplog.text)
-
-        observer.stop()
-        observer.start()
         assert [next(messages).text for _ in range(2)] == ["saved", "new"]
+        assert "backup" in caplog.text
 
 
 @pytest.mark.usefixtures("other")

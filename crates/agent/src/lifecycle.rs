@@ -376,6 +376,7 @@ impl Daemon<'_> {
             std::process::exit(1);
         }
 
+        state.close_messages();
         if !flush_rumors(&node).await {
             let text =
                 "warning: no other node has confirmed the last messages that were published here";

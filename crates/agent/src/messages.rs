@@ -40,6 +40,8 @@ pub(crate) struct Messages {
     node: Node,
     group: Arc<GroupState>,
     shutdown: Shutdown,
+    /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
+    closing: Shutdown,
     /// Set when the agent gives up the group that it has created, to rejoin its previous one.
     is_given_up: watch::Sender<bool>,
     published: AtomicU64,
@@ -54,6 +56,7 @@ impl Messages {
             node,
             group,
             shutdown,
+            closing: Shutdown::new(),
             is_given_up: watch::Sender::new(false),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
@@ -65,6 +68,23 @@ impl Messages {
     /// The gate that every request for a message has to pass first.
     pub(crate) fn stray(&self) -> &StrayGate {
         &self.group.stray
+    }
+
+    /// Refuses further messages of clients.
+    pub(crate) fn close(&self) {
+        self.closing.request();
+    }
+
+    /// Waits for the next input of a client, unless the agent refuses messages.
+    pub(crate) async fn unless_closed<T>(
+        &self,
+        input: impl Future<Output = T>,
+    ) -> Result<T, Status> {
+        tokio::select! {
+            biased;
+            () = self.closing.requested() => Err(send_error(SendError::Leaving)),
+            input = input => Ok(input),
+        }
     }
 
     /// How many rumors and ordered messages clients have sent through this agent.

@@ -195,6 +195,11 @@ impl AgentState {
         self.calls.sessions.end_all(!self.calls.drain.ends_commands()).await
     }
 
+    /// Refuses further messages of clients, before the node leaves its group.
+    pub(crate) fn close_messages(&self) {
+        self.calls.messages.close();
+    }
+
     /// Ends all connections, after the node has left its group.
     pub fn close(&self) {
         self.calls.log.close();

@@ -224,8 +224,21 @@ impl MessageLog {
         self.end.send_if_modified(|end| end.group.replace(group) != Some(group));
     }
 
-    /// Clears the log, because a new group has replaced the old one.
-    fn start_over(&self) {
+    /// Whether the log has another message at the position of this one.
+    pub(crate) fn contradicts(&self, message: &v1::Message) -> bool {
+        let stored = self.stored();
+        let at = stored.entries.partition_point(|entry| entry.last() < message.position);
+
+        let (position, time, payload) = match stored.entries.get(at) {
+            Some(Entry::Message(it, _)) => (it.position, it.time, &it.payload),
+            Some(Entry::Api(Kind::Message(it))) => (it.position, it.time, &it.payload),
+            Some(Entry::Api(_)) | None => return false,
+        };
+        position == message.position && (time, payload) != (message.time, &message.payload)
+    }
+
+    /// Clears the log, because the group was replaced or restored.
+    pub(crate) fn start_over(&self) {
         let mut stored = self.stored();
         stored.entries = VecDeque::new();
         stored.bytes = 0;
@@ -361,8 +374,7 @@ impl MessageLog {
                 if !log.is_stale(cursor) {
                     return None;
                 }
-                let reason =
-                    "a new group has replaced the old one, and its positions start at 1 again";
+                let reason = "a new group has replaced the old one, or a backup was restored; its positions are used again";
                 return Some((Err(refused(Code::Aborted, reason)), None));
             };
 

@@ -101,7 +101,8 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
     /// Waits for an unsent message. Returns false at the end of the call. This is cancel safe.
     async fn fill(&mut self) -> bool {
         while self.unsent.is_empty() && self.end.is_none() {
-            match self.batches.next().await {
+            let next = self.messages.unless_closed(self.batches.next()).await;
+            match next.unwrap_or_else(|refusal| Some(Err(refusal))) {
                 Some(Ok(batch)) => self.end = self.accept(batch).err().map(Err),
                 Some(Err(error)) => self.end = Some(Err(error)),
                 None => self.end = Some(Ok(())),

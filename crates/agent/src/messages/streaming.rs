@@ -21,7 +21,9 @@ pub(crate) fn publish(
     mut batches: Streaming<v1::PublishBatch>,
 ) -> impl Stream<Item = Result<Vec<u64>, Status>> {
     let receipts = start(|receipts| async move {
-        while let Some(batch) = batches.message().await.map_err(unreadable)? {
+        while let Some(batch) =
+            messages.unless_closed(batches.message()).await?.map_err(unreadable)?
+        {
             messages.stray().pass().await?;
             let topic = to_topic(&batch.topic)?;
             for payload in batch.payloads {

@@ -335,7 +335,7 @@ impl v1::agent_server::Agent for Service {
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
         let v1::PublishRequest { topic, payload, audience } = request.into_inner();
         let messages = &self.calls.messages;
-        messages.stray().pass().await?;
+        messages.unless_closed(messages.stray().pass()).await??;
 
         let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
         let reach = match audience {

@@ -1,7 +1,11 @@
 //! Decides whether an agent knows the current locks, jobs and ordered messages of its group.
 
 use super::calls::POLL;
-use roundelay_client::{api::v1, connection::NoAgent, link::Link};
+use roundelay_client::{
+    api::v1,
+    connection::NoAgent,
+    link::{Link, Patience},
+};
 use roundelay_program::output::Output;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -71,10 +75,13 @@ impl Warning {
 }
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
-pub(super) async fn settle(link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
+pub(super) async fn settle(
+    link: &mut Link,
+    patience: Patience,
+) -> anyhow::Result<v1::StatusResponse> {
     let now = Instant::now();
     // The work needs a part of the time limit, especially with the old state of an agent without a majority.
-    let (group_by, majority_by) = match link.patience().deadline() {
+    let (group_by, majority_by) = match patience.deadline() {
         Some(limit) => (limit.checked_sub(ANSWER_TIME).unwrap_or(limit), now + (limit - now) / 2),
         None => (now + SETTLE_TIMEOUT, now),
     };

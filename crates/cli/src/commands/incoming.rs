@@ -169,10 +169,15 @@ impl<'a> Command<'a> {
     /// Waits for the time limit or a signal. With nothing to finish, signals keep their default
     /// action.
     async fn interruption(&self) -> anyhow::Result<()> {
-        let Receive { name, save, handle, .. } = self.receive;
+        let Receive { name, save, handle, count, .. } = self.receive;
+        let has_end = count.is_some() || matches!(self.source, Source::Order(args) if args.once);
         let has_work = name.is_some() || save.is_some() || handle.exec.is_some();
         tokio::select! {
-            signaled = next_signal(), if has_work => Ok(signaled?),
+            signaled = next_signal(), if has_work => {
+                signaled?;
+                anyhow::ensure!(!has_end, "the command was stopped before its last message");
+                Ok(())
+            }
             _ = within::<()>(self.call.timeout, pending()) => {
                 Err(TimedOut("the time given with --timeout is over".into()).into())
             }

@@ -60,11 +60,14 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
     /// Fails if the agent cannot know that the report is current.
     async fn print_once(&self, link: &mut Link) -> anyhow::Result<()> {
         let doubt = match self.scope {
-            Scope::Group => Doubt::of(&settle(link).await?),
+            Scope::Group => Doubt::of(&settle(link, link.patience()).await?),
             Scope::Status | Scope::Members => None,
         };
 
-        // The agent may refuse with a more exact reason than the doubt.
+        // The agent may refuse with a more exact reason than the doubt, if there is time for that.
+        if let Some(doubt) = doubt.filter(|doubt| doubt.lacks_state()) {
+            anyhow::ensure!(link.patience() == Patience::Brief, doubt);
+        }
         let report = (self.read)(&link.agent).await?;
         link.confirm();
         self.warn_of_stray(&link.agent).await?;

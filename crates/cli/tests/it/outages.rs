@@ -188,30 +188,79 @@ impl Walk {
 }
 
 #[test]
-fn reader_notices_a_restored_group() {
-    let mut group = Group::joined(1, "--durable");
+fn reader_notices_a_restored_group_on_a_member() {
+    notice_a_restored_group(0);
+}
+
+#[test]
+fn reader_notices_a_restored_group_on_an_observer() {
+    notice_a_restored_group(1);
+}
+
+fn notice_a_restored_group(index: usize) {
+    let mut group = Group::new(2);
+    group.join(0, FLAGS);
+    group.observe(1);
     let restart = |group: &mut Group, script: &str| {
         group.remove(0).stop();
         group.dir.shell(script);
-        group.join(0, FLAGS);
+        group.start(0, FLAGS).wait_for("view");
     };
 
     group.ok(0, "send kept");
     restart(&mut group, "cp -a web1 backup");
     group.spawn(0, "send").pipe("lost\nlost\n").ok();
-    assert_eq!(group.ok(0, "deliveries --as app --once").lines().count(), 3);
+    assert_eq!(group.ok(index, "deliveries --as app --from 1 --count 3").lines().count(), 3);
 
     restart(&mut group, "rm -r web1 && cp -a backup web1");
-    group.run(0, "deliveries --as app --once").reports(1, "the agent has only 1 messages");
+    wait_until("the restored order", || {
+        let history = group.run(index, "deliveries --once").stdout;
+        history.contains("kept") && !history.contains("lost")
+    });
+    group.run(index, "deliveries --as app --once").reports(1, "the agent has only 1 messages");
 
     // The new order grows beyond the place of the reader.
-    let mut follower = group.spawn(0, "deliveries --as app");
+    let mut follower = group.spawn(index, "deliveries --as app");
     follower.wait_stderr("restored from a backup");
     group.spawn(0, "send").pipe("new\nnew\nnew\n").ok();
     assert_eq!(follower.finish().reports(1, "position 3 is not the one").stdout, "");
 
-    fs::remove_file(group.dir.join("state/subscriptions/web1/app.json")).unwrap();
-    assert_eq!(group.ok(0, "deliveries --as app --from 2 --once").matches("new").count(), 3);
+    let place = format!("state/subscriptions/{}/app.json", Group::name(index));
+    fs::remove_file(group.dir.join(&place)).unwrap();
+    assert_eq!(group.ok(index, "deliveries --as app --from 2 --count 3").matches("new").count(), 3);
+}
+
+#[test]
+fn observer_does_not_splice_a_restored_order() {
+    let mut group = Group::new(2);
+    group.join(0, FLAGS);
+    group.observe(1);
+    group.ok(0, "send kept");
+    group.remove(0).stop();
+    group.dir.shell("cp -a web1 backup");
+
+    group.start(0, FLAGS).wait_for("view");
+    group.ok(0, "send lost");
+    group.wait_output(1, "deliveries --once", "lost");
+
+    group[1].signal("STOP");
+    group.remove(0).stop();
+    group.dir.shell("rm -r web1 && cp -a backup web1");
+    group.start(0, FLAGS).wait_for("view");
+    group.spawn(0, "send").pipe("a\nb\n").ok();
+
+    group[1].signal("CONT");
+    group.wait_output(1, "deliveries --once --raw", "keptab");
+}
+
+#[test]
+fn interrupted_reader_with_an_end_fails() {
+    let group = Group::new(1);
+    let mut reader = group.spawn(0, "subscribe news --as a --count 1");
+    reader.wait_stderr("waiting");
+
+    reader.signal("TERM");
+    reader.finish().reports(1, "stopped before its last message");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use roundelay::{
     roles::Plan,
 };
 use roundelay_client::{
-    api::v1,
+    api::v1::{self, delivery::Kind},
     connection::{Agent, Client, MemberTarget},
 };
 use roundelay_program::{
@@ -21,6 +21,7 @@ use roundelay_program::{
 };
 use std::{
     convert::Infallible,
+    future::pending,
     time::{Duration, Instant},
 };
 use tokio::time::{sleep, timeout};
@@ -52,6 +53,10 @@ const JOIN_STAGGER: Duration = Duration::from_millis(100);
 /// The most nodes of `--join` that the observer asks. A file may list the whole fleet.
 const JOINS_MAX: usize = 16;
 
+/// An idle member that lacks known messages for this long will never get them.
+const BEHIND_MAX: Duration = Duration::from_secs(3);
+
+const RESTORED: &str = "warning: the group lacks ordered messages that this observer has, so it was probably restored from a backup; dropping them";
 const NO_MEMBER: &str =
     "cannot reach any member of the group; locks and ordered messages wait for one";
 
@@ -86,6 +91,7 @@ impl Upstream {
             let error = tokio::select! {
                 Err(error) = async { output.line(text).await; self.copy(order, output).await } => error,
                 Err(error) = self.keep_checking(member.clone()) => error,
+                Err(error) = self.check_length(output) => error,
                 better = self.find_better(&member.name) => {
                     session = better;
                     continue;
@@ -105,11 +111,50 @@ impl Upstream {
         output: &Output,
     ) -> anyhow::Result<Infallible> {
         while let Some(delivery) = order.message().await? {
+            if let Some(Kind::Message(message)) = &delivery.kind
+                && self.log.contradicts(message)
+            {
+                return self.start_over(output).await;
+            }
             if let Some(after) = delivery.kind.and_then(|kind| self.log.add_relayed(kind)) {
                 output.report(Report::Loss { after }).await;
             }
         }
         anyhow::bail!("it has stopped")
+    }
+
+    /// Fails if a member stays behind the messages that this observer had when it connected.
+    async fn check_length(&self, output: &Output) -> anyhow::Result<Infallible> {
+        let known = self.log.last();
+        let mut statuses = self.current.subscribe();
+        let mut position = None;
+        let mut stuck_since = Instant::now();
+
+        loop {
+            let status = statuses.borrow_and_update().as_ref().map(|it| it.status.clone());
+            let Some(status) = status.filter(|status| status.position < known) else {
+                return pending().await;
+            };
+
+            // A member that is only slow makes progress, or says what it waits for.
+            let is_idle = status.quorum && !status.changing && status.order_wait.is_none();
+            if position.replace(status.position) != Some(status.position) || !is_idle {
+                stuck_since = Instant::now();
+            } else if stuck_since.elapsed() >= BEHIND_MAX {
+                return self.start_over(output).await;
+            }
+
+            sleep(CHECK_INTERVAL_WITHOUT_PLAN).await;
+            self.check_wanted.notify_one();
+            statuses.changed().await?;
+        }
+    }
+
+    /// Drops the copied messages. The error makes the observer connect again, and copy those of the group.
+    async fn start_over(&self, output: &Output) -> anyhow::Result<Infallible> {
+        self.log.start_over();
+        output.stderr_line(RESTORED).await;
+        anyhow::bail!("it has other messages")
     }
 
     /// Reads the status of a member from time to time and on request, until it fails.
@@ -230,7 +275,8 @@ impl Upstream {
 
         // The log starts over only when this member replaces the current one, which may still add to it.
         let is_new = GroupOfLog::of_member(&status).is_some_and(|it| self.log.is_replaced_by(it));
-        let from = if is_new { 1 } else { self.log.last() + 1 };
+        // The last known message comes again, and shows whether the group was restored from a backup.
+        let from = if is_new { 1 } else { self.log.last().max(1) };
 
         let mut messages = timeout(ANSWER_TIMEOUT, Agent::reach_member(&target)).await??.calls;
         let order = messages.deliveries(v1::DeliveriesRequest { from });

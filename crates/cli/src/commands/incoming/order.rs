@@ -49,8 +49,19 @@ pub(super) async fn read(
     };
 
     link.is_final = args.once && link.patience() == Patience::Brief;
-    let mut reader =
-        Reader { args, output, place, group, next, landmark, expected: None, last: None, batches };
+    let patience = Patience::within(args.call.timeout);
+    let mut reader = Reader {
+        args,
+        output,
+        place,
+        patience,
+        group,
+        next,
+        landmark,
+        expected: None,
+        last: None,
+        batches,
+    };
     let mut warning = Warning::default();
 
     link.repeat(async |link| {
@@ -68,6 +79,8 @@ struct Reader<'a> {
     args: &'a Deliveries,
     output: &'a Output,
     place: Option<PathBuf>,
+    /// How long `--once` waits for a current answer.
+    patience: Patience,
     /// The group and the next position may be unknown until the agent is in a group.
     group: Option<Group>,
     next: Option<u64>,
@@ -90,7 +103,7 @@ impl Reader<'_> {
         }
 
         if self.args.once && self.last.is_none() {
-            let status = settle(link).await?;
+            let status = settle(link, self.patience).await?;
             if let Some(doubt) = Doubt::of(&status) {
                 let has_message = Some(status.position) >= self.next;
                 anyhow::ensure!(has_message || !doubt.lacks_state(), doubt);
