@@ -255,7 +255,9 @@ impl MemberState {
 
         self.ending.rival_view = self.ending.rival_view.max(rival_view);
         let was_due = replace(&mut self.ending.is_due, true);
-        if !was_due && self.may_start(self.keep(node), node, cx) {
+        // Slow transfers may have delayed the first request. The turn of this member can be a minute away.
+        let was_delayed = self.ending.rival_view == 0 && self.paxos.largest.round == 0;
+        if (!was_due || was_delayed) && self.may_start(self.keep(node), node, cx) {
             self.start_ballot(node, cx);
         }
     }
