@@ -56,8 +56,6 @@ class Order:
         self._expected: Landmark | None = None
         self._is_reset = False
         self._watch: Watch | None = None
-        #: The highest position that all members have had, by group. Only the thread of the watch uses it.
-        self._stable: dict[int, int] = {}
 
     def resume(self, saved: Position) -> None:
         if isinstance(saved, OrderPosition):
@@ -229,13 +227,6 @@ class Order:
     def _problem_of(self, status: _api.Proto) -> str | None:
         if doubt := doubt_of(status):
             return doubt
-
-        # An observer that has run during a restore drops new messages at the positions that it already has.
-        highest = self._stable[status.group] = max(self._stable.get(status.group, 0), status.stable)
-        if status.observer and 0 < status.stable < min(highest, status.position):
-            return (
-                "has messages that its group has lost, as after a restore from a backup; restart that agent"
-            )
 
         if self._is_beyond(status) and not self._was_reached:
             return (
