@@ -149,17 +149,33 @@ impl Proposer {
     pub(super) fn last_accepted(&self, view: &View) -> Option<&Value> {
         let accepted = self.promises.values().filter_map(|promise| promise.accepted.as_deref());
         let (_, value) = accepted.max_by_key(|(ballot, _)| *ballot)?;
-        (!self.is_abandoned(view)).then_some(value)
+        let is_abandoned = self.is_undecided(view) && self.has_lost_messages(value, view);
+        (!is_abandoned).then_some(value)
     }
 
-    /// Whether no value can have been decided, and the messages of the accepted ones may be lost (V3.3).
-    fn is_abandoned(&self, view: &View) -> bool {
-        let mut acceptors = self.promises.iter().filter(|(_, promise)| promise.accepted.is_some());
-        let positions = set_of(acceptors.clone().map(|(position, _)| *position));
-        let is_undecided = self.promises.len() == view.len() && !view.is_quorum(positions);
+    /// Whether the promises prove that no value has been decided (V3.3).
+    fn is_undecided(&self, view: &View) -> bool {
+        let acceptors = self.promises.iter().filter(|(_, promise)| promise.accepted.is_some());
+        let acceptors = set_of(acceptors.map(|(position, _)| *position));
+        self.promises.len() == view.len() && !view.is_quorum(acceptors)
+    }
 
-        let has_holder = acceptors.any(|(_, promise)| promise.has_memory());
-        is_undecided && !has_holder && self.promises.values().any(Promise::has_memory)
+    /// Whether all acceptors of a value have restarted, and the members with memory would wait for its messages in vain.
+    fn has_lost_messages(&self, value: &Value, view: &View) -> bool {
+        let has_running_acceptor = self.promises.iter().any(|(position, promise)| {
+            let is_listed =
+                promise.report.life.is_none_or(|life| life == view.members[*position].life);
+            is_listed && promise.accepted_value() == Some(value)
+        });
+
+        let with_memory = self.promises.values().filter(|promise| promise.has_memory());
+        let held: Vec<&[u64]> = with_memory.filter_map(|it| it.held_messages(value)).collect();
+        let is_missing =
+            |(sender, end): (usize, &u64)| held.iter().all(|it| it.get(sender) < Some(end));
+
+        !has_running_acceptor
+            && !held.is_empty()
+            && value.order.ends.iter().enumerate().any(is_missing)
     }
 
     /// The messages of the cut that each other member holds: all, if it has accepted the value.

@@ -83,15 +83,19 @@ fn cut_needs_three_memories_of_five() {
 /// unchanged.
 #[test]
 fn new_value_needs_all_its_messages() {
-    let value = (ballot(1, 1), second(5));
+    let complete = (ballot(1, 1), second(5));
+    let mut value = complete.clone();
+    value.1.order.ends[0] = 1;
+
     let report = idle_report(5, 1).into();
     let accepted = Some(value.clone().into());
     let has_accepted = message(1, Body::Promise { ballot: ballot(1, 0), accepted, report });
 
     for (accepted, p2, expected) in [
         (None, promise(1), true),
+        (Some(complete), promise(1), false),
         (Some(value.clone()), has_accepted, false),
-        // Only the member without memory has accepted the value, so it was not decided (V3.3).
+        // The value was not decided, and its message was lost in the restart of its only acceptor (V3.3).
         (Some(value), promise(1), true),
     ] {
         let mut p1 = restarted(None, Record { accepted, ceiling: 1, ..record() });
