@@ -115,6 +115,11 @@ impl Bootstrap {
         peers.into_iter().collect()
     }
 
+    /// Returns the node through which this one has joined the network.
+    pub(crate) fn contact(&self) -> Option<NodeId> {
+        self.contact
+    }
+
     /// Returns whether this node joined the network through another, still connected node. `peer`
     /// may then be in a different group.
     pub(super) fn has_other_contact(&self, peer: NodeId) -> bool {

@@ -336,6 +336,7 @@ impl Holds {
         members: &Members,
         cx: &Cx<'_>,
     ) -> Result<(), Refusal> {
+        self.check_unbroken(hold.id)?;
         if let Some(member) = &batch.without_disk
             && hold.terms.needs_disks(members.view.lease)
         {
@@ -349,12 +350,17 @@ impl Holds {
         if batch.refused.contains(&hold.id) {
             return Err(Refusal::TooMany);
         }
+        if !self.table.is_held(hold.id) {
+            return Err(Refusal::Lost);
+        }
+        Ok(())
+    }
 
-        match self.table.get(hold.id).map(|hold| &hold.state) {
-            Some(State::Held) => Ok(()),
-            // The client must not go on with its guard, because the break reports it as stopped.
+    /// Fails if a break has overtaken a take. After any other refusal, the client would go on with its guard.
+    fn check_unbroken(&self, id: HoldId) -> Result<(), Refusal> {
+        match self.table.get(id).map(|hold| &hold.state) {
             Some(State::Broken(by)) => Err(Refusal::Broken(by.clone())),
-            Some(State::Closed) | None => Err(Refusal::Lost),
+            _ => Ok(()),
         }
     }
 

@@ -65,6 +65,7 @@ impl Stack {
         cx: &mut Cx<'_>,
     ) {
         let planned = self.planned_group();
+        let has_old_contact = self.has_old_contact();
         let Some(group) = &mut self.group else { return };
 
         if let Some(planned) = planned
@@ -75,11 +76,20 @@ impl Stack {
                 return;
             }
             // The contact of gossip may be another volunteer, which waits for this one.
-            group.bootstrap.command(bootstrap::Command::Follow(from), cx);
+            if !has_old_contact {
+                group.bootstrap.command(bootstrap::Command::Follow(from), cx);
+            }
         }
 
         group.on_bootstrap_message(from, message, cx);
         self.update_peer(from, cx);
+    }
+
+    /// Returns whether the contact of gossip sends no plans, so that the known one may be of another group.
+    fn has_old_contact(&self) -> bool {
+        let contact = self.group.as_ref().and_then(|group| group.bootstrap.machine.contact());
+        let known = contact.zip(self.gossip()).and_then(|(id, gossip)| gossip.member(id));
+        known.is_some_and(|member| !knows_roles(member.life))
     }
 
     /// Returns the group that this node has to join, if it has none yet.
