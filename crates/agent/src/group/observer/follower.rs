@@ -22,6 +22,7 @@ use roundelay_program::{
 use std::{
     convert::Infallible,
     future::pending,
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::time::{sleep, timeout};
@@ -81,6 +82,7 @@ impl Upstream {
 
     async fn follow_members(&self, output: &Output) -> Infallible {
         let mut session = self.find_any(None, output).await;
+        let mut confirmed = None;
 
         loop {
             let Session { member, order } = session;
@@ -91,7 +93,7 @@ impl Upstream {
             let error = tokio::select! {
                 Err(error) = async { output.line(text).await; self.copy(order, output).await } => error,
                 Err(error) = self.keep_checking(member.clone()) => error,
-                Err(error) = self.check_length(output) => error,
+                Err(error) = self.check_length(&mut confirmed, output) => error,
                 better = self.find_better(&member.name) => {
                     session = better;
                     continue;
@@ -123,8 +125,13 @@ impl Upstream {
         anyhow::bail!("it has stopped")
     }
 
-    /// Fails if a member stays behind the messages that this observer had when it connected.
-    async fn check_length(&self, output: &Output) -> anyhow::Result<Infallible> {
+    /// Fails if the group stays behind the messages that this observer had when it connected. `confirmed` is the last
+    /// plan under which it did not.
+    async fn check_length(
+        &self,
+        confirmed: &mut Option<Arc<Plan>>,
+        output: &Output,
+    ) -> anyhow::Result<Infallible> {
         let known = self.log.last();
         let mut statuses = self.current.subscribe();
         let mut position = None;
@@ -132,13 +139,20 @@ impl Upstream {
 
         loop {
             let status = statuses.borrow_and_update().as_ref().map(|it| it.status.clone());
+            let plan = self.node.plan();
             let Some(status) = status.filter(|status| status.position < known) else {
+                *confirmed = plan;
                 return pending().await;
             };
 
-            // A member that is only slow makes progress, or says what it waits for.
+            // A restore restarts all members. A member that is only slow also makes progress, or says what it waits for.
+            let has_restarted = confirmed.as_ref().zip(plan).is_some_and(|(before, now)| {
+                !now.voters.iter().any(|voter| before.lists(&voter.name, voter.instance))
+            });
             let is_idle = status.quorum && !status.changing && status.order_wait.is_none();
-            if position.replace(status.position) != Some(status.position) || !is_idle {
+            let has_moved = position.replace(status.position) != Some(status.position);
+
+            if has_moved || !is_idle || !has_restarted {
                 stuck_since = Instant::now();
             } else if stuck_since.elapsed() >= BEHIND_MAX {
                 return self.start_over(output).await;
@@ -152,8 +166,8 @@ impl Upstream {
 
     /// Drops the copied messages. The error makes the observer connect again, and copy those of the group.
     async fn start_over(&self, output: &Output) -> anyhow::Result<Infallible> {
-        self.log.start_over();
         output.stderr_line(RESTORED).await;
+        self.log.start_over();
         anyhow::bail!("it has other messages")
     }
 
