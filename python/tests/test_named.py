@@ -83,6 +83,12 @@ def test_thread_finishes_only_its_own_message(subscribe: Subscribe) -> None:
     assert first_text(subscribe) == "one"
 
 
+def test_end_of_the_block_keeps_the_message_of_another_thread(subscribe: Subscribe) -> None:
+    with subscribe() as rumors, ThreadPoolExecutor(1) as pool:
+        pool.submit(next, rumors).result()
+    assert first_text(subscribe) == "one"
+
+
 def test_task_finishes_only_its_own_message(subscribe: Subscribe, topic: str) -> None:
     async def take(rumors: aio.Stream[roundelay.Rumor]) -> None:
         await anext(rumors)

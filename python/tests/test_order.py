@@ -90,6 +90,9 @@ def test_readers_start_again_in_a_new_group(
         member.start()
         for text in ("one", "two"):
             roundelay.send(text, agent=member.address)
+        if role == "observer":
+            with pytest.raises(roundelay.Refused, match="a new group"):
+                next(messages)
         assert [(message.text, message.reset) for message in (next(messages), next(messages))] == [
             ("one", True),
             ("two", False),
@@ -151,7 +154,7 @@ def test_readers_notice_a_restore_that_has_passed_their_position(
 
 
 def test_reader_at_an_observer_learns_of_a_restore(
-    backed_up: Machine, stack: ExitStack, tmp_path: Path, caplog: pytest.LogCaptureFixture
+    backed_up: Machine, stack: ExitStack, tmp_path: Path
 ) -> None:
     observer = Machine(stack, "app1", "--join", backed_up.address, "--observer").start()
     with roundelay.deliveries(3, agent=observer.address) as messages:
@@ -159,8 +162,9 @@ def test_reader_at_an_observer_learns_of_a_restore(
 
         restore(backed_up, tmp_path / "backup")
         roundelay.send("new", agent=backed_up.address)
+        with pytest.raises(roundelay.Refused, match="backup"):
+            next(messages)
         assert [next(messages).text for _ in range(2)] == ["saved", "new"]
-        assert "backup" in caplog.text
 
 
 @pytest.mark.usefixtures("other")

@@ -214,7 +214,7 @@ class Stream(Iterator[T]):
         self._close(is_finished=not any(_))
 
     def _close(self, is_finished: bool) -> None:
-        self._feed.close(is_finished)
+        self._feed.close(threading.current_thread() if is_finished else None)
         self._feed.inbox.wait(self._feed.is_released, Deadline(None))
         if is_finished:
             self._feed.check_saved()

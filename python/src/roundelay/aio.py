@@ -236,7 +236,7 @@ class Stream(AsyncIterator[T]):
         return message
 
     async def _close(self, is_finished: bool) -> None:
-        self._feed.close(is_finished)
+        self._feed.close(asyncio.current_task() if is_finished else None)
         await self._wait(self._feed.is_released, Deadline(None))
         if is_finished:
             self._feed.check_saved()

@@ -67,13 +67,13 @@ class Feed(Generic[T]):
         outage = self._link.outage
         return TimeoutError(f"no message has arrived in time{f': {outage}' if outage else ''}")
 
-    def close(self, is_finished: bool = False) -> None:
-        """Ends the stream without waiting. `is_finished` says that readers are done with their messages."""
+    def close(self, finisher: object = None) -> None:
+        """Ends the stream without waiting. `finisher` is a reader that is done with its message."""
         if self._is_inherited():
             return
 
-        if is_finished:
-            self.inbox.finish_all()
+        if finisher is not None:
+            self.inbox.finish(finisher)
         self.inbox.close()
         self._link.stop()
 

@@ -13,7 +13,7 @@ from queue import Empty, SimpleQueue
 from typing import Generic, TypeVar
 
 from .._calls import Deadline
-from .._errors import MessagesMissed, StreamClosed
+from .._errors import Error, StreamClosed
 from .bookmark import Bookmark
 from .place import Place, Position
 
@@ -26,13 +26,13 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class _Entry(Generic[T]):
-    """A message or a gap."""
+    """A message, or the error that reports a gap."""
 
     number: int
     #: A subscription that continues from this position receives the entry again.
     before: Position | None
     message: T | None
-    gap: MessagesMissed | None
+    gap: Error | None
     size: int
 
 
@@ -67,7 +67,7 @@ class Inbox(Generic[T]):
         self._has_begun = True
         self._notify()
 
-    def add(self, items: list[T] | list[MessagesMissed], position: Position | None) -> None:
+    def add(self, items: list[T] | list[Error], position: Position | None) -> None:
         """Adds items, and notes the position after them. Waits while the readers are too far behind."""
         with self._mutex:
             for item in items:
@@ -118,10 +118,10 @@ class Inbox(Generic[T]):
             raise entry.gap
         return entry.message
 
-    def finish_all(self) -> None:
-        """Finishes the messages that readers have taken."""
+    def finish(self, reader: object) -> None:
+        """Finishes the last message of this reader. Another one may have failed, or still be at work."""
         with self._mutex:
-            self._unfinished.clear()
+            self._unfinished.pop(reader, None)
             self._move_bookmark()
 
     def close(self) -> None:
@@ -174,10 +174,10 @@ class Inbox(Generic[T]):
         finally:
             self._waiting.discard(on_change)
 
-    def _append(self, item: T | MessagesMissed) -> None:
+    def _append(self, item: T | Error) -> None:
         self._count += 1
         size = len(getattr(item, "payload", b""))
-        if isinstance(item, MessagesMissed):
+        if isinstance(item, Error):
             entry = _Entry[T](self._count, self._position, None, item, size)
         else:
             entry = _Entry(self._count, self._position, item, None, size)

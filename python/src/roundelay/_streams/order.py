@@ -12,7 +12,7 @@ import grpc
 
 from .. import _api
 from .._calls import Deadline
-from .._errors import MessagesMissed, Unavailable
+from .._errors import Error, MessagesMissed, Refused, Unavailable
 from .._messages import Message
 from .._status import SETTLE_TIMEOUT, doubt_of, is_searching
 from .inbox import Inbox
@@ -83,15 +83,22 @@ class Order:
                     raise
                 if self._was_reached:
                     self._reset(REPLACED)
+                    refusal: list[Error] = [Refused(failed.details())]
+                    inbox.add(refusal, self._position())
             link.pause()
 
     def _await_order(self, link: Link, is_named: bool) -> _api.Proto:
         """Waits until the next position is valid at the agent, and returns its status."""
         settling = Deadline(SETTLE_TIMEOUT)
         beyond_since = None
+        position = None
         while True:
             status = link.status()
             link.confirm()
+
+            # An agent that is only slow makes progress, or says what it waits for.
+            is_busy = status.position != position or status.changing or status.HasField("order_wait")
+            position = status.position
 
             if is_searching(status):
                 beyond_since = None
@@ -102,7 +109,7 @@ class Order:
                 if beyond_since and self._landmark is None and not self._is_reset:
                     _log.warning(OVERTAKEN, link.address, self._next)
                 return status
-            elif doubt_of(status) or status.changing:
+            elif doubt_of(status) or is_busy:
                 beyond_since = None
             elif beyond_since is None:
                 beyond_since = time.monotonic()
@@ -201,7 +208,8 @@ class Order:
         self._landmark = None
         self._next = last + 1
         self._was_reached = True
-        inbox.add([MessagesMissed(first, last)], self._position())
+        gap: list[Error] = [MessagesMissed(first, last)]
+        inbox.add(gap, self._position())
 
     def _reset(self, reason: str) -> None:
         _log.warning("%s; ordered messages start at position 1 again", reason)
@@ -213,7 +221,8 @@ class Order:
 
     def _position(self) -> OrderPosition | None:
         # The next run would take a future position for the sign of a restore.
-        if self._group and self._next and self._was_reached:
+        # It also has to report a reset again, unless this run has finished the first message.
+        if self._group and self._next and self._was_reached and not self._is_reset:
             return OrderPosition(self._group, self._next, self._landmark)
         return None
 
