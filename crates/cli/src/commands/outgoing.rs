@@ -167,6 +167,9 @@ impl Sender {
 
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
     async fn send_lines(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
+        // A refusal should not wait for the first line.
+        link.repeat(check_connection).await?;
+
         let mut lines = Lines::start(output).await;
         let time_over = self.time_over(link.patience());
         let sending = async {
