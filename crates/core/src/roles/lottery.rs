@@ -59,11 +59,12 @@ impl Opening {
             return None;
         }
 
-        let delay = if plan.voters.len() < SIZE_MIN {
-            // The last members may be about to leave.
+        let delay = if plan.voters.len() <= 1 {
+            // The last member may be about to leave.
             Duration::ZERO
         } else {
-            let is_crowded = plan.is_crowded(observer.zone.as_ref());
+            let is_crowded =
+                plan.voters.len() >= SIZE_MIN && plan.is_crowded(observer.zone.as_ref());
             YOUNG_DELAY * u32::from(is_young) + CROWDED_DELAY * u32::from(is_crowded)
         };
         Some(Self { places: plan.vacancies(), delay })

@@ -53,7 +53,7 @@ impl Spreading {
 
         // The peers of a node without a plan have just started as well, and wait for one.
         let fanout = if self.plan.is_none() { usize::MAX } else { FANOUT };
-        self.replace(self.with_known_size(plan), cx);
+        self.replace(Arc::clone(plan), cx);
         self.send(fanout, fleet, cx);
     }
 
@@ -78,16 +78,6 @@ impl Spreading {
         }
 
         cx.send_many(&peers.into(), Message::Plan(Arc::clone(plan)));
-    }
-
-    /// A new member of a view from an earlier version may never have heard the size (R2).
-    fn with_known_size(&self, plan: &Arc<Plan>) -> Arc<Plan> {
-        let known =
-            self.plan.as_ref().filter(|own| are_related(own, plan)).and_then(|own| own.size);
-        match known {
-            Some(_) if plan.size.is_none() => Arc::new(Plan { size: known, ..Plan::clone(plan) }),
-            _ => Arc::clone(plan),
-        }
     }
 
     fn replace(&mut self, plan: Arc<Plan>, cx: &mut Cx<'_>) {

@@ -83,24 +83,22 @@ fn cut_needs_three_memories_of_five() {
 /// unchanged.
 #[test]
 fn new_value_needs_all_its_messages() {
-    let promised = Some(ballot(1, 1));
     let complete = (ballot(1, 1), second(5));
     let mut value = complete.clone();
     value.1.order.ends[0] = 1;
 
-    let report = idle_report(5, 1).into();
-    let accepted = Some(value.clone().into());
-    let has_accepted = message(1, Body::Promise { ballot: ballot(2, 0), accepted, report });
-    let promise = |from| promise_with(from, 2, idle_report(5, from));
+    let mut report = idle_report(5, 1);
+    report.order.as_mut().unwrap().received[0] = 1;
+    let has_message = promise_with(1, 1, report);
 
     for (accepted, p2, expected) in [
         (None, promise(1), true),
         (Some(complete), promise(1), false),
-        (Some(value.clone()), has_accepted, false),
+        (Some(value.clone()), has_message, false),
         // The value was not decided, and its message was lost in the restart of its only acceptor (V3.3).
         (Some(value), promise(1), true),
     ] {
-        let mut p1 = restarted(None, Record { promised, accepted, ceiling: 1, ..record() });
+        let mut p1 = restarted(None, Record { accepted, ceiling: 1, ..record() });
         p1.link_up(1..5);
         p1.feed(&[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
 
