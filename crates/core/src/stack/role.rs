@@ -166,8 +166,8 @@ impl Stack {
     fn continue_handover(&mut self, cx: &Cx<'_>) {
         let change = self.group.as_ref().map(|group| &group.change.machine);
         let is_needed = self.leaving && change.is_some_and(ViewChange::is_needed_for_quorum);
-        // Gossip may also list the members of another group, which have no link to this one.
-        let has_peer = self.group.iter().flat_map(Group::peers_up).next().is_some();
+        // Gossip may also list the members of another group, which would wait for this one in turn.
+        let has_peer = self.group.as_ref().is_some_and(Group::has_own_peer);
         let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
 
         let roles = &role.roles.machine;

@@ -29,6 +29,11 @@ impl Group {
         self.up.iter().copied()
     }
 
+    /// Returns whether a peer is up that is not in another group.
+    pub(in crate::stack) fn has_own_peer(&self) -> bool {
+        self.peers_up().any(|peer| !self.bootstrap.machine.is_active_elsewhere(peer))
+    }
+
     /// Returns whether a peer is up, and has not said that it is in a group.
     pub(in crate::stack) fn is_waiting(&self, peer: NodeId) -> bool {
         self.up.contains(&peer) && !self.bootstrap.machine.is_active(peer)
