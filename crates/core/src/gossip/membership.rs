@@ -13,7 +13,7 @@
 //! | `contact` | the node through which it joins |
 //! | `pacing` | how often it compares with neighbours |
 //! | `load` | whether a large network is too busy for the usual pace |
-//! | `members`, with `table` and `identity` | the records of all members |
+//! | `members`, with `table`, `records` and `identity` | the records of all members |
 
 mod contact;
 mod delegation;
@@ -23,6 +23,7 @@ mod links;
 mod load;
 mod members;
 mod pacing;
+mod records;
 mod relinking;
 mod sharing;
 mod table;

@@ -31,7 +31,7 @@ const STATUS_MAX: usize = 64;
 
 impl Member {
     /// Whether the record comes from the member, and not from the memory of an earlier run of this node.
-    pub(crate) fn is_announced(&self) -> bool {
+    pub fn is_announced(&self) -> bool {
         self.life != UNKNOWN_INSTANCE
     }
 }
@@ -120,7 +120,7 @@ impl Members {
     }
 
     pub(crate) fn get(&self, id: NodeId) -> Option<&Member> {
-        self.table.records().get(&id)
+        self.table.records().get(id)
     }
 
     /// The record of this instance. None if the table has another instance of its node.
@@ -186,7 +186,7 @@ impl Members {
     }
 
     pub(crate) fn former_records(&self) -> impl Iterator<Item = &Member> {
-        self.table.records().values().filter(|member| !member.is_alive())
+        self.table.records().iter().map(|(_, member)| member).filter(|member| !member.is_alive())
     }
 
     /// The records of the live and former members with these ids.
@@ -194,7 +194,7 @@ impl Members {
         &self,
         ids: RangeInclusive<NodeId>,
     ) -> impl Iterator<Item = &Member> {
-        self.table.records().range(ids).map(|(_, member)| member)
+        self.table.records().among(ids)
     }
 
     /// The live members that have announced themselves.

@@ -1,6 +1,7 @@
 //! The member table, with derived data that is updated record by record: no change requires a
 //! search through all members. There may be a hundred thousand.
 
+use super::records::Records;
 use crate::{
     gossip::{Member, hash_tree::HashTree},
     id::{NodeId, hash_words},
@@ -13,7 +14,7 @@ use alloc::{
 /// The records of all members, and of some former ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Table {
-    records: BTreeMap<NodeId, Member>,
+    records: Records,
     live: BTreeSet<NodeId>,
     /// The live members of the group.
     group: BTreeSet<NodeId>,
@@ -22,7 +23,7 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn records(&self) -> &BTreeMap<NodeId, Member> {
+    pub(super) fn records(&self) -> &Records {
         &self.records
     }
 
@@ -54,7 +55,7 @@ impl Table {
     /// Removes the record of a former member.
     pub(super) fn forget(&mut self, id: NodeId) {
         debug_assert!(!self.live.contains(&id), "only former members are forgotten");
-        self.records.remove(&id);
+        self.records.remove(id);
     }
 
     pub(super) fn check_invariants(&self) {
@@ -130,7 +131,7 @@ impl Departed {
 
         if let Some(latest) = self.latest_first().next() {
             assert!(!table.live.contains(&latest), "a former member is not live");
-            assert!(table.records.contains_key(&latest), "a former member has a record");
+            assert!(table.records.get(latest).is_some(), "a former member has a record");
         }
     }
 }
