@@ -37,6 +37,7 @@ mod publisher;
 mod repair;
 mod sequences;
 mod shared;
+mod stamp;
 mod state;
 mod store;
 #[cfg(test)]
@@ -45,6 +46,7 @@ mod topic;
 mod types;
 
 pub use membership::{Roster, SharedTables};
+pub use stamp::{Stamp, Version};
 pub use state::Gossip;
 pub use topic::{TOPIC_BYTES_MAX, Topic};
 pub use types::{

@@ -135,6 +135,35 @@ impl fmt::Debug for InstanceId {
     }
 }
 
+/// Identifies a message that its sender may repeat. The messages of a series have consecutive numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct MessageId {
+    /// The hash of the name of the series.
+    pub series: u64,
+    /// The number of the message in its series.
+    pub number: u64,
+}
+
+impl MessageId {
+    /// Returns the id of a message in the series with this name.
+    pub fn new(series: &str, number: u64) -> Self {
+        Self::from_raw(hash64(series.as_bytes()), number)
+    }
+
+    /// Returns the id with these fields.
+    pub const fn from_raw(series: u64, number: u64) -> Self {
+        Self { series, number }
+    }
+
+    /// Returns the id of the next message in the series.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self::from_raw(self.series, self.number.wrapping_add(1))
+    }
+}
+
 /// A hash that never changes: FNV-1a (64 bit), followed by the mixer of `SplitMix64`, so that every bit of
 /// the result depends on every bit of the text.
 pub fn hash64(bytes: &[u8]) -> u64 {

@@ -4,6 +4,7 @@
 //! * [`holds`]: locks that all members store, so that they outlive the member that granted them.
 //! * [`jobs`]: records that let work under a lock run once per period.
 //! * [`gossip`]: messages that reach every connected node exactly once.
+//! * [`values`]: the newest retained message of each topic, on every node.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
 //!   monitors the peers, and [`stack`] combines all protocols. [`node`] offers them behind enums that
@@ -47,6 +48,7 @@ mod testing;
 pub mod time;
 pub mod tokenring;
 pub mod trace;
+pub mod values;
 pub mod view;
 
 pub use id::{InstanceId, Name, NodeId};

@@ -49,7 +49,7 @@ impl Lane {
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent
             }
-            Message::Gossip(_) => Self::Gossip,
+            Message::Gossip(_) | Message::Values(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
             Message::Holds(message) if is_table(message) => Self::State,
             Message::Detector(_)

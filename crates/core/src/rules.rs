@@ -14,7 +14,8 @@ use crate::id::{InstanceId, mix64};
 /// * 3: members store the records of jobs, and answer who holds a lock. One of two branches gives way (V12).
 /// * 4: members store holds.
 /// * 5: a group has a size, and automatic nodes observe while it is full.
-pub const CURRENT: u8 = 5;
+/// * 6: nodes keep values, and pass on the stamps of rumors and the ids of ordered messages.
+pub const CURRENT: u8 = 6;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -31,6 +32,9 @@ pub const HOLDS: u8 = 4;
 
 /// The first rules with [`roles`](crate::roles).
 pub const ROLES: u8 = 5;
+
+/// The first rules with [`values`](crate::values), [stamps](crate::gossip::Stamp) and [ids](crate::id::MessageId).
+pub const VALUES: u8 = 6;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

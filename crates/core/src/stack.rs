@@ -14,6 +14,7 @@ mod simulated;
 #[cfg(test)]
 pub(crate) mod tests;
 mod types;
+mod values;
 
 pub use types::{Command, Config, Event, GroupConfig, Message, Status, Timer};
 
@@ -33,6 +34,7 @@ use crate::{
     rules,
     time::Time,
     tokenring::{self, TokenRing},
+    values::Values,
     view::{Saved, View},
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
@@ -100,6 +102,7 @@ pub struct Stack {
     detector: Child<Detector>,
     group: Option<Group>,
     gossip: Option<Child<Gossip>>,
+    values: Option<Child<Values>>,
     role: Option<RoleState>,
     leaving: bool,
 }
@@ -127,6 +130,7 @@ impl Stack {
             detector: Child::new(Detector::new(config.detector)),
             group: config.group.map(|group| Group::new(id, group)),
             gossip: config.gossip.map(Gossip::keeping_id).map(Child::new),
+            values: None,
             leaving: false,
         }
     }
@@ -326,6 +330,7 @@ impl Protocol for Stack {
                 self.finish_leave(cx);
             }
             self.update_role(cx);
+            self.inform_member(cx);
         }
 
         if cx.checks_invariants()
@@ -365,6 +370,7 @@ impl Stack {
             }
             Message::Gossip(message) => self.on_gossip_message(from, message, cx),
             Message::Roles(message) => self.drive_roles(Input::Message { from, message }, cx),
+            Message::Values(message) => self.drive_values(Input::Message { from, message }, cx),
             Message::Holders(holders::Message::Ask { ticket, lock }) => {
                 let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
                 cx.send(from, Message::Holders(holders::Message::Answer(clients)));
@@ -426,6 +432,7 @@ impl Stack {
             (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
             (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
             (Timer::Roles(timer), _) => self.drive_roles(Input::Timer(timer), cx),
+            (Timer::Values(timer), _) => self.drive_values(Input::Timer(timer), cx),
             (_, None) => {}
             (Timer::Bootstrap(timer), Some(group)) => {
                 group.bootstrap.handle(Input::Timer(timer), cx);
@@ -466,6 +473,7 @@ impl Stack {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
+            (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {
                 if let (gossip::Command::Join { name, .. }, Some(group)) = (&command, group) {
                     group.bootstrap.command(bootstrap::Command::Follow(name.id()), cx);
@@ -500,6 +508,7 @@ impl Stack {
         self.detector.handle(link_input(peer, is_up), cx);
         self.route_link(peer, is_up, cx);
         self.drive_gossip(link_input(peer, is_up), cx);
+        self.drive_values(link_input(peer, is_up), cx);
         self.update_peer(peer, cx);
     }
 
@@ -542,6 +551,7 @@ impl Stack {
             }
             gossip.handle(input, cx);
         }
+        self.on_value_rumors(cx);
     }
 }
 
@@ -582,8 +592,6 @@ impl ChildEvent for multicast::Event {
         )
     }
 }
-
-impl ChildEvent for gossip::Event {}
 
 impl ChildEvent for jobs::Event {}
 

@@ -2,14 +2,11 @@
 
 use crate::{
     backlog::Backlog, bounded_queue::DriverWaker, error::SnapshotError, event::Installed,
-    limits::Limits, sync::lock,
+    label::Facts, limits::Limits, sync::lock,
 };
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
-use roundelay_core::{
-    Name,
-    multicast::{Delivery, SNAPSHOT_BYTES_MAX},
-};
+use roundelay_core::multicast::{Delivery, SNAPSHOT_BYTES_MAX};
 use std::{
     collections::VecDeque,
     mem,
@@ -108,8 +105,7 @@ pub(crate) struct Item {
     pub(crate) delivered: Delivered,
     /// The size, or 0 if the core already counts the item as read.
     pub(crate) bytes: usize,
-    /// The node on whose behalf a member has sent the message.
-    pub(crate) origin: Option<Name>,
+    pub(crate) facts: Facts,
 }
 
 pub(crate) type Items = VecDeque<Item>;

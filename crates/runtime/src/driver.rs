@@ -22,8 +22,8 @@
 //! | `sockets` | opens and closes the sockets of the node |
 //! | `links` | one link per peer and direction, and the messages of this batch |
 //! | `members` | the names and addresses of members |
-//! | `labels` | the origins of ordered messages that members send for other nodes |
-//! | `data_dir` | the saved record, the saved holds and the durable log |
+//! | `labels` | the origins and ids of ordered messages |
+//! | `data_dir` | the saved record, holds and values, and the durable log |
 //! | `giving_way`, `log_limiter` | sets the data of a losing branch aside; limits repeated log lines |
 //! | `timers` | the timers of the core, and the alarm that wakes the loop |
 //!

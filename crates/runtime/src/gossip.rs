@@ -5,15 +5,17 @@ use crate::{
     error::{PublishError, TopicError},
     mailbox::{Mailbox, Subscribers, Wanted},
     node::Node,
-    request::{Publish, Request},
+    request::{Publication, Publish, Request},
     rumor::{Lagged, Reach, Rumor, RumorItem, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
 };
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{
-    NodeId,
+    Name, NodeId,
     gossip::{Gossip, Member, Origin, Topic},
+    id::MessageId,
+    rules,
 };
 use std::{
     pin::Pin,
@@ -63,21 +65,12 @@ impl Node {
         topic: Topic,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
-        if !self.shared().services.gossip {
-            return Err(PublishError::NoGossip);
-        }
+        self.publisher(topic).enqueue(payload).await
+    }
 
-        let bytes = payload.len();
-        let limit = self.shared().limits.rumor_bytes_max;
-        if bytes > limit {
-            return Err(PublishError::TooLarge { limit });
-        }
-
-        let (reply, answer) = oneshot::channel();
-        let queued = self.requests().publications.push(Publish { topic, payload, reply }, bytes);
-        queued.await.map_err(|Stopped| PublishError::Stopped)?;
-
-        Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
+    /// Returns a handle that publishes on a topic, with an id or as its [value](crate::values).
+    pub fn publisher(&self, topic: Topic) -> Publisher<'_> {
+        Publisher { node: self, topic, id: None }
     }
 
     /// Tracks how many nodes receive a rumor of this instance, given the number that [`Node::publish`] returned.
@@ -127,6 +120,12 @@ impl Node {
             core.gossip().into_iter().flat_map(Gossip::former_members).cloned().collect()
         })
         .await
+    }
+
+    /// Returns a running node of the joined network that drops [stamps](crate::Stamp) and keeps no values, if there is one.
+    pub async fn node_without_stamps(&self) -> Option<Name> {
+        let is_old = |it: &&Member| rules::known_to(it.life) < rules::VALUES && it.is_announced();
+        self.inspect(move |core| Some(core.gossip()?.members().find(is_old)?.name.clone())).await
     }
 
     /// Subscribes to the rumors of a topic from now on.
@@ -188,6 +187,55 @@ impl Node {
         // A node that has stopped returns no entries.
         neighbors.resize(rumors.len(), None);
         neighbors.into_iter().map(|neighbor| neighbor.map(|id| self.name_of(id))).collect()
+    }
+}
+
+/// Publishes on one topic. See [`Node::publisher`].
+#[derive(Clone, Debug)]
+pub struct Publisher<'a> {
+    pub(crate) node: &'a Node,
+    topic: Topic,
+    id: Option<MessageId>,
+}
+
+impl Publisher<'_> {
+    /// Returns a handle whose rumors have this id. Subscribers find it in the [stamp](Rumor::stamp), and can skip a
+    /// repetition. The node delivers every copy.
+    #[must_use]
+    pub fn with_id(self, id: MessageId) -> Self {
+        Self { id: Some(id), ..self }
+    }
+
+    /// Queues a rumor, as [`Node::enqueue_rumor`] does.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::publish`].
+    pub async fn enqueue(
+        &self,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
+        let (reply, answer) = oneshot::channel();
+        self.push(Publication::Plain { payload, reply }).await?;
+
+        Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
+    }
+
+    pub(crate) async fn push(&self, content: Publication) -> Result<(), PublishError> {
+        let shared = self.node.shared();
+        if !shared.services.gossip {
+            return Err(PublishError::NoGossip);
+        }
+
+        let bytes = content.bytes();
+        let limit = shared.limits.rumor_bytes_max;
+        if bytes > limit {
+            return Err(PublishError::TooLarge { limit });
+        }
+
+        let publish = Publish { topic: self.topic.clone(), id: self.id, content };
+        let queued = self.node.requests().publications.push(publish, bytes);
+        queued.await.map_err(|Stopped| PublishError::Stopped)
     }
 }
 

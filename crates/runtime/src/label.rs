@@ -4,14 +4,22 @@
 //! order is therefore the same with and without labels, and a node that lacks one still delivers
 //! the message.
 
-use roundelay_core::{Name, NodeId, multicast::Delivery};
+use roundelay_core::{Name, NodeId, id::MessageId, multicast::Delivery};
 
 /// The label of one message. It names its message, so it is valid wherever it arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Label {
     pub(crate) message: MessageKey,
+    pub(crate) facts: Facts,
+}
+
+/// The content of a label. A message without a label has the default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Facts {
     /// The node on whose behalf a member has sent the message.
-    pub(crate) origin: Name,
+    pub(crate) origin: Option<Name>,
+    /// The id that the sender has given to the message.
+    pub(crate) id: Option<MessageId>,
 }
 
 /// Identifies a message within a group. Keys sort by time, as the total order does.

@@ -92,6 +92,7 @@ mod sync;
 mod testing;
 mod traffic;
 mod transport;
+pub mod values;
 mod wire;
 
 pub use builder::{Builder, Gossip, Group};
@@ -102,7 +103,7 @@ pub use error::{
     SnapshotError, StartError, TopicError,
 };
 pub use event::{Event, Events, Installed, LinkStatus};
-pub use gossip::{Rumors, Spread};
+pub use gossip::{Publisher, Rumors, Spread};
 pub use holders::{Holder, HolderChanges, Holders};
 pub use limits::{Limits, RUMOR_BYTES_MAX};
 pub use lock::Guard;
@@ -115,9 +116,9 @@ pub use roles::ResizeError;
 pub use roundelay_core::InstanceId as Life;
 pub use roundelay_core::{
     InstanceId, Name, NodeId, Time, View, bootstrap::Trigger, change::JoinRefusal,
-    detector::State as PeerState, gossip::MemberState, gossip::Strategy, gossip::Topic,
-    multicast::Delivery, multicast::SNAPSHOT_BYTES_MAX, stray::Standing, tokenring::Access,
-    tokenring::LockName, tokenring::Mode,
+    detector::State as PeerState, gossip::MemberState, gossip::Stamp, gossip::Strategy,
+    gossip::Topic, id::MessageId, multicast::Delivery, multicast::SNAPSHOT_BYTES_MAX,
+    stray::Standing, tokenring::Access, tokenring::LockName, tokenring::Mode,
 };
 pub use rumor::{Lagged, Reach, Rumor};
 #[cfg(feature = "tls")]

@@ -55,7 +55,8 @@ pub struct Limits {
     /// How long rumors are retained for nodes that missed them.
     pub retention_age: Duration,
     /// How many bytes of rumors are retained. This should be at least twice `rumor_bytes_max`, or a large
-    /// rumor may be dropped before every node has all of it.
+    /// rumor may be dropped before every node has all of it. Topics with few rumors may take a sixteenth more, so
+    /// that busy ones do not displace them.
     pub retention_bytes: usize,
     /// The time between two rounds of [`Strategy::Rumor`](crate::Strategy::Rumor).
     pub round: Duration,

@@ -4,6 +4,7 @@ use crate::{
     bounded_queue::Stopped,
     delivered::{Delivered, Item, Items},
     error::SendError,
+    label::Facts,
     node::Node,
     request::{Reply, Submit},
     shared::Shared,
@@ -11,7 +12,7 @@ use crate::{
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
-use roundelay_core::{Name, multicast::Delivery};
+use roundelay_core::{Name, id::MessageId, multicast::Delivery};
 use std::{
     fmt,
     pin::Pin,
@@ -29,7 +30,7 @@ const DEADLOCK: Duration = Duration::from_secs(5);
 impl Node {
     /// Returns a handle that sends totally ordered messages.
     pub fn multicast(&self) -> Multicast {
-        Multicast { node: self.clone(), origin: None }
+        Multicast { node: self.clone(), facts: Facts::default() }
     }
 
     /// Returns the total order: all members deliver the same messages at the same positions.
@@ -59,7 +60,11 @@ impl Node {
     /// ```
     pub fn deliveries(&self) -> Deliveries {
         self.shared().unread.add_reader();
-        Deliveries { shared: Arc::clone(self.shared()), taken: Items::new(), origin: None }
+        Deliveries {
+            shared: Arc::clone(self.shared()),
+            taken: Items::new(),
+            facts: Facts::default(),
+        }
     }
 
     /// Returns the retained messages, oldest first. After the node has stopped, the list is empty.
@@ -73,7 +78,7 @@ impl Node {
 #[derive(Clone, Debug)]
 pub struct Multicast {
     node: Node,
-    origin: Option<Name>,
+    facts: Facts,
 }
 
 impl Multicast {
@@ -82,7 +87,14 @@ impl Multicast {
     /// remains the [`Delivery::sender`].
     #[must_use]
     pub fn on_behalf_of(self, origin: Name) -> Self {
-        Self { origin: Some(origin), ..self }
+        Self { facts: Facts { origin: Some(origin), ..self.facts }, ..self }
+    }
+
+    /// Returns a handle whose messages have this id. Readers get it from [`Deliveries::id`], and can
+    /// skip a repetition. The node delivers every copy.
+    #[must_use]
+    pub fn with_id(self, id: MessageId) -> Self {
+        Self { facts: Facts { id: Some(id), ..self.facts }, ..self }
     }
 
     /// Sends a message, and returns its position in the total order, from 1. By then a majority of the members has
@@ -158,7 +170,7 @@ impl Multicast {
             return Err(SendError::TooLarge { limit });
         }
 
-        let submit = Submit { payload, origin: self.origin.clone(), reply };
+        let submit = Submit { payload, facts: self.facts.clone(), reply };
         let queued = self.node.requests().sends.push(submit, bytes);
         match self.unless_deadlocked(queued).await {
             Some(Ok(())) => Ok(()),
@@ -219,8 +231,8 @@ pub struct Deliveries {
     shared: Arc<Shared>,
     /// Items that were taken from the driver, and not read yet.
     taken: Items,
-    /// The origin of the last item that was read.
-    origin: Option<Name>,
+    /// The label of the last item that was read.
+    facts: Facts,
 }
 
 impl Deliveries {
@@ -244,7 +256,13 @@ impl Deliveries {
     /// Version 0.1.1 and earlier drop this name, so it is missing if this node got the message from
     /// such a member. Do not let a replicated state depend on it.
     pub fn origin(&self) -> Option<&Name> {
-        self.origin.as_ref()
+        self.facts.origin.as_ref()
+    }
+
+    /// Returns the id of the last item, if it is a message from [`Multicast::with_id`]. It may be
+    /// missing for the same reason as the [origin](Deliveries::origin).
+    pub fn id(&self) -> Option<MessageId> {
+        self.facts.id
     }
 }
 
@@ -252,15 +270,15 @@ impl Stream for Deliveries {
     type Item = Delivered;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Delivered>> {
-        let Self { shared, taken, origin: last_origin } = self.get_mut();
+        let Self { shared, taken, facts: last_facts } = self.get_mut();
         if taken.is_empty() {
             ready!(shared.unread.poll_all(taken, cx));
         }
 
-        let Some(Item { delivered, bytes, origin }) = taken.pop_front() else {
+        let Some(Item { delivered, bytes, facts }) = taken.pop_front() else {
             return Poll::Ready(None);
         };
-        *last_origin = origin;
+        *last_facts = facts;
         shared.unread.note_read(&delivered, bytes, taken.is_empty());
         Poll::Ready(Some(delivered))
     }

@@ -4,9 +4,11 @@ use crate::{
     bounded_queue::{DriverWaker, Receiver, Sender, Stopped, bounded_queue},
     error::{ForgetError, PublishError, SendError},
     event::LinkStatus,
+    label::Facts,
     lease::Grant,
     ready_flag::ReadyFlag,
     rumor::Reach,
+    values::RetainError,
 };
 use bytes::Bytes;
 use roundelay_core::{
@@ -14,6 +16,7 @@ use roundelay_core::{
     gossip::{FOLLOWED_MAX, Topic},
     holders,
     holds::{self, HoldId},
+    id::MessageId,
     jobs, roles, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
@@ -67,6 +70,8 @@ pub(crate) enum Request {
     Unfollow { sequence: u64 },
     /// Counts the rumors that no neighbor has confirmed, and requests confirmations.
     Unconfirmed(oneshot::Sender<usize>),
+    /// Answers when all values are in the data directory, or with the reason why they are not.
+    SaveValues(Reply<(), String>),
     /// Removes a dead member from the member list.
     Forget { member: Name, reply: Reply<(), ForgetError> },
     /// Adds a neighbor for gossip.
@@ -100,8 +105,7 @@ impl Drop for OpenQuery<'_> {
 /// A message for the total order. The driver takes it when the window has room.
 pub(crate) struct Submit {
     pub(crate) payload: Bytes,
-    /// The node on whose behalf this one sends the message.
-    pub(crate) origin: Option<Name>,
+    pub(crate) facts: Facts,
     /// Receives the position.
     pub(crate) reply: Option<Reply<u64, SendError>>,
 }
@@ -109,8 +113,32 @@ pub(crate) struct Submit {
 /// A rumor. The driver takes it unless too many earlier ones are unconfirmed.
 pub(crate) struct Publish {
     pub(crate) topic: Topic,
-    pub(crate) payload: Bytes,
-    pub(crate) reply: Reply<u64, PublishError>,
+    pub(crate) id: Option<MessageId>,
+    pub(crate) content: Publication,
+}
+
+/// The content of a rumor, and the caller that waits for its number.
+pub(crate) enum Publication {
+    Plain {
+        payload: Bytes,
+        reply: Reply<u64, PublishError>,
+    },
+    /// The new value of the topic, or None to remove it.
+    Value {
+        payload: Option<Bytes>,
+        reply: Reply<u64, RetainError>,
+    },
+}
+
+impl Publication {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Plain { payload, .. } | Self::Value { payload: Some(payload), .. } => {
+                payload.len()
+            }
+            Self::Value { payload: None, .. } => 0,
+        }
+    }
 }
 
 /// The queues to the driver.

@@ -4,7 +4,7 @@ use crate::limits::RUMOR_BYTES_MAX;
 use bytes::Bytes;
 use roundelay_core::{
     InstanceId,
-    gossip::{Heard, Topic},
+    gossip::{Heard, Stamp, Topic},
 };
 
 /// How many rumors a subscriber may leave unread before it lags.
@@ -27,6 +27,14 @@ pub struct Rumor {
     pub topic: Topic,
     /// The content.
     pub payload: Bytes,
+}
+
+impl Rumor {
+    /// Returns the time of publication, and further facts. They are empty if version 0.1.1 or earlier has published or
+    /// passed on the rumor.
+    pub fn stamp(&self) -> Stamp {
+        self.topic.stamp().copied().unwrap_or_default()
+    }
 }
 
 impl From<Heard> for Rumor {

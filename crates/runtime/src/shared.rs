@@ -9,7 +9,7 @@ use crate::{
     lease::Lease,
     limits::Limits,
     mailbox::Subscribers,
-    plan::Plan,
+    plan::{Neighbors, Plan},
     rumor::RumorItem,
     security::tls::Tls,
     storage::dir_check::DirCheck,
@@ -45,6 +45,8 @@ pub(crate) struct Shared {
     pub(crate) fifo_rumors: Subscribers<RumorItem>,
     /// Whether there may be FIFO subscribers. Reading this is cheaper than asking their list.
     pub(crate) wants_fifo: AtomicBool,
+    /// The number of the last change of a value.
+    pub(crate) values_end: watch::Sender<u64>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -74,10 +76,12 @@ pub(crate) struct Shared {
 
 /// The protocols that a node takes part in.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each protocol is on or off")]
 pub(crate) struct Services {
     pub(crate) lock: bool,
     pub(crate) order: bool,
     pub(crate) gossip: bool,
+    pub(crate) values: bool,
 }
 
 impl Shared {
@@ -97,12 +101,14 @@ impl Shared {
                 lock: plan.group.as_ref().is_some_and(|group| group.options.lock),
                 order: plan.group.as_ref().is_some_and(|group| group.options.order),
                 gossip: plan.gossip.is_some(),
+                values: matches!(plan.gossip, Some((Neighbors::Joined(_), _))),
             },
             joins: plan.group.as_ref().and_then(|group| group.joins.clone()),
             events: Subscribers::new(),
             rumors: Subscribers::new(),
             fifo_rumors: Subscribers::new(),
             wants_fifo: AtomicBool::new(false),
+            values_end: watch::Sender::new(0),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

@@ -19,6 +19,7 @@ pub(crate) mod members;
 mod saver;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod values;
 pub(crate) mod writer;
 
 use crate::{
@@ -359,7 +360,7 @@ pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     sync(dir)
 }
 
-/// Moves the group of a node that is not running, with its messages and job records, to a new subdirectory of its
+/// Moves the group of a node that is not running, with its messages, values and job records, to a new subdirectory of its
 /// data directory, and returns that path. The next start then begins without a group.
 ///
 /// # Errors
@@ -394,7 +395,7 @@ fn create_record(dir: &Path, node: &Name) -> Result<()> {
     file::create(&unfinished).map_err(failed("create", &unfinished))?;
     let staged = Staged::new(unfinished.clone(), &path);
 
-    backend::create(&unfinished, &Envelope::new(node, None).encode())?;
+    backend::create(&unfinished, Some(&Envelope::new(node, None).encode()))?;
     staged.commit().map_err(failed("create", &path))
 }
 
@@ -425,8 +426,8 @@ fn is_set_aside(name: &str) -> bool {
 
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    [FILE, LOCK, OBSERVED, addresses::FILE, jobs::FILE, members::ADDRESSES, members::NAMES]
-        .contains(&name)
+    [FILE, LOCK, OBSERVED, addresses::FILE, jobs::FILE, values::FILE].contains(&name)
+        || [members::ADDRESSES, members::NAMES].contains(&name)
         || log::first_entry(name).is_some()
 }
 

@@ -103,7 +103,7 @@ impl Counters {
                 _ => &self.order_control,
             },
             Message::Gossip(message) if carries_rumors(message) => &self.rumors,
-            Message::Gossip(_) | Message::Roles(_) => &self.gossip_control,
+            Message::Gossip(_) | Message::Roles(_) | Message::Values(_) => &self.gossip_control,
             _ => unreachable!("the core has the same version, so all its messages are listed"),
         }
     }

@@ -19,6 +19,7 @@ mod roles;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod v1;
+pub(crate) mod values;
 
 pub(crate) use cache::DecodeCache;
 pub(crate) use decode::{Decoded, decode, to_record};

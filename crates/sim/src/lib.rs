@@ -16,6 +16,7 @@
 //! * [`trace`] prints each step of a run as one line.
 //! * [`gossip`] spreads rumors among thousands of nodes, and compares our strategy with published
 //!   ones.
+//! * [`values`] checks that retained values converge.
 //! * [`fleet`] runs thousands of whole nodes, and measures how their group replaces a member.
 //!
 //! Nothing here uses a real clock, a thread or a socket: the same seed always gives the same run.
@@ -42,6 +43,7 @@ pub mod sim;
 pub mod story;
 mod system;
 pub mod trace;
+pub mod values;
 mod words;
 pub mod work;
 

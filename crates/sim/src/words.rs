@@ -59,6 +59,7 @@ impl Wording<'_> {
             stack::Timer::Roles(timer) => ("roles", timer),
             stack::Timer::Order(timer) => ("order", timer),
             stack::Timer::Gossip(timer) => ("gossip", timer),
+            stack::Timer::Values(timer) => ("values", timer),
             other => ("stack", other),
         };
         format!("{protocol} {}", lower(&timer))

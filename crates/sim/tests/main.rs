@@ -22,3 +22,4 @@ mod replay;
 mod restart;
 mod rules;
 mod shrink;
+mod values;

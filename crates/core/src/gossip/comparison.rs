@@ -46,7 +46,7 @@ pub(super) fn on_greeting(
     }
 
     if hash == own_hash {
-        shared.store.confirm_all();
+        on_equal_hash(from, hash, shared);
     } else if answer {
         compare_rumors(from, shared, cx);
     }
@@ -66,7 +66,7 @@ pub(super) fn on_hash(
         return;
     }
 
-    shared.store.confirm_all();
+    on_equal_hash(from, hash, shared);
     let Some(neighbor) = shared.neighbors.get_mut(from) else { return };
 
     // The neighbour cannot have the rumors that are missing here, so stop asking it. Either
@@ -84,6 +84,13 @@ pub(super) fn on_hash(
     let interval = shared.config.anti_entropy / 2;
     if before.is_some_and(|before| cx.now().since(before) < interval) {
         confirm_rumors_of(from, &shared.store, cx);
+    }
+}
+
+fn on_equal_hash(from: NodeId, hash: u64, shared: &mut Shared) {
+    shared.store.confirm_all();
+    if let Some(neighbor) = shared.neighbors.get_mut(from) {
+        neighbor.note_equal_hash(hash);
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Neighbor {
     records_sent: BTreeSet<Origin>,
     /// Whether it has sent the hash of a member table, which shows that it is in a joined network.
     has_joined: bool,
+    /// The last hash of all rumors that both have had since the link came up.
+    common_hash: Option<u64>,
     /// When it last had the same rumors as this node.
     agreed: Option<Time>,
     /// The open comparisons by parts, and whether the neighbour has received the content of this
@@ -200,6 +202,7 @@ impl Neighbor {
     pub(super) fn reset(&mut self) {
         self.link = self.link.min(Link::Silent);
         self.is_eager = true;
+        self.common_hash = None;
 
         self.has.clear();
         self.records_sent.clear();
@@ -254,6 +257,15 @@ impl Neighbor {
     }
 
     // ---- Comparisons ----
+
+    /// Whether it has shown which rumors it has, by a digest or an equal hash.
+    pub(super) fn has_compared(&self) -> bool {
+        self.common_hash.is_some() || self.is_synced()
+    }
+
+    pub(super) fn note_equal_hash(&mut self, hash: u64) {
+        self.common_hash = Some(hash);
+    }
 
     /// Notes that it has the same rumors as this node. Returns when that was last the case.
     pub(super) fn note_agreement(&mut self, now: Time) -> Option<Time> {

@@ -117,6 +117,13 @@ impl Gossip {
         settled.filter(|(_, last)| *last > 0)
     }
 
+    /// Whether all neighbours that respond have shown their rumors, and none of these is missing here.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        let neighbors = self.shared.neighbors.active().map(|(_, neighbor)| neighbor);
+        let has_compared = neighbors.filter(|it| it.is_responsive()).all(Neighbor::has_compared);
+        has_compared && self.repair.missing().total() == 0
+    }
+
     /// The retained rumors of the application, oldest first.
     pub fn retained(&self) -> impl Iterator<Item = &Rumor> {
         let mut retained: Vec<&Retained> = self.shared.store.user_rumors().collect();

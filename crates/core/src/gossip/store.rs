@@ -1,7 +1,9 @@
 //! What a node knows of every stream, and the rumors that it retains for others.
 
+mod expiry;
 mod incomplete;
 mod invariants;
+mod reserve;
 mod stream;
 
 use super::{
@@ -19,6 +21,7 @@ use alloc::{
 };
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
+use reserve::Reserve;
 pub(super) use stream::{Answer, Overdue, RUMOR_COST, Retained};
 use stream::{Stream, cost};
 
@@ -52,6 +55,7 @@ pub(super) struct Store {
     retired: VecDeque<Origin>,
     /// Retained rumors that may be dropped, oldest first.
     droppable: VecDeque<(Origin, u64)>,
+    reserve: Reserve,
     /// No rumor expires before this time.
     expires_at: Time,
     /// Own rumors that no neighbour has confirmed. They are never dropped.
@@ -83,6 +87,7 @@ impl Store {
             ended: BTreeSet::new(),
             retired: VecDeque::new(),
             droppable: VecDeque::new(),
+            reserve: Reserve::new(config),
             expires_at: Time::ZERO,
             unconfirmed: BTreeSet::new(),
             unconfirmed_bytes: 0,
@@ -147,6 +152,7 @@ impl Store {
             for retained in stream.user_rumors() {
                 self.retained -= 1;
                 self.retained_bytes -= cost(&retained.rumor);
+                self.reserve.note_dropped(&retained.rumor);
                 if is_held {
                     self.held_bytes -= cost(&retained.rumor);
                 }
@@ -154,6 +160,7 @@ impl Store {
         }
 
         self.droppable.retain(|(origin, _)| !forgotten.contains(origin));
+        self.reserve.forget(|origin| forgotten.contains(origin));
         self.incomplete.forget(&forgotten);
     }
 
@@ -241,6 +248,7 @@ impl Store {
             Content::User { .. } | Content::Piece { .. } => {
                 self.retained += 1;
                 self.retained_bytes += bytes;
+                self.reserve.note_stored(&retained.rumor);
 
                 if origin == self.own {
                     self.unconfirmed.insert(sequence);
@@ -297,33 +305,6 @@ impl Store {
             rumors.push(retained.rumor.clone());
         }
         rumors
-    }
-
-    /// Drops rumors that are too old or exceed the size limit, oldest first.
-    pub(super) fn expire(&mut self, now: Time) {
-        if self.is_within_limit() && now < self.expires_at {
-            return;
-        }
-
-        self.expires_at = Time::ZERO;
-        while let Some((origin, sequence)) = self.droppable.front().copied() {
-            let fits = self.is_within_limit();
-            let stream = self.streams.get_mut(&origin).expect("its stream is known");
-            let retained = stream.retained.get(&sequence).expect("droppable rumors are retained");
-            if fits && now.since(retained.arrived) < self.age_max {
-                self.expires_at = retained.arrived + self.age_max;
-                break;
-            }
-
-            self.retained_bytes -= cost(&retained.rumor);
-            self.retained -= 1;
-            stream.retained.remove(&sequence);
-            self.droppable.pop_front();
-        }
-    }
-
-    fn is_within_limit(&self) -> bool {
-        Self::memory(self.retained, self.retained_bytes) <= self.bytes_max
     }
 
     /// The memory of this number of rumors, which cost `bytes` together.
@@ -477,11 +458,11 @@ impl Store {
     }
 
     /// The answer to a request for these ranges.
-    pub(super) fn answer(&self, ranges: &[Range]) -> Answer<'_> {
+    pub(super) fn answer(&self, ranges: &[Range], now: Time) -> Answer {
         let mut answer = Answer::default();
         for range in ranges.iter().take(RANGES_MAX) {
             if let Some(stream) = self.streams.get(&range.origin) {
-                stream.answer(*range, &mut answer);
+                stream.answer(*range, self.age_max, now, &mut answer);
             }
         }
         answer

@@ -1,7 +1,15 @@
 //! Topics of rumors.
 
+#[cfg(feature = "serde")]
+mod recorded;
+
+use super::Stamp;
 use alloc::{string::String, sync::Arc};
-use core::fmt;
+use core::{
+    cmp::Ordering,
+    fmt,
+    hash::{Hash, Hasher},
+};
 
 /// The longest topic, in bytes.
 pub const TOPIC_BYTES_MAX: usize = 255;
@@ -11,10 +19,14 @@ const DEFAULT_TOPIC: &str = "default";
 
 /// The topic of a rumor: 1 to [`TOPIC_BYTES_MAX`] bytes without control characters. It travels with
 /// the rumor. All nodes forward all topics and keep no list of them, so there can be any number.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(try_from = "String", into = "String"))]
-pub struct Topic(Option<Arc<str>>);
+///
+/// A topic also carries the [`Stamp`] of its rumor, because the released types of rumors cannot get a field. Topics
+/// compare by their text alone.
+#[derive(Clone, Default)]
+pub struct Topic {
+    text: Option<Arc<str>>,
+    stamp: Option<Arc<Stamp>>,
+}
 
 impl Topic {
     /// The topic with this text, if the text is valid.
@@ -24,17 +36,58 @@ impl Topic {
             return None;
         }
 
-        Some(if text == DEFAULT_TOPIC { Self(None) } else { Self(Some(text.into())) })
+        Some(Self { text: (text != DEFAULT_TOPIC).then(|| text.into()), stamp: None })
     }
 
     /// Whether this is the topic of rumors without one.
     pub fn is_default(&self) -> bool {
-        self.0.is_none()
+        self.text.is_none()
     }
 
     /// The name of the topic. The topic of rumors without one is called `default`.
     pub fn as_str(&self) -> &str {
-        self.0.as_deref().unwrap_or(DEFAULT_TOPIC)
+        self.text.as_deref().unwrap_or(DEFAULT_TOPIC)
+    }
+
+    /// The stamp of the rumor that this topic comes from.
+    pub fn stamp(&self) -> Option<&Stamp> {
+        self.stamp.as_deref()
+    }
+
+    /// The same topic, for a rumor with this stamp.
+    #[must_use]
+    pub fn with_stamp(&self, stamp: Stamp) -> Self {
+        Self { text: self.text.clone(), stamp: Some(Arc::new(stamp)) }
+    }
+
+    pub(crate) fn without_stamp(&self) -> Self {
+        Self { text: self.text.clone(), stamp: None }
+    }
+}
+
+impl PartialEq for Topic {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for Topic {}
+
+impl PartialOrd for Topic {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Topic {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.text.cmp(&other.text)
+    }
+}
+
+impl Hash for Topic {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
     }
 }
 

@@ -43,7 +43,8 @@ pub struct Config {
     /// How long rumors are retained for repair.
     pub retention_age: Duration,
     /// Maximum size of all retained rumors, in bytes. Own rumors that no neighbour has confirmed
-    /// are never dropped; instead, the publisher has to wait.
+    /// are never dropped; instead, the publisher has to wait. Stamped rumors of quiet topics may
+    /// take a sixteenth more.
     pub retention_bytes: usize,
     /// The time between two rounds of [`Strategy::Rumor`].
     pub round: Duration,
@@ -158,6 +159,13 @@ impl Rumor {
     /// Whether this is the record of its origin. A valid rumor is one exactly if its number is 0.
     pub(super) fn is_record(&self) -> bool {
         self.sequence == 0
+    }
+
+    pub(super) fn topic(&self) -> Option<&Topic> {
+        match &self.content {
+            Content::Record { .. } => None,
+            Content::User { topic, .. } | Content::Piece { topic, .. } => Some(topic),
+        }
     }
 
     pub(super) fn payload_bytes(&self) -> usize {

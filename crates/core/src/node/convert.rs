@@ -65,7 +65,9 @@ impl TryFrom<stack::Message> for Message {
             stack::Message::Gossip(message) => Self::Gossip(message),
             stack::Message::Jobs(message) => Self::Jobs(message),
             stack::Message::Holders(message) => Self::Holders(message),
-            stack::Message::Holds(_) | stack::Message::Roles(_) => return Err(message),
+            stack::Message::Holds(_) | stack::Message::Roles(_) | stack::Message::Values(_) => {
+                return Err(message);
+            }
         })
     }
 }
@@ -96,7 +98,9 @@ impl TryFrom<stack::Timer> for Timer {
             stack::Timer::Order(timer) => Self::Order(timer),
             stack::Timer::Gossip(timer) => Self::Gossip(timer),
             stack::Timer::Jobs(timer) => Self::Jobs(timer),
-            stack::Timer::Holds(_) | stack::Timer::Roles(_) => return Err(timer),
+            stack::Timer::Holds(_) | stack::Timer::Roles(_) | stack::Timer::Values(_) => {
+                return Err(timer);
+            }
         })
     }
 }
@@ -136,7 +140,9 @@ impl TryFrom<stack::Event> for Event {
             stack::Event::LeaveDone => Self::LeaveDone,
             stack::Event::Jobs(event) => Self::Jobs(event),
             stack::Event::Holders(member, clients) => Self::Holders(member, clients),
-            stack::Event::Holds(_) | stack::Event::Roles(_) => return Err(event),
+            stack::Event::Holds(_) | stack::Event::Roles(_) | stack::Event::Values(_) => {
+                return Err(event);
+            }
         })
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     id::{InstanceId, Name, NodeId},
     jobs, multicast, roles, rules,
     time::Time,
-    tokenring,
+    tokenring, values,
     view::View,
 };
 use alloc::vec::Vec;
@@ -84,6 +84,8 @@ pub enum Message {
     Holds(holds::Message),
     /// A message about roles.
     Roles(roles::Message),
+    /// A message about values.
+    Values(values::Message),
 }
 
 /// The timers of a stack.
@@ -109,6 +111,8 @@ pub enum Timer {
     Holds(holds::Timer),
     /// The timer of roles.
     Roles(roles::Timer),
+    /// A timer of values.
+    Values(values::Timer),
 }
 
 /// A command of the application.
@@ -140,6 +144,8 @@ pub enum Command {
     Holds(holds::Command),
     /// A command about roles.
     Roles(roles::Command),
+    /// A command about values.
+    Values(values::Command),
 }
 
 /// An event for the application.
@@ -192,6 +198,8 @@ pub enum Event {
     Holds(holds::Event),
     /// An event of roles.
     Roles(roles::Event),
+    /// An event of values.
+    Values(values::Event),
 }
 
 /// The state of a node, for status reports.
@@ -234,6 +242,7 @@ impl_from!(gossip as Gossip: Message, Timer, Event);
 impl_from!(jobs as Jobs: Message, Timer, Event);
 impl_from!(holds as Holds: Message, Timer, Event);
 impl_from!(roles as Roles: Message, Timer, Event);
+impl_from!(values as Values: Message, Timer, Event);
 
 impl From<detector::Event> for Event {
     fn from(event: detector::Event) -> Self {

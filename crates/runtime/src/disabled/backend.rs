@@ -12,7 +12,7 @@ const DISABLED: &str = "the builder offers no data directory";
 #[derive(Debug)]
 pub(super) enum Database {}
 
-pub(super) fn create(_: &Path, _: &[u8]) -> Result<()> {
+pub(super) fn create(_: &Path, _: Option<&[u8]>) -> Result<()> {
     unreachable!("{DISABLED}")
 }
 
@@ -29,6 +29,14 @@ pub(super) fn read_holds(database: &Database, _: &Path) -> Result<Vec<Row>> {
 }
 
 pub(super) fn write(database: &Database, _: &Path, _: Option<&[u8]>, _: &RowChanges) -> Result<()> {
+    match *database {}
+}
+
+pub(super) fn read_values(database: &Database, _: &Path) -> Result<Vec<Row>> {
+    match *database {}
+}
+
+pub(super) fn write_values(database: &Database, _: &Path, _: &RowChanges) -> Result<()> {
     match *database {}
 }
 

@@ -147,8 +147,8 @@ impl Application {
         match event {
             multicast::Event::Delivered(delivery) => {
                 let bytes = delivery.payload.len() + DELIVERY_OVERHEAD;
-                let origin = labels.on_delivered(&delivery);
-                self.reader.push(Item { delivered: Delivered::Message(delivery), bytes, origin });
+                let facts = labels.on_delivered(&delivery);
+                self.reader.push(Item { delivered: Delivered::Message(delivery), bytes, facts });
             }
             multicast::Event::Sent { ticket, position } => self.replies.on_sent(ticket, position),
             multicast::Event::Refused { ticket, reason } => self.refuse_send(ticket, reason),

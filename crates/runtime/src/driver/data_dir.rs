@@ -21,6 +21,7 @@ use crate::{
         dir_check::DirCheck,
         log::{self, Batch, Log},
         members::{Members, Roster},
+        values::ValueFile,
         writer::Writer,
     },
 };
@@ -45,8 +46,9 @@ use tokio::{sync::oneshot, time::timeout};
 /// The data directory of a node, if it has one.
 #[derive(Default)]
 pub(super) struct DataDir {
-    // Declared before the storage, so that its last save ends while the directory is locked.
+    // Declared before the storage, so that their last saves end while the directory is locked.
     members: Option<Members>,
+    values: Option<ValueFile>,
     storage: Option<Arc<Storage>>,
     holds: Option<HoldSaver>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
@@ -110,6 +112,7 @@ impl DataDir {
 
         Ok(Self {
             members: Some(Members::open(dir).map_err(StartError::System)?),
+            values: Some(ValueFile::open(dir)?),
             storage: Some(storage),
             holds: Some(holds.map_err(StartError::System)?),
             saved: record.map(|record| Saved { record, log }),
@@ -140,6 +143,10 @@ impl DataDir {
     /// Returns the holds that the previous instance has saved, or `None` if the node has no data directory.
     pub(super) fn take_holds(&mut self) -> Option<SavedHolds> {
         self.saved_holds.take()
+    }
+
+    pub(super) fn values(&mut self) -> Option<&mut ValueFile> {
+        self.values.as_mut()
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {

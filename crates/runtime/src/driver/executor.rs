@@ -11,12 +11,14 @@ use crate::{
     error::Failure,
     event::{Event, Installed},
     shared::Shared,
-    storage::{StorageError, jobs::JobFile},
+    storage::{StorageError, jobs::JobFile, values::ValueFile},
+    values::RetainError,
 };
 use roundelay_core::{
     Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, jobs, multicast,
     roles,
     stack::{self, Command, Message, Stack, Timer},
+    values,
     view::Record,
 };
 use std::sync::{Arc, atomic::Ordering};
@@ -112,6 +114,12 @@ impl Executor {
         let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
         if !records.is_empty() {
             self.command(Command::Jobs(jobs::Command::Restore(records)));
+        }
+
+        if self.shared.services.values {
+            let saved = self.data_dir.values().map(ValueFile::take_saved).unwrap_or_default();
+            self.command(Command::Values(values::Command::Load(saved)));
+            self.announce_values();
         }
 
         self.note_group();
@@ -351,6 +359,7 @@ impl Executor {
             stack::Event::Order(event) => self.application.on_order(event, &mut self.labels),
             stack::Event::Gossip(event) => self.on_gossip(event),
             stack::Event::Roles(event) => self.on_roles(event),
+            stack::Event::Values(event) => self.on_values(event),
             stack::Event::LeaveDone => self.stop(),
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
@@ -452,6 +461,36 @@ impl Executor {
             }
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_values(&mut self, event: values::Event) {
+        let file = self.data_dir.values();
+        match event {
+            values::Event::Changed(value) => {
+                if let Some(file) = file {
+                    file.save(value);
+                }
+                self.announce_values();
+            }
+            values::Event::Forgotten(topic) => {
+                if let Some(file) = file {
+                    file.forget(topic);
+                }
+            }
+            values::Event::Refused { ticket, reason } => {
+                let error = RetainError::from_refusal(reason);
+                self.application.replies().on_value_refused(ticket, error);
+            }
+            // The stack consumes this event itself.
+            values::Event::Publish { .. } => {}
+            _ => unreachable!("the core has the same version, so all its events are listed"),
+        }
+    }
+
+    fn announce_values(&self) {
+        let end = self.stack().values().map_or(0, |values| values.table().end());
+        self.shared.values_end.send_if_modified(|known| std::mem::replace(known, end) != end);
     }
 
     fn on_gossip(&mut self, event: gossip::Event) {

@@ -1,9 +1,9 @@
 //! Keeps the [labels](crate::label) of ordered messages, and finds those that have to go wherever
 //! the core sends or writes a message.
 
-use crate::label::{Label, MessageKey};
+use crate::label::{Facts, Label, MessageKey};
 use roundelay_core::{
-    Effect, EffectOf, Name, NodeId,
+    Effect, EffectOf, NodeId,
     multicast::{self, Body, Delivery, Line, Multicast, Ticket},
     stack::{Event, Message, Stack},
 };
@@ -17,35 +17,31 @@ const LABELS_MAX: usize = 1 << 19;
 
 pub(super) struct Labels {
     me: NodeId,
-    origins: BTreeMap<MessageKey, Name>,
+    facts: BTreeMap<MessageKey, Facts>,
     /// No label has a later time. This saves the search for most messages without a label.
     latest: u64,
-    /// The origins of own sends without a position. The core may number a send several times (T8, T10).
-    sends: BTreeMap<Ticket, Name>,
+    /// The facts of own sends without a position. The core may number a send several times (T8, T10).
+    sends: BTreeMap<Ticket, Facts>,
     has_delivered: bool,
 }
 
 impl Labels {
     pub(super) fn new(me: NodeId) -> Self {
-        Self {
-            me,
-            origins: BTreeMap::new(),
-            latest: 0,
-            sends: BTreeMap::new(),
-            has_delivered: false,
-        }
+        Self { me, facts: BTreeMap::new(), latest: 0, sends: BTreeMap::new(), has_delivered: false }
     }
 
     /// Adds labels from a peer or from the durable log.
     pub(super) fn extend(&mut self, labels: Vec<Label>) {
-        for Label { message, origin } in labels {
-            self.insert(message, origin);
+        for Label { message, facts } in labels {
+            self.insert(message, facts);
         }
     }
 
-    /// Notes the origin of an own send, before the core gets it.
-    pub(super) fn add_send(&mut self, ticket: Ticket, origin: Name) {
-        self.sends.insert(ticket, origin);
+    /// Notes the facts of an own send, before the core gets it.
+    pub(super) fn add_send(&mut self, ticket: Ticket, facts: Facts) {
+        if facts != Facts::default() {
+            self.sends.insert(ticket, facts);
+        }
     }
 
     /// Labels the own messages in these effects. Call this before any of them is performed.
@@ -82,24 +78,24 @@ impl Labels {
         }
     }
 
-    /// Returns the origin of a message that is being delivered.
-    pub(super) fn on_delivered(&mut self, delivery: &Delivery) -> Option<Name> {
+    /// Returns the facts of a message that is being delivered.
+    pub(super) fn on_delivered(&mut self, delivery: &Delivery) -> Facts {
         self.has_delivered = true;
-        self.origin_of(delivery).cloned()
+        self.facts_of(delivery).cloned().unwrap_or_default()
     }
 
     /// Drops the labels of an earlier group when a new one begins, because its keys repeat.
     pub(super) fn on_view(&mut self, number: u64) {
         if number == 1 && self.has_delivered {
-            self.origins.clear();
+            self.facts.clear();
         }
     }
 
-    pub(super) fn origin_of(&self, delivery: &Delivery) -> Option<&Name> {
+    pub(super) fn facts_of(&self, delivery: &Delivery) -> Option<&Facts> {
         if delivery.time > self.latest {
             return None;
         }
-        self.origins.get(&MessageKey::of(delivery))
+        self.facts.get(&MessageKey::of(delivery))
     }
 
     /// Returns the labels to send with a message. Only the first fragment has them.
@@ -127,50 +123,50 @@ impl Labels {
 
     /// Drops the oldest labels, if no reader and no peer can ask for their messages any more.
     pub(super) fn trim(&mut self, order: Option<&Multicast>) {
-        if self.origins.len() > LABELS_MIN {
+        if self.facts.len() > LABELS_MIN {
             let oldest = order.and_then(|order| order.history(1).next());
             self.trim_before(oldest.map_or(0, |delivery| delivery.time));
         }
     }
 
     fn trim_before(&mut self, time: u64) {
-        while let Some((oldest, _)) = self.origins.first_key_value() {
+        while let Some((oldest, _)) = self.facts.first_key_value() {
             let limit = if oldest.time < time { LABELS_MIN } else { LABELS_MAX };
-            if self.origins.len() <= limit {
+            if self.facts.len() <= limit {
                 return;
             }
-            self.origins.pop_first();
+            self.facts.pop_first();
         }
     }
 
-    fn insert(&mut self, message: MessageKey, origin: Name) {
+    fn insert(&mut self, message: MessageKey, facts: Facts) {
         self.latest = self.latest.max(message.time);
-        self.origins.insert(message, origin);
+        self.facts.insert(message, facts);
     }
 
-    /// Labels the own message with this sequence, if there is one that has an origin and no position.
+    /// Labels the own message with this sequence, if there is one that has facts and no position.
     fn label_pending(&mut self, sequence: u64, stack: &Stack) {
         let Some(send) = stack.order().and_then(|order| order.pending_send(sequence)) else {
             return;
         };
-        let Some(origin) = self.sends.get(&send.ticket).cloned() else { return };
+        let Some(facts) = self.sends.get(&send.ticket).cloned() else { return };
 
         let multicast::PendingSend { time, incarnation, .. } = send;
-        self.insert(MessageKey { time, sequence, sender: self.me, incarnation }, origin);
+        self.insert(MessageKey { time, sequence, sender: self.me, incarnation }, facts);
     }
 
     /// Forgets a send. A sole member delivers its message at once, which gets its label only here.
     fn end_send(&mut self, ticket: Ticket, delivery: Option<&Delivery>) {
-        if let Some(origin) = self.sends.remove(&ticket)
+        if let Some(facts) = self.sends.remove(&ticket)
             && let Some(delivery) = delivery
         {
-            self.insert(MessageKey::of(delivery), origin);
+            self.insert(MessageKey::of(delivery), facts);
         }
     }
 
     fn label_of(&self, delivery: &Delivery) -> Option<Label> {
-        let origin = self.origin_of(delivery)?.clone();
-        Some(Label { message: MessageKey::of(delivery), origin })
+        let facts = self.facts_of(delivery)?.clone();
+        Some(Label { message: MessageKey::of(delivery), facts })
     }
 
     /// Returns the labels of all senders with this time and sequence. The core names a sender only
@@ -181,9 +177,9 @@ impl Labels {
         }
 
         let first = MessageKey { time, sequence, sender: NodeId::from_raw(0), incarnation: 0 };
-        let later = self.origins.range(first..);
+        let later = self.facts.range(first..);
         let matching = later.take_while(|(key, _)| key.time == time && key.sequence == sequence);
-        matching.map(|(key, origin)| Label { message: *key, origin: origin.clone() }).collect()
+        matching.map(|(key, facts)| Label { message: *key, facts: facts.clone() }).collect()
     }
 }
 
@@ -205,8 +201,12 @@ mod tests {
         }
     }
 
+    fn facts() -> Facts {
+        Facts { origin: Some(name("edge")), id: None }
+    }
+
     fn label(time: u64) -> Label {
-        Label { message: MessageKey::of(&delivery(time)), origin: name("edge") }
+        Label { message: MessageKey::of(&delivery(time)), facts: facts() }
     }
 
     fn labels(times: impl IntoIterator<Item = u64>) -> Labels {
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn label_applies_to_exactly_its_message() {
         let labels = labels([5, 9]);
-        assert_eq!(labels.origin_of(&delivery(5)), Some(&name("edge")));
+        assert_eq!(labels.facts_of(&delivery(5)), Some(&facts()));
 
         for other in [
             Delivery { time: 6, ..delivery(5) },
@@ -226,7 +226,7 @@ mod tests {
             Delivery { incarnation: 2, ..delivery(5) },
             Delivery { sender: name("p3").id(), ..delivery(5) },
         ] {
-            assert_eq!(labels.origin_of(&other), None, "{other:?}");
+            assert_eq!(labels.facts_of(&other), None, "{other:?}");
         }
     }
 
@@ -258,18 +258,18 @@ mod tests {
     fn new_group_drops_the_labels_of_the_old_one() {
         let mut labels = labels([1]);
         labels.on_view(1);
-        assert!(labels.on_delivered(&delivery(1)).is_some(), "it has overtaken the first view");
+        assert_eq!(labels.on_delivered(&delivery(1)), facts(), "it has overtaken the first view");
 
         labels.on_view(2);
-        assert!(labels.origin_of(&delivery(1)).is_some());
+        assert!(labels.facts_of(&delivery(1)).is_some());
         labels.on_view(1);
-        assert!(labels.origin_of(&delivery(1)).is_none());
+        assert!(labels.facts_of(&delivery(1)).is_none());
     }
 
     #[test]
     fn labels_outlive_the_history_by_a_window() {
         let mut labels = labels(1..=LABELS_MIN as u64 + 10);
-        let oldest = |labels: &Labels| labels.origins.first_key_value().unwrap().0.time;
+        let oldest = |labels: &Labels| labels.facts.first_key_value().unwrap().0.time;
 
         labels.trim_before(4);
         assert_eq!(oldest(&labels), 4);

@@ -6,7 +6,7 @@ use super::{departure::Departure, executor::Executor};
 use crate::{
     error::ForgetError,
     event::LinkStatus,
-    request::{Incoming, Publish, Reply, Request, Submit},
+    request::{Incoming, Publication, Publish, Reply, Request, Submit},
     rumor::Reach,
     shared::Shared,
 };
@@ -17,8 +17,9 @@ use roundelay_core::{
     stack::Command,
     stray::Contact,
     tokenring::{self, Wait},
+    values,
 };
-use std::{sync::Arc, task::Poll};
+use std::{sync::Arc, task::Poll, time::UNIX_EPOCH};
 use tokio::sync::{oneshot, watch};
 
 pub(super) struct RequestHandler {
@@ -93,11 +94,24 @@ impl RequestHandler {
     }
 
     pub(super) fn on_publish(&self, publish: Publish, executor: &mut Executor) {
-        let Publish { topic, payload, reply } = publish;
         let ticket = self.shared.ticket();
+        let mut stamp = gossip::Stamp::default();
+        stamp.time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        stamp.id = publish.id;
+        let topic = publish.topic.with_stamp(stamp);
 
-        executor.application().replies().await_publication(ticket, reply);
-        executor.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
+        let replies = executor.application().replies();
+        let command = match publish.content {
+            Publication::Plain { payload, reply } => {
+                replies.await_publication(ticket, reply);
+                Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
+            }
+            Publication::Value { payload, reply } => {
+                replies.await_value(ticket, reply);
+                Command::Values(values::Command::Set { ticket, topic, payload })
+            }
+        };
+        executor.command(command);
     }
 
     /// Takes the next step of leaving, if the application has asked for that.
@@ -176,6 +190,10 @@ impl RequestHandler {
             Request::Follow { sequence, reach } => follow(sequence, reach, executor),
             Request::Unfollow { sequence } => unfollow(sequence, executor),
             Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed(executor))),
+            Request::SaveValues(reply) => match executor.data_dir().values() {
+                Some(file) => file.confirm(reply),
+                None => drop(reply.send(Ok(()))),
+            },
             Request::Forget { member, reply } => drop(reply.send(self.forget(&member, executor))),
             Request::AddNeighbor { name, address } => add_neighbor(name, address, executor),
 
@@ -191,16 +209,14 @@ impl RequestHandler {
         }
     }
 
-    fn on_send(&self, Submit { payload, origin, reply }: Submit, executor: &mut Executor) {
+    fn on_send(&self, Submit { payload, facts, reply }: Submit, executor: &mut Executor) {
         let ticket = self.shared.ticket();
         if let Some(reply) = reply {
             executor.application().replies().await_position(ticket, reply);
         }
 
         if executor.is_member() {
-            if let Some(origin) = origin {
-                executor.labels().add_send(ticket, origin);
-            }
+            executor.labels().add_send(ticket, facts);
             executor.command(Command::Order(multicast::Command::Send { ticket, payload }));
         } else {
             // Only a node that is leaving or observes takes messages without being a member.

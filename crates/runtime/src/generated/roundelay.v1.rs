@@ -116,7 +116,7 @@ pub struct Frame {
 pub struct Message {
     #[prost(
         oneof = "message::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14, 15, 16, 17"
     )]
     pub kind: ::core::option::Option<message::Kind>,
 }
@@ -150,6 +150,8 @@ pub mod message {
         Holds(super::Holds),
         #[prost(message, tag = "16")]
         Roles(super::Roles),
+        #[prost(message, tag = "17")]
+        Values(super::Values),
     }
 }
 /// The names of the senders of the deliveries in the next message.
@@ -287,6 +289,142 @@ pub struct Voter {
     /// Empty if the member has no failure domain.
     #[prost(string, tag = "3")]
     pub zone: ::prost::alloc::string::String,
+}
+/// A message about the newest retained message of each topic.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Values {
+    /// The number of a request, which its answer repeats.
+    #[prost(fixed64, tag = "1")]
+    pub request: u64,
+    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7")]
+    pub body: ::core::option::Option<values::Body>,
+}
+/// Nested message and enum types in `Values`.
+pub mod values {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Body {
+        /// The sender repeats this until the receiver confirms it.
+        #[prost(message, tag = "2")]
+        Summary(super::ValueSummary),
+        /// The sender has all values of this table, or newer ones.
+        #[prost(message, tag = "3")]
+        Confirm(super::ValueSummary),
+        #[prost(message, tag = "4")]
+        Ask(super::AskChanges),
+        /// Answers "ask".
+        #[prost(message, tag = "5")]
+        Changes(super::ValueChanges),
+        #[prost(message, tag = "6")]
+        Want(super::WantValues),
+        /// Answers "want".
+        #[prost(message, tag = "7")]
+        List(super::ValueList),
+    }
+}
+/// Describes the table of values of one instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValueSummary {
+    /// 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub instance: ::prost::bytes::Bytes,
+    /// The number of the last change of the table.
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
+    #[prost(fixed64, tag = "3")]
+    pub hash: u64,
+    /// Whether the instance has got the values from before its start.
+    #[prost(bool, tag = "4")]
+    pub is_informed: bool,
+    /// Whether the sender needs the summary of the receiver.
+    #[prost(bool, tag = "5")]
+    pub answer: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskChanges {
+    /// The instance whose table has the changes: 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub instance: ::prost::bytes::Bytes,
+    /// The last change that the sender has read.
+    #[prost(uint64, tag = "2")]
+    pub after: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueChanges {
+    /// The number of the last change that this list covers.
+    #[prost(uint64, tag = "1")]
+    pub last: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub changes: ::prost::alloc::vec::Vec<ValueChange>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValueChange {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub version: ::core::option::Option<Version>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WantValues {
+    #[prost(string, repeated, tag = "1")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueList {
+    /// How many of the wanted topics this list covers.
+    #[prost(uint64, tag = "1")]
+    pub covered: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<TopicValue>,
+}
+/// The value of a topic. Each row of the file "values.redb" has one, after a checksum.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopicValue {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub version: ::core::option::Option<Version>,
+    /// The name of the node that has published it.
+    #[prost(string, tag = "3")]
+    pub origin: ::prost::alloc::string::String,
+    /// The time of publication, in milliseconds since 1970.
+    #[prost(uint64, tag = "4")]
+    pub time_ms: u64,
+    /// Not set if the value was removed.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub payload: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Orders the values of a topic: by counter, and then by writer.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Version {
+    #[prost(uint64, tag = "1")]
+    pub counter: u64,
+    #[prost(fixed64, tag = "2")]
+    pub writer: u64,
+}
+/// Facts about a rumor that are not part of its payload. Older versions drop them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Stamped {
+    /// The time of publication, in milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub time_ms: u64,
+    /// How long the sender and earlier nodes have stored the rumor, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub age_ms: u64,
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<MessageId>,
+    /// Set if the rumor changes the value of its topic.
+    #[prost(message, optional, tag = "4")]
+    pub version: ::core::option::Option<Version>,
+    #[prost(bool, tag = "5")]
+    pub is_removal: bool,
+}
+/// Identifies a message that its sender may repeat.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MessageId {
+    #[prost(fixed64, tag = "1")]
+    pub series: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
 }
 /// A message about the locks that all members store. Only members of the same view handle it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -750,9 +888,11 @@ pub struct Label {
     pub incarnation: u64,
     #[prost(uint64, tag = "4")]
     pub sequence: u64,
-    /// The name of the node on whose behalf the sender has sent the message.
+    /// The name of the node on whose behalf the sender has sent the message, or empty.
     #[prost(string, tag = "5")]
     pub origin: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "6")]
+    pub id: ::core::option::Option<MessageId>,
 }
 /// The labels of an entry of the durable log. They follow the entry, after their length as a varint.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1285,7 +1425,7 @@ pub mod gossip {
     }
 }
 /// Consecutive rumors of one origin.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Rumors {
     #[prost(message, optional, tag = "1")]
     pub origin: ::core::option::Option<Origin>,
@@ -1300,6 +1440,9 @@ pub struct Rumors {
     /// One per rumor. Empty if all have the default topic.
     #[prost(string, repeated, tag = "5")]
     pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// One per rumor. Empty if none has a stamp.
+    #[prost(message, repeated, tag = "6")]
+    pub stamps: ::prost::alloc::vec::Vec<Stamped>,
 }
 /// Asks whether a member is alive, or answers that it is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1431,6 +1574,8 @@ pub struct Rumor {
     /// Empty for the default topic.
     #[prost(string, tag = "6")]
     pub topic: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "8")]
+    pub stamp: ::core::option::Option<Stamped>,
     #[prost(oneof = "rumor::Content", tags = "4, 5, 7")]
     pub content: ::core::option::Option<rumor::Content>,
 }

@@ -1,4 +1,4 @@
-//! The libraries of the feature `disk`: redb keeps the record and the holds, and postcard encodes the entries of the log.
+//! The libraries of the feature `disk`: redb keeps the record, the holds and the values, and postcard encodes the entries of the log.
 
 pub(super) use redb::Database;
 
@@ -10,18 +10,22 @@ use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableErro
 use roundelay_core::multicast::LogEntry;
 use std::{io, path::Path};
 
+type Rows = TableDefinition<'static, &'static [u8], &'static [u8]>;
+
 const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node");
 const KEY: &str = "view";
 /// This table exists only while it has rows. Earlier versions ignore it.
-const HOLDS: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("holds");
+const HOLDS: Rows = TableDefinition::new("holds");
+/// This table has a file of its own.
+const VALUES: Rows = TableDefinition::new("values");
 /// The size of redb's cache, in bytes. A record needs less.
 const CACHE_BYTES: usize = 4 << 20;
 
-/// Creates a file with this record, and closes it.
-pub(super) fn create(path: &Path, record: &[u8]) -> Result<()> {
+/// Creates a file with this record, if one is given, and closes it.
+pub(super) fn create(path: &Path, record: Option<&[u8]>) -> Result<()> {
     let database =
         settings().create(path).map_err(|error| explain(error.into(), "create", path))?;
-    write(&database, path, Some(record), &RowChanges::default())?;
+    write(&database, path, record, &RowChanges::default())?;
     database.close().map_err(|error| explain(error.into(), "write", path))
 }
 
@@ -35,7 +39,7 @@ pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> 
 
 /// Returns the rows of the holds, in the order of their keys.
 pub(super) fn read_holds(database: &Database, path: &Path) -> Result<Vec<Row>> {
-    get_rows(database).map_err(|error| explain(error, "read", path))
+    get_rows(database, HOLDS).map_err(|error| explain(error, "read", path))
 }
 
 /// Replaces the record, if one is given, and changes the holds. Both reach the disk together.
@@ -45,7 +49,15 @@ pub(super) fn write(
     record: Option<&[u8]>,
     holds: &RowChanges,
 ) -> Result<()> {
-    commit(database, record, holds).map_err(|error| explain(error, "write", path))
+    commit(database, record, HOLDS, holds).map_err(|error| explain(error, "write", path))
+}
+
+pub(super) fn read_values(database: &Database, path: &Path) -> Result<Vec<Row>> {
+    get_rows(database, VALUES).map_err(|error| explain(error, "read", path))
+}
+
+pub(super) fn write_values(database: &Database, path: &Path, values: &RowChanges) -> Result<()> {
+    commit(database, None, VALUES, values).map_err(|error| explain(error, "write", path))
 }
 
 /// Appends an entry to `bytes`.
@@ -64,8 +76,8 @@ fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error>
     Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
 }
 
-fn get_rows(database: &Database) -> std::result::Result<Vec<Row>, redb::Error> {
-    let table = match database.begin_read()?.open_table(HOLDS) {
+fn get_rows(database: &Database, table: Rows) -> std::result::Result<Vec<Row>, redb::Error> {
+    let table = match database.begin_read()?.open_table(table) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         opened => opened?,
     };
@@ -82,7 +94,8 @@ fn get_rows(database: &Database) -> std::result::Result<Vec<Row>, redb::Error> {
 fn commit(
     database: &Database,
     record: Option<&[u8]>,
-    holds: &RowChanges,
+    table: Rows,
+    rows: &RowChanges,
 ) -> std::result::Result<(), redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
@@ -91,15 +104,15 @@ fn commit(
         transaction.open_table(TABLE)?.insert(KEY, record)?;
     }
 
-    if holds.clears {
-        transaction.delete_table(HOLDS)?;
+    if rows.clears {
+        transaction.delete_table(table)?;
     }
-    if !holds.written.is_empty() || !holds.removed.is_empty() {
-        let mut table = transaction.open_table(HOLDS)?;
-        for (key, value) in &holds.written {
+    if !rows.written.is_empty() || !rows.removed.is_empty() {
+        let mut table = transaction.open_table(table)?;
+        for (key, value) in &rows.written {
             table.insert(key.as_slice(), value.as_slice())?;
         }
-        for key in &holds.removed {
+        for key in &rows.removed {
             table.remove(key.as_slice())?;
         }
     }

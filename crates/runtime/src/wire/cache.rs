@@ -3,7 +3,10 @@
 
 use super::fields::{Checked, WireError, to_lock_name};
 use bytes::{Bytes, BytesMut};
-use roundelay_core::{gossip::Topic, tokenring::LockName};
+use roundelay_core::{
+    gossip::{Stamp, Topic},
+    tokenring::LockName,
+};
 
 /// Buffers for small payloads, and the last names of a lock and a topic.
 #[derive(Debug, Default)]
@@ -29,14 +32,16 @@ impl DecodeCache {
         Ok(self.lock.insert(name).clone())
     }
 
-    /// Returns the topic of a rumor. An empty text is the default topic.
-    pub(super) fn topic(&mut self, text: &str) -> Checked<Topic> {
-        if text.is_empty() {
-            return Ok(Topic::default());
+    /// Returns the topic of a rumor, with its stamp. An empty text is the default topic.
+    pub(super) fn topic(&mut self, text: &str, stamp: Stamp) -> Checked<Topic> {
+        if text.is_empty() && !self.topic.is_default() {
+            self.topic = Topic::default();
+        } else if !text.is_empty() && self.topic.as_str() != text {
+            self.topic = Topic::new(text).ok_or(WireError::Field("topic"))?;
         }
 
-        if self.topic.as_str() != text {
-            self.topic = Topic::new(text).ok_or(WireError::Field("topic"))?;
+        if self.topic.stamp() != Some(&stamp) {
+            self.topic = self.topic.with_stamp(stamp);
         }
         Ok(self.topic.clone())
     }

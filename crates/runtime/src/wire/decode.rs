@@ -15,6 +15,7 @@ use super::{
     labels::to_labels,
     parts::{Part, to_part},
     roles, v1,
+    values::{to_stamp, to_values},
 };
 use crate::label::Label;
 use bytes::Bytes;
@@ -105,6 +106,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
         Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
         Kind::Holds(message) => holds::to_holds(message)?.map(Message::Holds),
         Kind::Roles(message) => roles::to_roles(message)?.map(Message::Roles),
+        Kind::Values(message) => to_values(message)?.map(Message::Values),
         Kind::Order(message) => to_order(message, cache)?.map(Message::Order),
         Kind::Gossip(message) => to_gossip(message, cache)?.map(Message::Gossip),
         // These are never split into parts.
@@ -404,13 +406,14 @@ fn to_rumor(rumor: v1::Rumor, cache: &mut DecodeCache) -> IfKnown<gossip::Rumor>
     let Some(content) = rumor.content else { return Ok(None) };
 
     let origin = to_origin(rumor.origin)?;
-    let content = to_content(content, &rumor.topic, origin, cache)?;
+    let topic = cache.topic(&rumor.topic, to_stamp(rumor.stamp)?)?;
+    let content = to_content(content, topic, origin, cache)?;
     Ok(Some(gossip::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content }))
 }
 
 fn to_content(
     content: v1::rumor::Content,
-    topic: &str,
+    topic: gossip::Topic,
     origin: gossip::Origin,
     cache: &mut DecodeCache,
 ) -> Checked<gossip::Content> {
@@ -423,29 +426,31 @@ fn to_content(
             check(name.id() == origin.node, "name of its origin")?;
             Core::Record { name }
         }
-        Content::User(payload) => {
-            Core::User { topic: cache.topic(topic)?, payload: cache.rumor(&payload) }
-        }
+        Content::User(payload) => Core::User { topic, payload: cache.rumor(&payload) },
         Content::Piece(v1::Piece { index, count, payload }) => {
             check(index < count, "fragment")?;
             // The core copies the chunks when it joins them.
-            Core::Piece { index, count, topic: cache.topic(topic)?, payload }
+            Core::Piece { index, count, topic, payload }
         }
     })
 }
 
 fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Message> {
-    let v1::Rumors { origin, first, hops, user, topics } = rumors;
-    let lengths_match =
-        hops.len() == user.len() && (topics.is_empty() || topics.len() == user.len());
+    let v1::Rumors { origin, first, hops, user, topics, stamps } = rumors;
+    let is_optional_list = |len| len == 0 || len == user.len();
+    let lengths_match = hops.len() == user.len()
+        && is_optional_list(topics.len())
+        && is_optional_list(stamps.len());
     check(lengths_match && !user.is_empty(), "list of rumors")?;
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
 
     // The topics are left out if all rumors have the default topic.
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
+    let mut stamps = stamps.into_iter();
     let mut published = Vec::with_capacity(user.len());
     for ((hops, topic), payload) in hops.into_iter().zip(topics).zip(&user) {
-        published.push((hops, cache.topic(topic)?, cache.rumor(payload)));
+        let topic = cache.topic(topic, to_stamp(stamps.next())?)?;
+        published.push((hops, topic, cache.rumor(payload)));
     }
 
     Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said: published })

@@ -67,7 +67,7 @@ const GOSSIP: Content = Items(&[
     (9, RANGES),
     (11, Items(&[(2, LEAF)])),
     (13, Items(&[(3, Numbers)])),
-    (18, Items(&[(3, Numbers), (4, LEAF), (5, LEAF)])),
+    (18, Items(&[(3, Numbers), (4, LEAF), (5, LEAF), (6, LEAF)])),
 ]);
 const CHANGE: Content = Items(&[
     (3, Items(&[(3, LEAF)])),
@@ -81,6 +81,8 @@ const JOBS: Content = Items(&[(4, LEAF)]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
 const ROLES: Content = Items(&[(1, Items(&[(5, LEAF)]))]);
+const VALUES: Content =
+    Items(&[(5, Items(&[(2, LEAF)])), (6, Items(&[(1, LEAF)])), (7, Items(&[(2, LEAF)]))]);
 
 /// The field of `Message` for view changes.
 const CHANGE_FIELD: u32 = 6;
@@ -97,6 +99,7 @@ pub(super) const MESSAGE: Lists = &[
     (14, CLIENTS),
     (15, HOLDS),
     (16, ROLES),
+    (17, VALUES),
 ];
 
 /// Rejects an encoded message with too many elements.

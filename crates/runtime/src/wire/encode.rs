@@ -9,6 +9,7 @@ use super::{
     holds, jobs,
     labels::from_labels,
     parts, roles, v1,
+    values::{from_stamp, from_values},
 };
 use crate::label::Label;
 use bytes::{Bytes, BytesMut};
@@ -99,6 +100,7 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
         Message::Holders(message) => jobs::from_holders(message),
         Message::Holds(message) => Kind::Holds(holds::from_holds(message)),
         Message::Roles(message) => Kind::Roles(roles::from_roles(message)),
+        Message::Values(message) => Kind::Values(from_values(message)),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
@@ -354,13 +356,11 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
     use v1::rumor::Content;
 
     let (content, topic) = match &rumor.content {
-        gossip::Content::Record { name } => (Content::Record(name.to_string()), String::new()),
-        gossip::Content::User { topic, payload } => {
-            (Content::User(payload.clone()), from_topic(topic))
-        }
+        gossip::Content::Record { name } => (Content::Record(name.to_string()), None),
+        gossip::Content::User { topic, payload } => (Content::User(payload.clone()), Some(topic)),
         gossip::Content::Piece { index, count, topic, payload } => {
             let piece = v1::Piece { index: *index, count: *count, payload: payload.clone() };
-            (Content::Piece(piece), from_topic(topic))
+            (Content::Piece(piece), Some(topic))
         }
     };
 
@@ -369,7 +369,8 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
         sequence: rumor.sequence,
         hops: rumor.hops,
         content: Some(content),
-        topic,
+        topic: topic.map(from_topic).unwrap_or_default(),
+        stamp: topic.and_then(from_stamp),
     }
 }
 
@@ -410,12 +411,20 @@ fn from_rumors(origin: gossip::Origin, first: u64, rumors: &[(u32, Topic, Bytes)
         rumors.iter().map(|(_, topic, _)| topic.as_str().to_owned()).collect()
     };
 
+    let stamps = rumors.iter().map(|(_, topic, _)| from_stamp(topic));
+    let stamps = if stamps.clone().all(|stamp| stamp.is_none()) {
+        Vec::new()
+    } else {
+        stamps.map(Option::unwrap_or_default).collect()
+    };
+
     v1::Rumors {
         origin: Some(from_origin(origin)),
         first,
         hops: rumors.iter().map(|(hops, ..)| *hops).collect(),
         user: rumors.iter().map(|(.., payload)| payload.clone()).collect(),
         topics,
+        stamps,
     }
 }
 

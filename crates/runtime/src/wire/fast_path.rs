@@ -7,8 +7,11 @@
 use super::{
     cache::DecodeCache,
     fields::{from_kind, to_kind, to_position},
+    v1,
+    values::{from_stamp, to_stamp},
 };
 use bytes::{Buf as _, Bytes, BytesMut};
+use prost::Message as _;
 use roundelay_core::{
     InstanceId, NodeId, gossip, multicast,
     stack::Message,
@@ -220,7 +223,9 @@ fn rumor(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Rumor> {
 
     // Without a payload, the rumor has another kind of content.
     let (5, payload) = fields.bytes()? else { return None };
-    let topic = cache.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
+    let text = std::str::from_utf8(fields.optional(6)?).ok()?;
+    let stamp = to_stamp(Some(v1::Stamped::decode(fields.last(8)?).ok()?)).ok()?;
+    let topic = cache.topic(text, stamp).ok()?;
     let content = gossip::Content::User { topic, payload: cache.rumor(payload) };
 
     let origin = origin(encoded_origin)?;
@@ -377,6 +382,7 @@ impl Header {
     /// Encodes a rumor. `level` is for joined networks, where the receiver passes the rumor on.
     fn rumor<'a>(&mut self, rumor: &'a gossip::Rumor, level: Option<u8>) -> Option<&'a [u8]> {
         let gossip::Content::User { topic, payload } = &rumor.content else { return None };
+        let stamp = from_stamp(topic).unwrap_or_default();
         let topic = if topic.is_default() { "" } else { topic.as_str() };
         let sequence = rumor.sequence;
         let hops = u64::from(rumor.hops);
@@ -386,7 +392,8 @@ impl Header {
         // The payload is present even if it is empty, because it determines the kind of content.
         let content = 1 + varint_len(payload.len() as u64) + payload.len();
         let numbers = number_len(sequence) + number_len(hops);
-        let rumor_len = bytes_len(origin) + numbers + content + bytes_len(topic.len());
+        let tail = bytes_len(topic.len()) + bytes_len(stamp.encoded_len());
+        let rumor_len = bytes_len(origin) + numbers + content + tail;
 
         let (kind, body) = match level {
             None => (GOSSIP_RUMOR, rumor_len),
@@ -412,9 +419,9 @@ impl Header {
         self.byte(key(5, BYTES));
         self.varint(payload.len() as u64);
 
-        let before = self.len;
+        self.tail = tail;
         self.text(6, topic);
-        self.tail = self.len - before;
+        self.message(8, &stamp);
         Some(payload)
     }
 
@@ -473,6 +480,15 @@ impl Header {
     fn text(&mut self, number: u32, text: &str) {
         self.key_len(number, text.len());
         self.slice(text.as_bytes());
+    }
+
+    /// Writes a small message of the generated code. An empty one is omitted.
+    fn message(&mut self, number: u32, message: &impl prost::Message) {
+        let len = message.encoded_len();
+        self.key_len(number, len);
+
+        message.encode_raw(&mut &mut self.bytes[self.len..]);
+        self.len += len;
     }
 
     fn packed(&mut self, number: u32, values: &[u64]) {

@@ -3,10 +3,11 @@
 use super::{
     fields::{Checked, to_name},
     v1,
+    values::{from_id, to_id},
 };
-use crate::label::{Label, MessageKey};
+use crate::label::{Facts, Label, MessageKey};
 use prost::Message as _;
-use roundelay_core::NodeId;
+use roundelay_core::{Name, NodeId};
 
 /// Appends labels to an entry of the durable log. An entry without labels stays as it is.
 pub(crate) fn append_labels(labels: &[Label], entry: &mut Vec<u8>) {
@@ -31,19 +32,23 @@ pub(super) fn from_labels(labels: &[Label]) -> Vec<v1::Label> {
     labels.iter().map(from_label).collect()
 }
 
-/// Skips labels without an origin, which a later version may send for other facts.
+/// Skips labels without a known fact, which a later version may send.
 pub(super) fn to_labels(labels: &[v1::Label]) -> Checked<Vec<Label>> {
-    labels.iter().filter(|label| !label.origin.is_empty()).map(to_label).collect()
+    let is_known = |label: &&v1::Label| !label.origin.is_empty() || label.id.is_some();
+    labels.iter().filter(is_known).map(to_label).collect()
 }
 
 fn from_label(label: &Label) -> v1::Label {
     let MessageKey { time, sequence, sender, incarnation } = label.message;
-    let origin = label.origin.to_string();
-    v1::Label { time, sender: sender.raw(), incarnation, sequence, origin }
+    let origin = label.facts.origin.as_ref().map(Name::to_string).unwrap_or_default();
+    let id = label.facts.id.map(from_id);
+    v1::Label { time, sender: sender.raw(), incarnation, sequence, origin, id }
 }
 
 fn to_label(label: &v1::Label) -> Checked<Label> {
-    let v1::Label { time, sender, incarnation, sequence, ref origin } = *label;
+    let v1::Label { time, sender, incarnation, sequence, ref origin, id } = *label;
     let message = MessageKey { time, sequence, sender: NodeId::from_raw(sender), incarnation };
-    Ok(Label { message, origin: to_name(origin)? })
+
+    let origin = if origin.is_empty() { None } else { Some(to_name(origin)?) };
+    Ok(Label { message, facts: Facts { origin, id: id.map(to_id) } })
 }

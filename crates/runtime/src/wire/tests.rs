@@ -8,6 +8,7 @@ mod labels;
 mod lists;
 pub(crate) mod random;
 mod roles;
+mod values;
 
 use super::{decode::parse, parts::split, *};
 use bytes::{Bytes, BytesMut};
@@ -248,6 +249,7 @@ fn impossible_rumors_are_errors() {
     use v1::rumor::Content;
 
     let rumor = |content, topic: &str| v1::Rumor {
+        stamp: None,
         origin: Some(origin()),
         sequence: 1,
         hops: 0,

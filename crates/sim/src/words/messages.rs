@@ -20,7 +20,7 @@ pub(crate) fn protocol(message: &stack::Message) -> &'static str {
         | stack::Message::Holds(_)
         | stack::Message::Holders(_) => "lock",
         stack::Message::Order(_) => "order",
-        stack::Message::Gossip(_) => "gossip",
+        stack::Message::Gossip(_) | stack::Message::Values(_) => "gossip",
         _ => "other",
     }
 }
@@ -45,6 +45,7 @@ impl Wording<'_> {
             stack::Message::Holders(_) => "holders".into(),
             stack::Message::Order(message) => self.order_message(message),
             stack::Message::Gossip(message) => self.gossip_message(message),
+            stack::Message::Values(_) => "values".into(),
             other => format!("{other:?}"),
         }
     }

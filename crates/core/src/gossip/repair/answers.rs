@@ -12,7 +12,7 @@ const BATCH_BYTES: usize = 16 * 1024;
 
 /// Answers a request. The neighbour asks again for what does not fit into one answer.
 pub(crate) fn answer_request(from: NodeId, ranges: &[Range], shared: &mut Shared, cx: &mut Cx<'_>) {
-    let Answer { mut rumors, forgotten, .. } = shared.store.answer(ranges);
+    let Answer { mut rumors, forgotten, .. } = shared.store.answer(ranges, cx.now());
     if cx.has(Mutation::RecordsStayAtHome) {
         rumors.retain(|rumor| !rumor.is_record());
     }
@@ -30,15 +30,15 @@ pub(crate) fn answer_request(from: NodeId, ranges: &[Range], shared: &mut Shared
 }
 
 /// Sends requested rumors. Small rumors with consecutive numbers share a message.
-fn send_rumors(to: NodeId, mut rumors: &[&Rumor], cx: &mut Cx<'_>) {
+fn send_rumors(to: NodeId, mut rumors: &[Rumor], cx: &mut Cx<'_>) {
     while let [first, ..] = rumors {
         let (batch, rest) = rumors.split_at(batch_len(rumors));
         rumors = rest;
 
         let message = if batch.len() == 1 {
-            Message::Rumor(first.forwarded())
+            Message::Rumor(first.clone())
         } else {
-            let entries = batch.iter().filter_map(|rumor| batch_entry(rumor)).collect();
+            let entries = batch.iter().filter_map(batch_entry).collect();
             Message::Rumors { origin: first.origin, first: first.sequence, said: entries }
         };
         cx.send(to, message);
@@ -46,11 +46,11 @@ fn send_rumors(to: NodeId, mut rumors: &[&Rumor], cx: &mut Cx<'_>) {
 }
 
 /// How many of these rumors share the first message. It has at least one.
-fn batch_len(rumors: &[&Rumor]) -> usize {
+fn batch_len(rumors: &[Rumor]) -> usize {
     let mut len = 1;
     let mut bytes = 0;
 
-    while let [last, next, ..] = rumors[len - 1..] {
+    while let [last, next, ..] = &rumors[len - 1..] {
         bytes += last.payload_bytes();
         let is_next = last.origin == next.origin && last.sequence + 1 == next.sequence;
         if !is_next || !is_small(last) || !is_small(next) || bytes >= BATCH_BYTES {
@@ -70,5 +70,5 @@ fn is_small(rumor: &Rumor) -> bool {
 /// The entry of a rumor of the application in [`Message::Rumors`].
 fn batch_entry(rumor: &Rumor) -> Option<(u32, Topic, Bytes)> {
     let Content::User { topic, payload } = &rumor.content else { return None };
-    Some((rumor.hops.saturating_add(1), topic.clone(), payload.clone()))
+    Some((rumor.hops, topic.clone(), payload.clone()))
 }

@@ -32,11 +32,11 @@ impl Store {
     }
 
     fn check_counters(&self) {
-        let listed = self.droppable.len() + self.unconfirmed.len();
+        let listed = self.droppable.len() + self.reserve.len() + self.unconfirmed.len();
         assert!(listed <= self.retained, "droppable and unconfirmed rumors are retained");
         assert!(self.retained * RUMOR_COST <= self.retained_bytes, "each rumor has a cost");
 
-        let kept_bytes = self.held_bytes + self.unconfirmed_bytes;
+        let kept_bytes = self.held_bytes + self.reserve.bytes + self.unconfirmed_bytes;
         assert!(kept_bytes <= self.retained_bytes, "held and unconfirmed bytes are retained");
         assert_eq!(self.held_bytes == 0, self.unnamed.is_empty(), "held rumors are counted");
     }

@@ -2,12 +2,14 @@
 
 use crate::{
     gossip::{
-        Content, Origin, RANGES_MAX, Range, Rumor, WANT_BYTES, WANT_RUMORS, sequences::SequenceSet,
+        Content, Origin, RANGES_MAX, Range, Rumor, Stamp, Topic, WANT_BYTES, WANT_RUMORS,
+        sequences::SequenceSet,
     },
     id::{Name, NodeId, hash_words},
     time::Time,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use core::time::Duration;
 
 /// The overhead that each retained rumor counts for, so that empty rumors are limited too.
 pub(crate) const RUMOR_COST: usize = 64;
@@ -55,9 +57,9 @@ pub(crate) struct Overdue {
 
 /// The answer to a request.
 #[derive(Default)]
-pub(crate) struct Answer<'a> {
-    /// The retained rumors, up to a limit.
-    pub(crate) rumors: Vec<&'a Rumor>,
+pub(crate) struct Answer {
+    /// The retained rumors as the neighbour receives them, up to a limit.
+    pub(crate) rumors: Vec<Rumor>,
     /// The ranges that are known, but no longer retained.
     pub(crate) forgotten: Vec<Range>,
     bytes: usize,
@@ -103,15 +105,16 @@ impl Stream {
     }
 
     /// Adds a requested range of this stream to an answer, until that is full.
-    pub(super) fn answer<'a>(&'a self, range: Range, answer: &mut Answer<'a>) {
+    pub(super) fn answer(&self, range: Range, age_max: Duration, now: Time, answer: &mut Answer) {
         let end = range.last.saturating_add(1).min(self.known.end());
         let mut next = range.first;
-        let mut retained = self.retained.range(next.min(end)..end).peekable();
+        let retained = self.retained.range(next.min(end)..end);
+        let mut retained = retained.filter(|(_, it)| !it.is_outdated(age_max, now)).peekable();
 
         while next < end && !answer.is_full() {
             if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence == next) {
                 answer.bytes += found.rumor.payload_bytes();
-                answer.rumors.push(&found.rumor);
+                answer.rumors.push(found.as_answer(age_max, now));
                 next += 1;
                 continue;
             }
@@ -133,9 +136,41 @@ impl Retained {
     pub(crate) fn new(rumor: Rumor, level: u8, arrived: Time) -> Self {
         Self { rumor, arrived, from: None, asked: Vec::new(), overdue: None, is_hot: false, level }
     }
+
+    /// The time since the rumor was published. Without a stamp, that is the time since its arrival.
+    pub(super) fn age(&self, now: Time) -> Duration {
+        now.since(self.arrived).saturating_add(self.age_on_arrival())
+    }
+
+    fn age_on_arrival(&self) -> Duration {
+        let stamp = self.rumor.topic().and_then(Topic::stamp);
+        Duration::from_millis(stamp.map_or(0, |stamp| stamp.age_ms))
+    }
+
+    /// Whether the rumor has expired, and is only stored because a younger one has arrived before it.
+    fn is_outdated(&self, age_max: Duration, now: Time) -> bool {
+        !self.age_on_arrival().is_zero() && self.age(now) >= age_max
+    }
+
+    /// The rumor for a neighbour that has missed it, with its age.
+    fn as_answer(&self, age_max: Duration, now: Time) -> Rumor {
+        let mut rumor = self.rumor.forwarded();
+        let (Content::User { topic, .. } | Content::Piece { topic, .. }) = &mut rumor.content
+        else {
+            return rumor;
+        };
+
+        if let Some(&stamp) = topic.stamp() {
+            // An own rumor that has waited this long for its first neighbour still needs time to spread.
+            let age = self.age(now);
+            let age = if age < age_max { age } else { age_max / 2 };
+            *topic = topic.with_stamp(Stamp { age_ms: (age.as_millis() as u64).max(1), ..stamp });
+        }
+        rumor
+    }
 }
 
-impl Answer<'_> {
+impl Answer {
     fn is_full(&self) -> bool {
         self.rumors.len() >= WANT_RUMORS || self.bytes >= WANT_BYTES
     }

@@ -107,3 +107,48 @@ fn publisher_can_ask_for_confirmation() {
         assert_eq!(node.status().unconfirmed, unconfirmed);
     }
 }
+
+/// A rumor of node 9 with a stamp.
+fn stamped(sequence: u64, topic: &str, bytes: usize, age_ms: u64) -> Message {
+    let Message::Rumor(plain) = rumor(9, sequence, 1) else { unreachable!() };
+
+    let topic = Topic::new(topic).unwrap().with_stamp(Stamp { age_ms, ..Stamp::default() });
+    let content = Content::User { topic, payload: vec![0; bytes].into() };
+    Message::Rumor(Rumor { content, ..plain })
+}
+
+/// The age with which a neighbour gets a rumor of node 9. None if it is forgotten.
+fn answered_age(node: &mut TestNode, sequence: u64) -> Option<u64> {
+    match &node.receive(2, want(9, sequence, sequence))[..] {
+        [Effect::Send { message: Message::Rumor(rumor), .. }] => {
+            Some(rumor.topic().unwrap().stamp().unwrap().age_ms)
+        }
+        _ => None,
+    }
+}
+
+#[test]
+fn repair_does_not_make_a_rumor_younger() {
+    let config = Config { retention_age: Duration::from_secs(10), ..tree() };
+    let mut node = TestNode::with_record(config, &[1, 2]);
+    node.receive(1, stamped(1, "news", 5, 0));
+    node.receive(1, stamped(2, "news", 5, 7_000));
+
+    node.wait(2_000);
+    assert_eq!([1, 2].map(|it| answered_age(&mut node, it)), [Some(2_000), Some(9_000)]);
+    node.wait(2_000);
+    assert_eq!([1, 2].map(|it| answered_age(&mut node, it)), [Some(4_000), None]);
+}
+
+#[test]
+fn busy_topic_does_not_displace_a_quiet_one() {
+    let mut node = TestNode::with_record(Config { retention_bytes: 64_000, ..tree() }, &[1, 2]);
+    node.receive(1, stamped(1, "deploys", 5, 0));
+    (2..200).for_each(|sequence| _ = node.receive(1, stamped(sequence, "files", 900, 0)));
+
+    let is_kept = [1, 2, 199].map(|it| answered_age(&mut node, it).is_some());
+    assert_eq!(is_kept, [true, false, true]);
+
+    node.timer(Timer::AntiEntropy, 100_000_000);
+    assert_eq!(node.status().retained_bytes, 0);
+}

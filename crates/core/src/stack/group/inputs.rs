@@ -68,7 +68,11 @@ impl Group {
             }
             Command::Jobs(command) => self.jobs.command(command, cx),
             Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
-            Command::Gossip(_) | Command::Holders(_) | Command::Roles(_) | Command::Leave => {}
+            Command::Gossip(_)
+            | Command::Holders(_)
+            | Command::Roles(_)
+            | Command::Values(_)
+            | Command::Leave => {}
         }
     }
 

@@ -4,6 +4,7 @@ use crate::{
     delivered::{Delivered, Item, Items, SnapshotRequest, Unread},
     driver::labels::Labels,
     event::Installed,
+    label::Facts,
 };
 use bytes::Bytes;
 use roundelay_core::multicast::Multicast;
@@ -32,9 +33,9 @@ impl Reader {
         Self { is_active: uses_snapshots, batch: Items::new(), unclaimed: 0, snapshot: None }
     }
 
-    /// Like [`Reader::push`], for an item without an origin.
+    /// Like [`Reader::push`], for an item without a label.
     pub(super) fn deliver(&mut self, delivered: Delivered, bytes: usize) {
-        self.push(Item { delivered, bytes, origin: None });
+        self.push(Item { delivered, bytes, facts: Facts::default() });
     }
 
     /// Adds an item to the batch. Without a reader, it counts as read.
@@ -120,8 +121,10 @@ impl Reader {
         mut view: Option<Arc<Installed>>,
     ) {
         // The size is 0, because all of this has already counted as read.
-        let mut push =
-            |delivered, origin| self.batch.push_back(Item { delivered, bytes: 0, origin });
+        let mut push = |delivered, facts: Option<&Facts>| {
+            let facts = facts.cloned().unwrap_or_default();
+            self.batch.push_back(Item { delivered, bytes: 0, facts });
+        };
 
         let oldest = order.history(next).next();
         let first_retained = oldest.map_or(order.position() + 1, |delivery| delivery.position);
@@ -143,7 +146,7 @@ impl Reader {
             if let Some(view) = take_view_before(&mut view, delivery.position) {
                 push(Delivered::View(view), None);
             }
-            push(Delivered::Message(delivery.clone()), labels.origin_of(delivery).cloned());
+            push(Delivered::Message(delivery.clone()), labels.facts_of(delivery));
         }
 
         if let Some(view) = view {

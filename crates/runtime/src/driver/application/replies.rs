@@ -7,6 +7,7 @@ use crate::{
     lease::Grant,
     request::Reply,
     rumor::Reach,
+    values::RetainError,
 };
 use roundelay_core::{
     NodeId, View, bootstrap, change::ForceError, holders, holds, jobs, tokenring,
@@ -20,6 +21,7 @@ pub(crate) struct Replies {
     releases: ByTicket<()>,
     sends: ByTicket<Result<u64, SendError>>,
     publications: ByTicket<Result<u64, PublishError>>,
+    values: ByTicket<Result<u64, RetainError>>,
     jobs: ByTicket<jobs::Answer>,
     holds: ByTicket<holds::Answer>,
     holders: HashMap<u64, mpsc::Sender<(NodeId, holders::Clients)>>,
@@ -149,12 +151,22 @@ impl Replies {
         self.publications.insert(ticket, reply);
     }
 
+    pub(crate) fn await_value(&mut self, ticket: u64, reply: Reply<u64, RetainError>) {
+        self.values.insert(ticket, reply);
+    }
+
     pub(crate) fn on_published(&mut self, ticket: u64, sequence: u64) {
-        self.has_answered |= answer(&mut self.publications, ticket, Ok(sequence));
+        self.has_answered |= answer(&mut self.publications, ticket, Ok(sequence))
+            || answer(&mut self.values, ticket, Ok(sequence));
     }
 
     pub(crate) fn on_publish_refused(&mut self, ticket: u64, error: PublishError) {
         answer(&mut self.publications, ticket, Err(error));
+        self.on_value_refused(ticket, error.into());
+    }
+
+    pub(crate) fn on_value_refused(&mut self, ticket: u64, error: RetainError) {
+        answer(&mut self.values, ticket, Err(error));
     }
 
     pub(crate) fn add_follower(&mut self, sequence: u64, follower: Follower) {

@@ -1,4 +1,4 @@
-//! Random messages of all protocols, except view changes, holds and roles.
+//! Random messages of all protocols, except view changes, holds, roles and values.
 
 use super::*;
 use roundelay_core::{
@@ -9,7 +9,7 @@ use roundelay_core::{
 impl Random {
     pub(super) fn message(&mut self) -> Message {
         let view = self.number();
-        match self.below(10) {
+        match self.below(11) {
             0 => Message::Detector(self.detector()),
             1 => Message::Bootstrap(self.bootstrap()),
             2 => Message::Change(self.change()),
@@ -19,6 +19,7 @@ impl Random {
             6 => Message::Holders(self.holders()),
             7 => Message::Holds(self.holds()),
             8 => Message::Roles(self.roles()),
+            9 => Message::Values(self.values()),
             _ => Message::Gossip(self.gossip()),
         }
     }
@@ -294,6 +295,7 @@ impl Random {
     fn rumor(&mut self) -> Rumor {
         let name = self.name();
         let topic = self.topic();
+        let topic = if self.flag() { topic.with_stamp(self.stamp()) } else { topic };
         let payload = self.payload();
         let origin = Origin { node: name.id(), ..self.origin() };
         let (index, count) = self.fragment();
@@ -307,7 +309,7 @@ impl Random {
         Rumor { origin, sequence: self.number(), hops: self.number() as u32, content }
     }
 
-    fn topic(&mut self) -> Topic {
+    pub(super) fn topic(&mut self) -> Topic {
         let short = self.text(9, "azä ");
         let longest = "x".repeat(255);
         Topic::new(self.pick(&["default", &short, &longest])).unwrap()

@@ -2,13 +2,14 @@
 
 use super::*;
 use crate::{
-    label::{Label, MessageKey},
+    label::{Facts, Label, MessageKey},
     testing::name,
 };
 
 fn label() -> Label {
     let message = MessageKey { time: 9, sequence: 3, sender: name("p2").id(), incarnation: 4 };
-    Label { message, origin: name("edge") }
+    let id = Some(crate::MessageId::new("payment", 7));
+    Label { message, facts: Facts { origin: Some(name("edge")), id } }
 }
 
 fn data(bytes: usize) -> Message {

@@ -1,0 +1,94 @@
+//! Connects the values of a node to gossip, which carries their changes, and to the group, which has the earlier ones.
+
+use super::{Child, ChildEvent, Cx, Stack};
+use crate::{
+    gossip,
+    id::InstanceId,
+    protocol::{Input, InputOf},
+    rules,
+    values::{self, Values},
+};
+use core::mem;
+
+impl Stack {
+    /// Returns the values, if this node keeps any.
+    pub fn values(&self) -> Option<&Values> {
+        self.values.as_ref().map(|child| &child.machine)
+    }
+
+    /// Returns whether this node has the values of its group (K6), and all rumors that its neighbours have announced.
+    pub fn has_caught_up(&self) -> bool {
+        let Some(gossip) = self.gossip() else { return true };
+
+        let has_values = self.values().is_none_or(|values| {
+            let mut group = gossip.live_group().filter(|member| member.is_announced()).peekable();
+            let has_old_group =
+                group.peek().is_some() && group.all(|it| is_irrelevant(it.life, values));
+            (values.is_informed() || has_old_group) && !values.is_fetching()
+        });
+        has_values && gossip.has_caught_up()
+    }
+
+    pub(super) fn on_values_command(&mut self, command: values::Command, cx: &mut Cx<'_>) {
+        if matches!(command, values::Command::Load(_)) && self.gossip.is_some() {
+            self.values.get_or_insert_with(|| Child::new(Values::new(self.instance)));
+        }
+        self.drive_values(Input::Command(command), cx);
+    }
+
+    pub(super) fn drive_values(&mut self, input: InputOf<Values>, cx: &mut Cx<'_>) {
+        let Some(values) = &mut self.values else { return };
+        values.handle(input, cx);
+
+        for event in mem::take(&mut values.events) {
+            if let values::Event::Publish { ticket, topic, payload } = event {
+                let publish = gossip::Command::Publish { ticket, topic, payload };
+                self.drive_gossip(Input::Command(publish), cx);
+            }
+        }
+        self.inform_member(cx);
+    }
+
+    /// Changes the table before the application gets the rumors that carry the values.
+    pub(super) fn on_value_rumors(&mut self, cx: &mut Cx<'_>) {
+        let Some(gossip) = &mut self.gossip else { return };
+
+        for event in gossip.events.drain(..) {
+            if let (gossip::Event::Heard(heard), Some(values)) = (&event, &mut self.values) {
+                values.step(cx, |values, cx| values.on_rumor(heard, cx));
+            }
+            cx.emit(event.into());
+        }
+    }
+
+    /// A member is informed when it has read the tables of all other members (K6).
+    pub(super) fn inform_member(&mut self, cx: &mut Cx<'_>) {
+        let Some(values) = self.values().filter(|values| !values.is_informed()) else { return };
+        let Some(view) = self.view() else { return };
+
+        let mut others = view.members.iter().filter(|member| member.id != self.id);
+        if others.all(|member| values.has_read(member.id) || is_irrelevant(member.life, values))
+            && let Some(values) = &mut self.values
+        {
+            values.step(cx, Values::set_informed);
+        }
+    }
+}
+
+/// Whether a member runs a version without values, and nothing suggests that it had any before a downgrade.
+fn is_irrelevant(member: InstanceId, values: &Values) -> bool {
+    rules::known_to(member) < rules::VALUES && values.table().end() == 0
+}
+
+impl ChildEvent for gossip::Event {
+    fn is_internal(&self) -> bool {
+        let Self::Heard(heard) = self else { return false };
+        heard.topic.stamp().is_some_and(|stamp| stamp.version.is_some())
+    }
+}
+
+impl ChildEvent for values::Event {
+    fn is_internal(&self) -> bool {
+        matches!(self, Self::Publish { .. })
+    }
+}

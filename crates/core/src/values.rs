@@ -1,0 +1,27 @@
+//! Values: every node keeps the newest retained message of each topic, without a time limit.
+//!
+//! A change travels as a rumor whose stamp has a [`Version`]. Neighbours also compare their tables, so that a node gets
+//! the values that it has missed. `docs/protocols/values.md` has the rules and their reasons.
+//!
+//! | part | job |
+//! | --- | --- |
+//! | `machine` | takes changes, and tells each neighbour the summary of the table until it confirms |
+//! | `fetch` | reads the changes of one neighbour, and answers such requests |
+//! | `table` | keeps the newest value of each topic, and numbers the changes |
+
+mod fetch;
+mod machine;
+mod table;
+#[cfg(test)]
+mod tests;
+mod types;
+
+pub use crate::gossip::Version;
+pub use machine::Values;
+pub use table::Table;
+pub use types::{
+    BYTES_MAX, Command, Event, LIST_MAX, Message, REMOVALS_MAX, Refusal, Summary, TOPICS_MAX,
+    Timer, VALUE_BYTES_MAX, Value,
+};
+
+type Cx<'a> = crate::protocol::Context<'a, Values>;

@@ -1,0 +1,154 @@
+//! The newest value of each topic.
+
+use super::{BYTES_MAX, REMOVALS_MAX, Refusal, TOPICS_MAX, VALUE_BYTES_MAX, Value, Version};
+use crate::{
+    gossip::Topic,
+    id::{hash_words, hash64},
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use bytes::Bytes;
+use core::ops::Bound;
+
+/// A table takes this multiple of the limits from other nodes, which may have reached them apart from each other (K5).
+const SLACK: usize = 4;
+
+/// The newest value of each topic. Tables that have got the same values are equal, whatever the order was.
+///
+/// A table numbers its changes from 1, so that a reader can continue where it has stopped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Table {
+    /// The current values, by the number of their change.
+    changes: BTreeMap<u64, Arc<Value>>,
+    numbers: BTreeMap<Topic, u64>,
+    /// The removed values, oldest first.
+    removals: BTreeSet<(Version, Topic)>,
+    end: u64,
+    /// The sum of the hashes of all values.
+    hash: u64,
+    bytes: usize,
+}
+
+impl Table {
+    /// Returns the value of a topic, or its removal.
+    pub fn get(&self, topic: &Topic) -> Option<&Arc<Value>> {
+        self.numbers.get(topic).map(|number| &self.changes[number])
+    }
+
+    /// Returns the number of the last change of a topic.
+    pub fn number(&self, topic: &Topic) -> Option<u64> {
+        self.numbers.get(topic).copied()
+    }
+
+    /// Returns the values and removals after a topic, or all of them, sorted by topic.
+    pub fn after(&self, topic: Option<&Topic>) -> impl Iterator<Item = &Arc<Value>> {
+        let start = topic.map_or(Bound::Unbounded, Bound::Excluded);
+        self.numbers.range((start, Bound::Unbounded)).map(|(_, number)| &self.changes[number])
+    }
+
+    /// Returns the values and removals that have changed after this number, with their numbers.
+    pub fn changes_after(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Value>)> {
+        let later = self.changes.range((Bound::Excluded(number), Bound::Unbounded));
+        later.map(|(number, value)| (*number, value))
+    }
+
+    /// Returns the number of the last change.
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+
+    /// Returns the number of topics that have a value.
+    pub fn topics(&self) -> usize {
+        self.numbers.len() - self.removals.len()
+    }
+
+    /// Returns the size of all values, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Stores a value, unless its topic has a newer one (K2). Returns whether it did.
+    pub fn merge(&mut self, value: Arc<Value>) -> bool {
+        let size = value.payload.as_ref().map(Bytes::len);
+        if !self.lacks(&value.topic, value.version)
+            || self.check(&value.topic, size, SLACK).is_err()
+        {
+            return false;
+        }
+
+        self.remove(&value.topic);
+        self.end += 1;
+        self.hash = self.hash.wrapping_add(hash(&value));
+        self.bytes += value.bytes();
+
+        if value.payload.is_none() {
+            self.removals.insert((value.version, value.topic.clone()));
+        }
+        self.numbers.insert(value.topic.clone(), self.end);
+        self.changes.insert(self.end, value);
+        true
+    }
+
+    /// Forgets the oldest removal if there are too many (K3), and returns its topic.
+    pub fn trim(&mut self) -> Option<Topic> {
+        let (_, oldest) = self.removals.first().filter(|_| self.removals.len() > REMOVALS_MAX)?;
+        let oldest = oldest.clone();
+
+        self.remove(&oldest);
+        Some(oldest)
+    }
+
+    pub(super) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// Whether this version is newer than the one in the table.
+    pub(super) fn lacks(&self, topic: &Topic, version: Version) -> bool {
+        self.get(topic).is_none_or(|known| known.version < version)
+    }
+
+    /// Checks a value of this size against `factor` times the limits. A change that frees room always passes.
+    pub(super) fn check(
+        &self,
+        topic: &Topic,
+        size: Option<usize>,
+        factor: usize,
+    ) -> Result<(), Refusal> {
+        let Some(size) = size else { return Ok(()) };
+        let replaced = self.get(topic).and_then(|value| value.payload.as_ref());
+        let growth = size.saturating_sub(replaced.map_or(0, Bytes::len));
+
+        if size > VALUE_BYTES_MAX {
+            Err(Refusal::TooLarge)
+        } else if replaced.is_none() && self.topics() >= factor * TOPICS_MAX {
+            Err(Refusal::TooMany)
+        } else if growth > 0 && self.bytes + growth > factor * BYTES_MAX {
+            Err(Refusal::Full)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.changes.len(), self.numbers.len(), "each topic has one value");
+        assert!(self.removals.len() <= REMOVALS_MAX, "few removals are remembered");
+        assert!(self.topics() <= SLACK * TOPICS_MAX, "the number of values is limited");
+        assert!(self.bytes <= SLACK * BYTES_MAX, "the size of the values is limited");
+    }
+
+    fn remove(&mut self, topic: &Topic) {
+        let Some(number) = self.numbers.remove(topic) else { return };
+        let value = self.changes.remove(&number).expect("each topic has a value");
+
+        self.hash = self.hash.wrapping_sub(hash(&value));
+        self.bytes -= value.bytes();
+        self.removals.remove(&(value.version, value.topic.clone()));
+    }
+}
+
+fn hash(value: &Value) -> u64 {
+    let topic = hash64(value.topic.as_str().as_bytes());
+    hash_words([topic, value.version.counter(), value.version.writer()])
+}

@@ -1,0 +1,171 @@
+//! Step tests of the rules. The simulator checks whole stacks (`sim/src/values.rs`).
+
+use super::*;
+use crate::{
+    gossip::{Stamp, Topic},
+    protocol::{Effect, Input},
+    testing::{Driver, Faults, Group, instance_id, name},
+};
+use alloc::{format, sync::Arc, vec, vec::Vec};
+use bytes::Bytes;
+use core::time::Duration;
+
+fn topic(number: usize) -> Topic {
+    Topic::new(&format!("t{number}")).unwrap()
+}
+
+fn value(number: usize, counter: u64, payload: Option<Bytes>) -> Arc<Value> {
+    Arc::new(Value::new(topic(number), Version::new(counter, 0), name(0), 0, payload))
+}
+
+fn small_values(count: usize) -> Vec<Arc<Value>> {
+    (0..count).map(|number| value(number, 1, Some("x".into()))).collect()
+}
+
+fn loaded(values: Vec<Arc<Value>>) -> Driver<Values> {
+    let mut node = Driver::of(Values::new(instance_id(1)));
+    node.command(Command::Load(values));
+    node
+}
+
+/// Returns the counter that a change gets at this time, or its refusal.
+fn set(
+    node: &mut Driver<Values>,
+    number: usize,
+    time_ms: u64,
+    payload: Option<Bytes>,
+) -> Result<u64, Refusal> {
+    let topic = topic(number).with_stamp(Stamp { time_ms, ..Stamp::default() });
+
+    match &node.command(Command::Set { ticket: 1, topic, payload })[..] {
+        [Effect::Emit(Event::Publish { topic, .. })] => {
+            Ok(topic.stamp().unwrap().version.unwrap().counter())
+        }
+        [Effect::Emit(Event::Refused { reason, .. })] => Err(*reason),
+        effects => panic!("{effects:?}"),
+    }
+}
+
+/// Starts linked nodes that have loaded these values.
+fn group(tables: Vec<Vec<Arc<Value>>>, faults: Faults) -> Group<Values> {
+    let mut group = Group::new(tables.len(), 1, |node| Values::new(instance_id(node as u128)));
+    group.faults = faults;
+    for (node, values) in tables.into_iter().enumerate() {
+        group.command(node, Command::Load(values));
+    }
+
+    group.start();
+    group
+}
+
+fn all(node: &Values) -> Vec<Arc<Value>> {
+    node.table().after(None).cloned().collect()
+}
+
+#[test]
+fn change_beats_a_seen_value_whatever_the_clock_says() {
+    let mut node = loaded(vec![value(0, 5000, Some("a".into())), value(1, 5000, None)]);
+
+    assert_eq!(set(&mut node, 0, 7, Some("b".into())), Ok(5001));
+    assert_eq!(set(&mut node, 1, 7, Some("b".into())), Ok(5001));
+    assert_eq!(set(&mut node, 0, 9000, None), Ok(9000));
+    assert_eq!(set(&mut node, 2, 7, Some("b".into())), Ok(7), "other topics are not affected");
+}
+
+#[test]
+fn limits_refuse_only_growth() {
+    let large = Bytes::from(vec![0; VALUE_BYTES_MAX]);
+    let count = BYTES_MAX / VALUE_BYTES_MAX;
+    let mut full = loaded((0..count).map(|at| value(at, 1, Some(large.clone()))).collect());
+
+    let too_large = Some(vec![0; VALUE_BYTES_MAX + 1].into());
+    assert_eq!(set(&mut full, 0, 2, too_large), Err(Refusal::TooLarge));
+    assert_eq!(set(&mut full, count, 2, Some("x".into())), Err(Refusal::Full));
+    assert_eq!(set(&mut full, 0, 2, Some(large)), Ok(2));
+
+    let mut crowded = loaded(small_values(TOPICS_MAX));
+    assert_eq!(set(&mut crowded, TOPICS_MAX, 2, Some("x".into())), Err(Refusal::TooMany));
+    assert_eq!(set(&mut crowded, 0, 2, Some("longer".into())), Ok(2));
+    assert_eq!(set(&mut crowded, 0, 2, None), Ok(2));
+}
+
+#[test]
+fn oldest_removal_is_forgotten_in_any_order() {
+    let removals = || (0..=REMOVALS_MAX).map(|number| value(number, number as u64, None));
+
+    let tables = [removals().collect(), removals().rev().collect()].map(loaded);
+    assert_eq!(tables[0].machine.table().hash(), tables[1].machine.table().hash());
+    assert_eq!(tables[0].machine.table().get(&topic(0)), None);
+    assert_eq!(all(&tables[0].machine).len(), REMOVALS_MAX);
+}
+
+#[test]
+fn tables_converge_despite_losses_and_then_stay_silent() {
+    let large = |number| value(number, 2, Some(vec![7; 100_000].into()));
+    let tables = vec![
+        small_values(3 * LIST_MAX),
+        (0..20).map(large).collect(),
+        vec![value(5, 3, None), value(6, 1, None)],
+        Vec::new(),
+    ];
+    let mut group = group(tables, Faults { loss: 20, duplication: 20 });
+    group.run(Duration::from_mins(10));
+
+    let table = group.machines[&0].table();
+    assert_eq!((table.topics(), &table.get(&topic(5)).unwrap().payload), (3 * LIST_MAX - 1, &None));
+    assert_eq!(table.get(&topic(6)), Some(&large(6)));
+    assert!(group.machines.values().all(|node| all(node) == all(&group.machines[&0])));
+
+    let sent = group.sent;
+    group.run(Duration::from_hours(1));
+    assert_eq!(group.sent, sent);
+}
+
+#[test]
+fn new_node_fetches_each_value_once() {
+    let values = small_values(10_000);
+    let mut group = group(vec![values.clone(); 5], Faults::NONE);
+    group.run(Duration::from_secs(5));
+
+    let sent = group.sent;
+    group.start_instance(5, Values::new(instance_id(5)), None);
+    group.run(Duration::from_secs(1));
+    assert_eq!(group.machines[&5].table().topics(), 10_000);
+
+    // Five lists with their values take 20 messages. The rest are summaries and confirmations.
+    group.run(Duration::from_mins(1));
+    assert!(group.sent - sent < 150, "{} messages", group.sent - sent);
+}
+
+#[test]
+fn silent_peer_blocks_no_other() {
+    let mut group = group(vec![Vec::new(), Vec::new(), small_values(1)], Faults::NONE);
+    group.cut.extend([(0, 1), (1, 0), (1, 2), (2, 1)]);
+
+    let summary = Summary::new(instance_id(1), 9, 9, false);
+    let message = Message::Summary { summary, answer: false };
+    group.input(0, Input::Message { from: name(1).id(), message });
+
+    group.run(Duration::from_secs(2));
+    assert_eq!(group.machines[&0].table().topics(), 1);
+}
+
+#[test]
+fn only_an_informed_neighbour_informs() {
+    let mut group = group(vec![Vec::new(), Vec::new()], Faults::NONE);
+    group.run(Duration::from_secs(5));
+    assert!(!group.machines[&0].is_informed() && !group.machines[&1].is_informed());
+
+    let mut informed = loaded(small_values(3));
+    let summary = Summary::new(instance_id(9), 0, 0, true);
+    informed.link_up([9]);
+    let message = Message::Summary { summary, answer: false };
+    informed.handle(Input::Message { from: name(9).id(), message });
+    informed.handle(Input::LinkDown(name(9).id()));
+
+    group.start_instance(2, informed.machine, None);
+    for node in [0, 1] {
+        group.run_until(|group| group.machines[&node].is_informed());
+        assert_eq!(group.machines[&node].table().topics(), 3);
+    }
+}

@@ -1,0 +1,207 @@
+//! The public types of the protocol for values.
+
+use crate::{
+    gossip::{Heard, Ticket, Topic, Version},
+    id::{InstanceId, Name},
+};
+use alloc::{sync::Arc, vec::Vec};
+use bytes::Bytes;
+
+/// The size of the largest value, in bytes.
+pub const VALUE_BYTES_MAX: usize = 1 << 20;
+/// The most topics that have a value.
+pub const TOPICS_MAX: usize = 100_000;
+/// The size limit of all values together, in bytes.
+pub const BYTES_MAX: usize = 64 << 20;
+/// A node remembers this many removals, and forgets the oldest one beyond that.
+pub const REMOVALS_MAX: usize = 100_000;
+/// The most entries of a list in a [`Message`].
+pub const LIST_MAX: usize = 2048;
+
+/// The newest retained message of a topic, or the fact that it was removed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Value {
+    /// Its topic.
+    pub topic: Topic,
+    /// Its place among the values of that topic.
+    pub version: Version,
+    /// The node that has published it.
+    pub origin: Name,
+    /// The time of publication on the clock of that node, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// Its content. None if the value was removed.
+    pub payload: Option<Bytes>,
+}
+
+impl Value {
+    /// Creates a value from its fields.
+    pub fn new(
+        topic: Topic,
+        version: Version,
+        origin: Name,
+        time_ms: u64,
+        payload: Option<Bytes>,
+    ) -> Self {
+        Self { topic, version, origin, time_ms, payload }
+    }
+
+    /// Returns the value that a rumor carries, if any.
+    pub(super) fn of(heard: &Heard) -> Option<Self> {
+        let stamp = heard.topic.stamp()?;
+        let version = stamp.version.filter(|_| heard.payload.len() <= VALUE_BYTES_MAX)?;
+
+        // A payload may share its memory with other rumors, and a value outlives them.
+        let payload = (!stamp.is_removal).then(|| Bytes::copy_from_slice(&heard.payload));
+        let topic = heard.topic.without_stamp();
+        Some(Self::new(topic, version, heard.name.clone(), stamp.time_ms, payload))
+    }
+
+    /// The size of its content, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.payload.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// Describes the table of a node in a few bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Summary {
+    /// The instance that has the table.
+    pub instance: InstanceId,
+    /// The number of its last change.
+    pub end: u64,
+    /// The hash of all its topics and versions.
+    pub hash: u64,
+    /// Whether the instance has got the values from before its start (K6).
+    pub is_informed: bool,
+}
+
+impl Summary {
+    /// Creates a summary from its fields.
+    pub fn new(instance: InstanceId, end: u64, hash: u64, is_informed: bool) -> Self {
+        Self { instance, end, hash, is_informed }
+    }
+}
+
+/// What neighbours send to each other. An answer repeats the number of its request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Message {
+    /// Describes the table of the sender, which repeats this until the receiver confirms it.
+    Summary {
+        /// The description.
+        summary: Summary,
+        /// Whether the sender needs the summary of the receiver.
+        answer: bool,
+    },
+    /// The sender has all values of this table, or newer ones.
+    Confirm(Summary),
+    /// Asks for the changes of a table.
+    Ask {
+        /// The number of the request.
+        request: u64,
+        /// The instance that has the table.
+        instance: InstanceId,
+        /// The last change that the sender has read.
+        after: u64,
+    },
+    /// Answers [`Message::Ask`] with the next changes.
+    Changes {
+        /// The number of the request.
+        request: u64,
+        /// The number of the last change that this list covers.
+        last: u64,
+        /// The changed topics, with their current versions.
+        versions: Vec<(Topic, Version)>,
+    },
+    /// Asks for the values of some topics.
+    Want {
+        /// The number of the request.
+        request: u64,
+        /// The topics.
+        topics: Vec<Topic>,
+    },
+    /// Answers [`Message::Want`] for its first topics.
+    Values {
+        /// The number of the request.
+        request: u64,
+        /// How many of the topics this answer covers.
+        covered: u64,
+        /// Their values.
+        values: Vec<Arc<Value>>,
+    },
+}
+
+/// The timers of the protocol. Neither runs while all neighbours have the same values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Timer {
+    /// Send the summary to the neighbours that have not confirmed it.
+    Announce,
+    /// Give up a request that has no answer.
+    Fetch,
+}
+
+/// What the application can request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Command {
+    /// Begin with the values that an earlier instance has saved. A stack keeps values only if it gets this command
+    /// before its first link.
+    Load(Vec<Arc<Value>>),
+    /// Change the value of a topic. Answered by [`Event::Refused`], or like a [rumor](crate::gossip::Command::Publish).
+    Set {
+        /// Identifies this change among all publications.
+        ticket: Ticket,
+        /// The topic, with the time in its stamp.
+        topic: Topic,
+        /// The new value. None removes the current one.
+        payload: Option<Bytes>,
+    },
+}
+
+/// What the protocol reports.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Event {
+    /// A topic has a newer value. A driver with a disk saves it.
+    Changed(Arc<Value>),
+    /// The node no longer remembers that the value of this topic was removed.
+    Forgotten(Topic),
+    /// The change was refused, and not sent to any node.
+    Refused {
+        /// The change.
+        ticket: Ticket,
+        /// The reason.
+        reason: Refusal,
+    },
+    /// For the stack: publish this rumor, which carries a change.
+    Publish {
+        /// The change.
+        ticket: Ticket,
+        /// The topic, with the version in its stamp.
+        topic: Topic,
+        /// The payload.
+        payload: Bytes,
+    },
+}
+
+/// Why a value was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Refusal {
+    /// It is larger than [`VALUE_BYTES_MAX`].
+    TooLarge,
+    /// [`TOPICS_MAX`] other topics have a value.
+    TooMany,
+    /// All values together would exceed [`BYTES_MAX`].
+    Full,
+}

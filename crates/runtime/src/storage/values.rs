@@ -1,0 +1,264 @@
+//! Keeps the values of topics in the data directory, for a restart of all nodes.
+//!
+//! A thread writes the changes. The other nodes have the same values, so a damaged file does not stop this one.
+
+use super::{
+    StorageError, backend,
+    checksum::{seal, unseal},
+    failed,
+    holds::RowChanges,
+};
+use crate::{
+    file,
+    request::Reply,
+    wire::{
+        v1,
+        values::{from_value, to_value},
+    },
+};
+use prost::Message as _;
+use roundelay_core::{gossip::Topic, values::Value};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+/// The file exists once a topic has had a value. Earlier versions ignore it.
+pub(super) const FILE: &str = "values.redb";
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The file of a running node. Dropping it waits until the last change is written.
+pub(crate) struct ValueFile {
+    /// The values of the previous instance, until the driver takes them.
+    saved: Vec<Arc<Value>>,
+    /// None while the file is dropped.
+    thread: Option<(JoinHandle<()>, Sender<Job>)>,
+}
+
+enum Job {
+    /// Replaces the row of a topic, or removes it.
+    Change(Topic, Option<Arc<Value>>),
+    /// Answers when all earlier changes are on disk, or with the reason why they are not.
+    Confirm(Reply<(), String>),
+}
+
+/// The state of the thread.
+struct Writer {
+    path: PathBuf,
+    /// None before the first write, and after an error.
+    database: Option<backend::Database>,
+    unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
+}
+
+impl ValueFile {
+    pub(crate) fn open(dir: &Path) -> Result<Self, StorageError> {
+        let path = dir.join(FILE);
+        let saved = match load(&path) {
+            Err(StorageError::Damaged { reason, .. }) => {
+                set_aside(&path, &reason)?;
+                Vec::new()
+            }
+            loaded => loaded?,
+        };
+
+        let writer = Writer { path: path.clone(), database: None, unsaved: BTreeMap::new() };
+        let (jobs, queue) = mpsc::channel();
+        let thread = thread::Builder::new().name("roundelay-values".into());
+        let thread = thread.spawn(move || writer.run(&queue)).map_err(failed("write", &path))?;
+        Ok(Self { saved, thread: Some((thread, jobs)) })
+    }
+
+    pub(crate) fn take_saved(&mut self) -> Vec<Arc<Value>> {
+        std::mem::take(&mut self.saved)
+    }
+
+    /// Saves a value or its removal in the background.
+    pub(crate) fn save(&self, value: Arc<Value>) {
+        self.send(Job::Change(value.topic.clone(), Some(value)));
+    }
+
+    pub(crate) fn forget(&self, topic: Topic) {
+        self.send(Job::Change(topic, None));
+    }
+
+    /// Answers when all earlier changes are on disk.
+    pub(crate) fn confirm(&self, reply: Reply<(), String>) {
+        self.send(Job::Confirm(reply));
+    }
+
+    fn send(&self, job: Job) {
+        // The thread has reported its own panic.
+        let _ = self.thread.as_ref().map(|(_, jobs)| jobs.send(job));
+    }
+}
+
+impl Drop for ValueFile {
+    fn drop(&mut self) {
+        if let Some((thread, jobs)) = self.thread.take() {
+            drop(jobs);
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Writer {
+    /// The jobs that arrive during one transaction form the next one. A failed one is repeated.
+    fn run(mut self, queue: &Receiver<Job>) {
+        loop {
+            let has_failed = !self.unsaved.is_empty();
+            let first = queue.recv_timeout(if has_failed { RETRY_DELAY } else { Duration::MAX });
+            let is_last = matches!(first, Err(RecvTimeoutError::Disconnected));
+
+            let mut waiting = Vec::new();
+            for job in first.into_iter().chain(queue.try_iter()) {
+                match job {
+                    Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
+                    Job::Confirm(reply) => waiting.push(reply),
+                }
+            }
+
+            let written = self.write().map_err(|error| error.to_string());
+            match &written {
+                Ok(()) if has_failed => tracing::info!("saved the retained values"),
+                Err(error) if !has_failed || is_last => {
+                    tracing::warn!("cannot save the retained values: {error}");
+                }
+                Ok(()) | Err(_) => {}
+            }
+
+            for reply in waiting {
+                drop(reply.send(written.clone()));
+            }
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    fn write(&mut self) -> Result<(), StorageError> {
+        if self.unsaved.is_empty() {
+            return Ok(());
+        }
+
+        let mut rows = RowChanges::default();
+        for (topic, value) in &self.unsaved {
+            let key = topic.as_str().into();
+            match value {
+                Some(value) => rows.written.push((key, seal(&from_value(value)))),
+                None => rows.removed.push(key),
+            }
+        }
+
+        let database = self.database.take().map_or_else(|| open(&self.path), Ok)?;
+        backend::write_values(&database, &self.path, &rows)?;
+        self.database = Some(database);
+        self.unsaved.clear();
+        Ok(())
+    }
+}
+
+/// Opens the file. A new one gets its name once it is complete.
+fn open(path: &Path) -> Result<backend::Database, StorageError> {
+    if !path.try_exists().map_err(failed("read", path))? {
+        let unfinished = path.with_added_extension("new");
+        file::create(&unfinished).map_err(failed("create", &unfinished))?;
+
+        let staged = file::Staged::new(unfinished.clone(), path);
+        backend::create(&unfinished, None)?;
+        staged.commit().map_err(failed("create", path))?;
+    }
+
+    backend::open(path)
+}
+
+fn load(path: &Path) -> Result<Vec<Arc<Value>>, StorageError> {
+    if !path.try_exists().map_err(failed("read", path))? {
+        return Ok(Vec::new());
+    }
+
+    let decode = |row: &[u8]| to_value(&v1::TopicValue::decode(unseal(row)?).ok()?).ok();
+    let rows = backend::read_values(&backend::open(path)?, path)?;
+    let values = rows.iter().map(|(_, row)| decode(row)).collect::<Option<_>>();
+
+    let reason = "a value is not valid".to_owned();
+    values.ok_or_else(|| StorageError::Damaged { path: path.to_owned(), reason })
+}
+
+fn set_aside(path: &Path, reason: &str) -> Result<(), StorageError> {
+    let aside = path.with_added_extension("damaged");
+    file::rename(path, &aside).map_err(failed("move", path))?;
+
+    let aside = aside.display();
+    tracing::warn!(
+        "the retained values are damaged ({reason}); moved them to {aside}, and fetching those of other nodes"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::name;
+    use roundelay_core::values::Version;
+    use std::fs;
+    use tokio::sync::oneshot;
+
+    fn value(topic: &str, counter: u64, payload: Option<&'static str>) -> Arc<Value> {
+        let topic = Topic::new(topic).unwrap();
+        let version = Version::new(counter, 1);
+        Arc::new(Value::new(topic, version, name("p1"), 5, payload.map(Into::into)))
+    }
+
+    fn confirmed(file: &ValueFile) -> Result<(), String> {
+        let (reply, answer) = oneshot::channel();
+        file.confirm(reply);
+        answer.blocking_recv().unwrap()
+    }
+
+    #[test]
+    fn last_changes_are_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = ValueFile::open(dir.path()).unwrap();
+        let last = [value("a", 2, None), value("b", 1, Some(""))];
+
+        file.save(value("a", 1, Some("old")));
+        file.save(value("c", 1, None));
+        assert_eq!(confirmed(&file), Ok(()));
+        last.iter().cloned().for_each(|value| file.save(value));
+        file.forget(Topic::new("c").unwrap());
+        drop(file);
+
+        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved(), last);
+    }
+
+    #[test]
+    fn failed_save_is_reported_and_repeated() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = ValueFile::open(dir.path()).unwrap();
+        let obstacle = dir.path().join("values.redb.new");
+        fs::create_dir(&obstacle).unwrap();
+
+        file.save(value("a", 1, Some("x")));
+        assert!(confirmed(&file).unwrap_err().contains("cannot create"));
+        fs::remove_dir(obstacle).unwrap();
+        drop(file);
+
+        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved().len(), 1);
+    }
+
+    #[test]
+    fn damaged_file_is_set_aside() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE), "not a database").unwrap();
+
+        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved(), []);
+        assert!(dir.path().join("values.redb.damaged").exists());
+    }
+}

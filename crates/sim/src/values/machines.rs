@@ -1,0 +1,232 @@
+//! The machines of a run, with their disks and links. They have gossip, but no group: values need no majority.
+
+use crate::{
+    dice::{Dice, ms},
+    network::{Rule, Verdict},
+    sim::{Clock, Settings, Simulator},
+};
+use core::time::Duration;
+use roundelay_core::{
+    detector,
+    gossip::{self, Neighbors, Strategy, Topic},
+    id::{InstanceId, Name, NodeId},
+    protocol::Input,
+    stack::{Command, Config, Event, Stack},
+    time::Time,
+    values::{self, Table, Value},
+};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+};
+
+type Rows = BTreeMap<Topic, Arc<Value>>;
+
+/// What a machine finds on its disk when it starts.
+#[derive(Clone, Copy)]
+pub(super) enum Disk {
+    Kept,
+    /// An older copy.
+    Backup,
+    Empty,
+}
+
+pub(super) struct Machines {
+    pub(super) sim: Simulator<Stack>,
+    list: Vec<Machine>,
+    /// The open links, in both directions. No message passes without one.
+    links: Rc<RefCell<BTreeSet<(NodeId, NodeId)>>>,
+    instances: u128,
+    dice: Dice,
+}
+
+struct Machine {
+    name: Name,
+    /// Machines on the same island reach each other.
+    island: u64,
+    wanted: BTreeSet<NodeId>,
+    unsaved: Rows,
+    saved: Rows,
+    backup: Rows,
+}
+
+impl Machines {
+    pub(super) fn new(mut dice: Dice) -> Self {
+        let machine = |number| Machine {
+            name: Name::new(&format!("p{number}")).expect("a short name without blanks"),
+            island: 0,
+            wanted: BTreeSet::new(),
+            unsaved: Rows::new(),
+            saved: Rows::new(),
+            backup: Rows::new(),
+        };
+        let list = (1..=dice.pick(&[2, 3, 5, 12])).map(machine).collect();
+
+        let mut sim = Simulator::new(dice.split(), Settings::default());
+        sim.network.latency = (ms(1), ms(dice.pick(&[2, 100])));
+        let mut machines = Self { sim, list, links: Rc::default(), instances: 0, dice };
+
+        for machine in 0..machines.count() {
+            let stack = machines.new_stack(machine);
+            let clock =
+                Clock { epoch: Duration::ZERO, slow_ppm: machines.dice.below(50_000) as u32 };
+            machines.sim.add(machines.id(machine), stack, clock, Time::ZERO);
+            machines.load(machine);
+        }
+        machines.require_links();
+        machines
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.list.len()
+    }
+
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.sim.running().filter_map(|(_, stack)| Some(stack.values()?.table()))
+    }
+
+    pub(super) fn command(&mut self, machine: usize, command: Command) {
+        self.sim.command(self.id(machine), command);
+    }
+
+    pub(super) fn split(&mut self) {
+        let islands = self.dice.between(2, 3);
+        for machine in &mut self.list {
+            machine.island = self.dice.below(islands);
+        }
+    }
+
+    pub(super) fn rejoin(&mut self) {
+        self.list.iter_mut().for_each(|machine| machine.island = 0);
+    }
+
+    /// Ends all faults, and starts the machines that are off.
+    pub(super) fn heal(&mut self) {
+        self.sim.heal();
+        self.require_links();
+        self.rejoin();
+
+        for machine in 0..self.count() {
+            self.start(machine, Disk::Kept);
+        }
+    }
+
+    pub(super) fn crash(&mut self, machine: usize) {
+        if self.sim.runs(self.id(machine)) {
+            self.sim.crash(self.id(machine));
+            self.list[machine].unsaved.clear();
+            self.list[machine].wanted.clear();
+        }
+    }
+
+    /// Starts a machine, unless it runs. Returns whether it did.
+    pub(super) fn start(&mut self, machine: usize, disk: Disk) -> bool {
+        // The first instances start in the first tick.
+        if self.sim.runs(self.id(machine)) || self.sim.now() == Time::ZERO {
+            return false;
+        }
+
+        let Machine { saved, backup, .. } = &mut self.list[machine];
+        match disk {
+            Disk::Kept => {}
+            Disk::Backup => saved.clone_from(backup),
+            Disk::Empty => saved.clear(),
+        }
+
+        let stack = self.new_stack(machine);
+        self.sim.restart(self.id(machine), stack, false);
+        self.load(machine);
+        true
+    }
+
+    /// Completes the writes of a machine, and sometimes makes a backup.
+    pub(super) fn save(&mut self, machine: usize) {
+        let Machine { unsaved, saved, backup, .. } = &mut self.list[machine];
+        saved.append(unsaved);
+        if self.dice.chance(50) {
+            backup.clone_from(saved);
+        }
+    }
+
+    pub(super) fn on_event(&mut self, node: NodeId, event: Event) {
+        let machine = self.list.iter_mut().find(|machine| machine.name.id() == node);
+        let machine = machine.expect("each node has a machine");
+
+        match event {
+            Event::Gossip(gossip::Event::LinkWanted { name, .. }) => {
+                machine.wanted.insert(name.id());
+            }
+            Event::Gossip(gossip::Event::LinkUnwanted(peer)) => _ = machine.wanted.remove(&peer),
+            Event::Values(values::Event::Changed(value)) => {
+                machine.unsaved.insert(value.topic.clone(), value);
+            }
+            _ => {}
+        }
+    }
+
+    /// Opens the links that one end wants and that work, and closes all others.
+    pub(super) fn update_links(&mut self) {
+        let mut links = self.links.borrow_mut();
+
+        for (one, other) in
+            self.list.iter().flat_map(|one| self.list.iter().map(move |it| (one, it)))
+        {
+            let (from, to) = (one.name.id(), other.name.id());
+            let is_wanted = one.wanted.contains(&to) || other.wanted.contains(&from);
+            let works = one.island == other.island && self.sim.runs(from) && self.sim.runs(to);
+
+            if is_wanted && works {
+                if links.insert((from, to)) {
+                    self.sim.input(from, Input::LinkUp(to));
+                }
+            } else if links.remove(&(from, to)) {
+                self.sim.input(from, Input::LinkDown(to));
+            }
+        }
+    }
+
+    fn require_links(&mut self) {
+        let links = Rc::clone(&self.links);
+        self.sim.network.add([Rule::new(None, move |packet, _| {
+            let has_link = links.borrow().contains(&(packet.from, packet.to));
+            if has_link { Verdict::Pass } else { Verdict::Drop }
+        })]);
+    }
+
+    fn id(&self, machine: usize) -> NodeId {
+        self.list[machine].name.id()
+    }
+
+    fn load(&mut self, machine: usize) {
+        let saved = self.list[machine].saved.values().cloned().collect();
+        self.command(machine, Command::Values(values::Command::Load(saved)));
+    }
+
+    fn new_stack(&mut self, machine: usize) -> Stack {
+        self.instances += 1;
+        let life = InstanceId(self.instances);
+        let name = self.list[machine].name.clone();
+        let others = self.list.iter().filter(|other| other.name != name);
+        let known = others.map(|other| (other.name.clone(), other.name.to_string())).collect();
+
+        let gossip = gossip::Config {
+            name: name.clone(),
+            life,
+            neighbors: Neighbors::Joined { address: name.to_string(), in_group: false, known },
+            strategy: Strategy::Tree,
+            rumor_bytes_max: 1 << 20,
+            piece_bytes: gossip::PIECE_BYTES_MIN,
+            // Most changes expire as rumors before a machine returns.
+            retention_age: ms(2000),
+            retention_bytes: 1 << 20,
+            round: ms(50),
+            anti_entropy: ms(2000),
+            origins_max: 1000,
+        };
+
+        let detector = detector::Config { heartbeat: ms(1000), suspect_min: ms(3000) };
+        Stack::new(Config { name, life, detector, group: None, gossip: Some(gossip) })
+    }
+}
