@@ -249,7 +249,7 @@ impl GroupState {
 /// Connects to another agent, and reads its status. The caller sets the time limit.
 pub(crate) async fn status_at(target: &MemberTarget) -> anyhow::Result<v1::StatusResponse> {
     let mut calls = Box::pin(Agent::reach_member(target)).await?.calls;
-    Ok(calls.status(v1::StatusRequest {}).await?.into_inner())
+    Ok(calls.status(v1::StatusRequest::default()).await?.into_inner())
 }
 
 /// The nodes that do not respond, whether or not they are still members. All messages about them

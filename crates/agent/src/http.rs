@@ -221,9 +221,8 @@ struct SendRequest {
 }
 
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    let send = front
-        .messages
-        .send(v1::SendRequest { payload: request.text.into(), machine: String::new() });
+    let send =
+        front.messages.send(v1::SendRequest { payload: request.text.into(), ..<_>::default() });
     sent(&front, async { send.await.map_err(|error| error.message().to_owned()) }).await
 }
 

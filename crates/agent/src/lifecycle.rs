@@ -226,7 +226,9 @@ impl Program for Daemon<'_> {
     async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
         match step {
             Step::Delivered(delivered) => {
-                if let Some(after) = self.state.note_delivered(delivered, self.deliveries.origin())
+                let Self { state, deliveries, .. } = self;
+                if let Some(after) =
+                    state.note_delivered(delivered, deliveries.origin(), deliveries.id())
                 {
                     self.context.output.report(Report::Loss { after }).await;
                 }
@@ -388,6 +390,10 @@ impl Daemon<'_> {
             never = postpone_kill(&node) => match never {},
         };
         state.close();
+        if rejoins {
+            // The next instance needs the data directory and the port, even if the group has not confirmed the leave.
+            node.leave().await;
+        }
 
         // The node may also give way while it leaves.
         if let (Some(addresses), Err(reason)) = (winning_branch(&node), &ended) {

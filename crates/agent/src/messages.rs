@@ -2,20 +2,27 @@
 
 pub(crate) mod message_log;
 mod payloads;
+pub(crate) mod publishing;
+pub(crate) mod repetition;
 pub(crate) mod rumor_log;
 mod sending;
 pub(crate) mod streaming;
 pub(crate) mod subscription;
+pub(crate) mod values;
 
 use crate::group::{GroupState, stray::StrayGate};
 use bytes::Bytes;
 use futures_util::TryFutureExt as _;
+use message_log::MessageLog;
 use payloads::Payloads;
-use roundelay::{Name, Node, NodeId, PublishError, Reach, SendError, Topic};
+use roundelay::{
+    MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
+};
 use roundelay_client::api::{
     UNKNOWN, invalid, refused, topic, unavailable, unknown, v1, with_outcome,
 };
 use roundelay_program::Shutdown;
+use rumor_log::RumorLog;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -39,6 +46,8 @@ const POLL: Duration = Duration::from_millis(20);
 pub(crate) struct Messages {
     node: Node,
     group: Arc<GroupState>,
+    log: Arc<MessageLog>,
+    pub(crate) rumors: RumorLog,
     shutdown: Shutdown,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
@@ -51,8 +60,16 @@ pub(crate) struct Messages {
 }
 
 impl Messages {
-    pub(crate) fn new(node: Node, group: Arc<GroupState>, shutdown: Shutdown) -> Self {
+    pub(crate) fn new(
+        node: Node,
+        group: Arc<GroupState>,
+        log: Arc<MessageLog>,
+        rumors: Rumors,
+        shutdown: Shutdown,
+    ) -> Self {
         Self {
+            rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors),
+            log,
             node,
             group,
             shutdown,
@@ -98,21 +115,31 @@ impl Messages {
         topic: Topic,
         payload: Bytes,
     ) -> Result<u64, PublishError> {
-        self.enqueue_rumor(topic, payload).await?.await
+        self.enqueue_rumor(topic, payload, None).await?.await
     }
 
     /// Hands a rumor to the node. The returned future waits for its sequence number.
-    pub(crate) async fn enqueue_rumor(
+    async fn enqueue_rumor(
         self: &Arc<Self>,
         topic: Topic,
         payload: Bytes,
+        id: Option<MessageId>,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
-        let receipt = self.node.enqueue_rumor(topic, self.rumor_payloads.detach(payload)).await?;
+        let receipt =
+            self.publisher(topic, id).enqueue(self.rumor_payloads.detach(payload)).await?;
 
         // Counted now, because the rumor is published even if the client does not wait.
         self.published.fetch_add(1, Ordering::Relaxed);
         let this = Arc::clone(self);
         Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
+    }
+
+    fn publisher(&self, topic: Topic, id: Option<MessageId>) -> Publisher<'_> {
+        let publisher = self.node.publisher(topic);
+        match id {
+            Some(id) => publisher.with_id(id),
+            None => publisher,
+        }
     }
 
     /// Hands an ordered message to the node, for a client of the agent `sender`. The returned future
@@ -121,10 +148,14 @@ impl Messages {
         self: &Arc<Self>,
         payload: Bytes,
         sender: &Name,
+        id: Option<MessageId>,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
         let mut multicast = self.node.multicast();
         if sender != self.node.name() {
             multicast = multicast.on_behalf_of(sender.clone());
+        }
+        if let Some(id) = id {
+            multicast = multicast.with_id(id);
         }
 
         let payload = self.ordered_payloads.detach(payload);
@@ -183,7 +214,7 @@ impl Messages {
     }
 
     /// Waits until the requested number of nodes has a rumor that was published here.
-    pub(crate) async fn wait_delivered(
+    async fn wait_delivered(
         &self,
         sequence: u64,
         audience: v1::Audience,

@@ -11,7 +11,6 @@ use crate::{
     messages::{
         Messages,
         message_log::{GroupOfLog, MessageLog},
-        rumor_log::RumorLog,
     },
     options::Options,
     server::{
@@ -22,7 +21,9 @@ use crate::{
     status::{StatusSource, examine::Examiner, roster::Roster},
 };
 use bytes::Bytes;
-use roundelay::{Delivered, Guest, Name, Node, PublishError, Rumors, SendError, Topic, View};
+use roundelay::{
+    Delivered, Guest, MessageId, Name, Node, PublishError, Rumors, SendError, Topic, View,
+};
 use roundelay_program::Shutdown;
 use std::{fmt, sync::Arc};
 use tokio::sync::mpsc;
@@ -77,7 +78,13 @@ impl AgentState {
             holds: holds.clone(),
         };
 
-        let messages = Arc::new(Messages::new(node.clone(), group.clone(), shutdown.clone()));
+        let messages = Arc::new(Messages::new(
+            node.clone(),
+            group.clone(),
+            log.clone(),
+            rumors,
+            shutdown.clone(),
+        ));
         let listed = options.listed.iter().map(|peer| peer.name.id()).collect();
         let status = Arc::new(StatusSource {
             node: node.clone(),
@@ -101,7 +108,6 @@ impl AgentState {
             node: node.clone(),
             group: group.clone(),
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
-            rumors: RumorLog::new(node.clone(), rumors),
             examiner,
             left: Shutdown::new(),
             grants,
@@ -127,7 +133,7 @@ impl AgentState {
         let calls = self.calls.clone();
         let tools = discovery::routes(self.calls.status.clone());
         server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
-        let filling = tokio::spawn(async move { calls.rumors.fill().await });
+        let filling = tokio::spawn(async move { calls.messages.rumors.fill().await });
         let calls = self.calls.clone();
         let upkeep = tokio::spawn(async move {
             tokio::join!(
@@ -173,7 +179,12 @@ impl AgentState {
 
     /// Stores a delivery for clients. `origin` is the observer that has sent it through a member. If
     /// messages may be lost, returns the position before them.
-    pub fn note_delivered(&self, delivered: Delivered, origin: Option<&Name>) -> Option<u64> {
+    pub fn note_delivered(
+        &self,
+        delivered: Delivered,
+        origin: Option<&Name>,
+        id: Option<MessageId>,
+    ) -> Option<u64> {
         let Calls { log, node, .. } = &*self.calls;
         // A promoted agent may catch up with a new group, although it has observed the former one.
         if log.group().is_some()
@@ -182,7 +193,7 @@ impl AgentState {
             log.enter_group(GroupOfLog::of_plan(&plan));
         }
 
-        log.add(delivered, origin)
+        log.add(delivered, origin, id)
     }
 
     /// Tells all clients to stop their work. Returns whether all locks were released in time.

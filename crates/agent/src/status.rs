@@ -7,7 +7,7 @@ pub(crate) mod roster;
 use crate::{
     group::{GroupState, observer::holds_status},
     locks::{drain::Drain, holds::MemberHolds},
-    messages::{Messages, message_log::MessageLog},
+    messages::{Messages, message_log::MessageLog, repetition::member_without_ids},
 };
 use roster::Roster;
 use roundelay::{Node, NodeId, Standing, Time, core::node};
@@ -42,8 +42,14 @@ impl StatusSource {
 
     /// The state of this agent.
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
+        self.group.route.upstream().refreshed().await;
+        self.known_here().await
+    }
+
+    /// Like [`Self::agent`], but an observer does not ask its member.
+    pub(crate) async fn known_here(&self) -> v1::StatusResponse {
         let node = &self.node;
-        let member = self.group.route.upstream().refreshed().await;
+        let member = self.group.route.upstream().current();
         let provisional = self.group.is_provisional() || self.messages.is_given_up();
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
@@ -51,6 +57,7 @@ impl StatusSource {
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
+        let send_ids = node.view().is_some() && member_without_ids(node).is_none();
 
         let own = v1::StatusResponse {
             node: node.name().to_string(),
@@ -76,6 +83,7 @@ impl StatusSource {
             promotion: self.roster.own_promotion().await.into(),
             size: node.plan().and_then(|plan| plan.size).unwrap_or(0) as u32,
             provisional,
+            features: Some(v1::Features { send_ids }),
         };
 
         // An observer reports the state of the group as its member sees it.
@@ -93,6 +101,7 @@ impl StatusSource {
             order_wait: member.order_wait,
             changing: member.changing,
             provisional: member.provisional,
+            features: Some(member.features.unwrap_or_default()),
             joins_other: member.joins_other,
             strays: if own.strays.is_empty() { member.strays } else { own.strays },
             ..own

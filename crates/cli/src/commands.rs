@@ -7,6 +7,7 @@ mod doctor;
 mod doubt;
 mod forget;
 mod front;
+mod get;
 mod guarded;
 mod holds;
 mod incoming;
@@ -36,6 +37,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Unlock(args) => unlock::run(args).await,
         Client::Holds(args) => holds::switch(args).await,
         Client::Publish(args) => outgoing::publish(args).await,
+        Client::Get(args) => get::run(args).await,
         Client::Send(args) => outgoing::send(args).await,
         Client::Subscribe(args) => incoming::subscribe(args).await,
         Client::Deliveries(args) => incoming::deliveries(args).await,

@@ -9,6 +9,11 @@ use std::process::ExitCode;
 #[error("{0}")]
 pub(crate) struct TimedOut(pub(crate) String);
 
+/// A topic has no retained value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no value on {0}; `roundelay publish TOPIC TEXT --retain` sets one")]
+pub(crate) struct NoValue(pub(crate) String);
+
 /// The message of an error, without error codes of the system.
 pub(crate) fn error_text(error: &anyhow::Error) -> String {
     without_codes(format!("{error:#}"))
@@ -25,12 +30,13 @@ pub(crate) fn without_codes(mut text: String) -> String {
 }
 
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,
-/// and 1 for anything else.
+/// 5 without a value, and 1 for anything else.
 pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
     ExitCode::from(match error {
         _ if error.is::<Usage>() || error.is::<Misconfigured>() => 2,
         _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
         _ if error.is::<TimedOut>() => 4,
+        _ if error.is::<NoValue>() => 5,
         _ => 1,
     })
 }

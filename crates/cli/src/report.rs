@@ -7,6 +7,7 @@ mod jobs;
 mod locks;
 mod members;
 mod size;
+mod values;
 
 pub(crate) use classic::{
     ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued, RingStatus, RumorStatus, circle,
@@ -17,6 +18,7 @@ pub(crate) use jobs::JobLine;
 pub(crate) use locks::{LockLine, LockReport};
 pub(crate) use members::{Detail, MemberLine, MemberList, Promotion, Role};
 pub(crate) use size::{MEMBERS_ADVISED_MAX, SizeLine};
+pub(crate) use values::ValueLine;
 
 use crate::config::Setting;
 use roundelay_client::api::v1;
@@ -69,6 +71,10 @@ pub(crate) enum Answer {
         #[serde(flatten)]
         reach: Option<Reach>,
     },
+    /// Answers `get` for one topic.
+    Value(ValueLine),
+    /// Answers `get` for a pattern.
+    Values { values: Vec<ValueLine> },
     /// Answers `send`: the message has this position.
     Sent { position: u64 },
     /// A message was written to a file.
@@ -167,6 +173,8 @@ impl Printable for Answer {
                 let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
                 format!("published as number {sequence} of this agent{reach}")
             }
+            Self::Value(value) => value.describe(),
+            Self::Values { values } => values::table(values),
             Self::Sent { position } => position.to_string(),
             Self::Saved { path, .. } => escape(path),
             Self::Handled(handled) => describe_handled(handled),

@@ -64,6 +64,13 @@ pub fn topic(text: &str) -> Result<Topic, String> {
         .ok_or_else(|| "a topic must have 1 to 255 bytes and no control characters".into())
 }
 
+/// Parses the name of a series of messages, which users know as their id.
+pub fn series_name(text: &str) -> Result<String, String> {
+    let is_valid = (1..=255).contains(&text.len()) && !text.contains(char::is_control);
+    let reason = "an id must have 1 to 255 bytes and no control characters";
+    if is_valid { Ok(text.to_owned()) } else { Err(reason.into()) }
+}
+
 /// How many of the running members may still fail without stopping the group.
 pub fn spare_members(members: usize, running: usize) -> usize {
     running.saturating_sub(members / 2 + 1)
@@ -101,9 +108,14 @@ impl v1::delivery::Kind {
     pub fn positions(&self) -> (u64, u64) {
         match *self {
             Self::Message(v1::Message { position, .. }) => (position, position),
-            Self::Missed(v1::Missed { from, to }) => (from, to),
+            Self::Missed(v1::Missed { from, to, .. }) => (from, to),
             Self::Loss(v1::Loss { after, to }) => (after + 1, to),
         }
+    }
+
+    /// Whether this position has a second copy of a message, which readers skip.
+    pub fn is_repetition(&self) -> bool {
+        matches!(self, Self::Missed(missed) if missed.repeats > 0)
     }
 }
 

@@ -74,7 +74,9 @@ pub struct NoAgent(pub String);
 
 /// The program at this address does not know the call, so waiting for it makes no sense.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0} is not an agent, or its version does not support this command; check --agent")]
+#[error(
+    "{0} is not an agent, or its version does not support this command; check --agent, or upgrade it"
+)]
 pub struct Unsupported(String);
 
 /// The address or the credentials are wrong, so another attempt would fail, too. The message names
@@ -181,7 +183,7 @@ impl Agent {
     /// The answer of the agent if it does not serve this connection.
     async fn refusal(&self) -> Result<Option<Status>, NoAgent> {
         let mut calls = self.calls.clone();
-        let answer = timeout(CONNECT_TIMEOUT, calls.status(v1::StatusRequest {})).await;
+        let answer = timeout(CONNECT_TIMEOUT, calls.status(v1::StatusRequest::default())).await;
         let answer = answer.map_err(|_| self.silent())?;
         Ok(answer.err().filter(|status| status.code() == Code::PermissionDenied))
     }

@@ -15,6 +15,7 @@ pub mod api;
 pub mod boot;
 pub mod connection;
 pub mod link;
+pub mod series;
 pub mod web;
 
 /// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.

@@ -32,7 +32,7 @@ pub enum Patience {
     Endless,
 }
 
-/// The agent has refused a request that it can accept after its restart.
+/// The agent has not completed a request that is safe to repeat, for example because it restarts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Postponed(String);
@@ -130,8 +130,17 @@ impl Link {
 
     pub async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
-        let answer = self.agent.promptly(calls.status(v1::StatusRequest {})).await?;
+        let answer = self.agent.promptly(calls.status(v1::StatusRequest::default())).await?;
         Ok(self.check(answer)?.into_inner())
+    }
+
+    /// The status before a call. An observer does not wait for its member, and a brief patience not for a frozen agent.
+    pub async fn local_status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+        let mut calls = self.agent.calls.clone();
+        let answer = self.agent.promptly(calls.status(v1::StatusRequest { local: true })).await;
+
+        self.is_final |= answer.is_err() && self.patience == Patience::Brief;
+        Ok(self.check(answer?)?.into_inner())
     }
 
     /// Converts the error of a call that is safe to repeat, and decides whether that makes sense.
@@ -155,6 +164,16 @@ impl Link {
         })
     }
 
+    /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
+    pub fn postpone(&mut self, status: &Status) -> anyhow::Error {
+        if status.metadata().contains_key(OUTCOME) {
+            return Postponed(status.message().into()).into();
+        }
+
+        self.is_final |= self.patience == Patience::Brief && is_unreachable(status);
+        self.agent.explain(status)
+    }
+
     /// The next item of a stream that should not end.
     pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
         self.check(next)?.ok_or_else(|| self.agent.stopped().into())
@@ -166,7 +185,11 @@ impl Link {
         let deadline = self.patience.after_loss(lost_at);
 
         if self.lost_at.replace(lost_at).is_none() {
-            (self.notify)(&format!("lost the agent at {}; waiting for it", self.agent.address));
+            (self.notify)(&if cause.is::<Postponed>() {
+                format!("trying again: {cause}")
+            } else {
+                format!("lost the agent at {}; waiting for it", self.agent.address)
+            });
         }
         self.agent = wait_for(&self.target, self.patience, deadline, cause).await?;
         Ok(())

@@ -8,12 +8,13 @@ use super::{
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
     group::DISCOVERY_TIME,
+    messages::rumor_log,
     options::Options,
     server::entrance::Entrance,
 };
 use roundelay::{
-    Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, core::view::MEMBERS_MAX,
-    remembers_group,
+    Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger,
+    core::view::MEMBERS_MAX, remembers_group,
 };
 use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
@@ -118,7 +119,9 @@ impl Plan {
                 builder = builder.peer(peer.name.as_str(), peer.address.to_string());
             }
 
-            let builder = builder.check_join(self.joins.clone());
+            // Other agents can fetch a message for as long as the clients of this one can read it.
+            let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
+            let builder = builder.limits(limits).check_join(self.joins.clone());
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
             with_data_dir(builder, args.data_dir.clone())
         };

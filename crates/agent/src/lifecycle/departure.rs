@@ -16,7 +16,8 @@ const POSTPONE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn flush_rumors(node: &Node) -> bool {
     let is_alone = async || node.members().await.len() <= 1;
     // The agent that this one joins through may keep it waiting. There is no group to leave afterwards.
-    let join_time = if is_alone().await { DISCOVERY_TIME } else { Duration::ZERO };
+    let is_joining = node.view().is_none() && is_alone().await;
+    let join_time = if is_joining { DISCOVERY_TIME } else { Duration::ZERO };
 
     let flushing = async {
         while node.unconfirmed().await > 0 {
@@ -54,7 +55,7 @@ pub(super) async fn end_locks(
         tokio::select! {
             are_released = &mut ending => return are_released,
             Some(delivered) = deliveries.next() => {
-                state.note_delivered(delivered, deliveries.origin());
+                state.note_delivered(delivered, deliveries.origin(), deliveries.id());
             }
         }
     }

@@ -165,7 +165,7 @@ impl RelayedLock {
                 event = events.message() => event?,
                 () = sleep(ANSWER_TIMEOUT) => {
                     // Fails if the member is suspended, or its machine is off.
-                    let status = answer(calls.status(v1::StatusRequest {})).await?;
+                    let status = answer(calls.status(v1::StatusRequest::default())).await?;
                     if !status.quorum && has_majority_elsewhere() {
                         return Err(Status::unavailable("it has no majority").into());
                     }
@@ -281,7 +281,7 @@ async fn follow_renewals(
 /// Converts a time on the clock of a member to the local clock. The result is never too late.
 async fn to_local_time(calls: &mut Client, remote_ns: u64) -> Result<Duration, Status> {
     let asked = boot::now();
-    let status = answer(calls.status(v1::StatusRequest {})).await?;
+    let status = answer(calls.status(v1::StatusRequest::default())).await?;
     // The member has read its clock after this request was sent.
     let left = Duration::from_nanos(remote_ns.saturating_sub(status.clock_ns));
     Ok(asked + shortest_elsewhere(left))

@@ -3,10 +3,14 @@
 //! The log has two sources: the node, and a member while the agent observes. Both deliver the same order, and they
 //! overlap when the role changes. So each position counts the first time that it arrives.
 
+mod ids;
+
 use super::payloads::Payloads;
+use bytes::Bytes;
 use futures_util::{Stream, stream};
+use ids::Ids;
 use roundelay::{
-    Delivered, Delivery, Name, Node,
+    Delivered, Delivery, MessageId, Name, Node,
     core::{bootstrap::GroupId, roles::Plan, view::EPOCH_VIEWS},
 };
 use roundelay_client::api::{
@@ -76,6 +80,7 @@ struct Stored {
     bytes: usize,
     /// Messages that were ever added.
     count: u64,
+    ids: Ids,
 }
 
 #[derive(Clone)]
@@ -130,7 +135,7 @@ impl Entry {
 
         let from = first.max(known + 1);
         Some(match self {
-            Self::Api(Kind::Missed(_)) => Self::Api(Kind::Missed(v1::Missed { from, to: last })),
+            Self::Api(Kind::Missed(gap)) => Self::Api(Kind::Missed(v1::Missed { from, ..gap })),
             Self::Api(Kind::Loss(_)) => {
                 Self::Api(Kind::Loss(v1::Loss { after: from - 1, to: last }))
             }
@@ -139,7 +144,7 @@ impl Entry {
     }
 
     /// The payload, if the entry is a message.
-    fn payload(&self) -> Option<&[u8]> {
+    fn payload(&self) -> Option<&Bytes> {
         match self {
             Self::Message(Delivery { payload, .. }, _)
             | Self::Api(Kind::Message(v1::Message { payload, .. })) => Some(payload),
@@ -148,7 +153,7 @@ impl Entry {
     }
 
     fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.payload().map_or(0, <[u8]>::len)
+        ENTRY_BYTES + self.payload().map_or(0, Bytes::len)
     }
 }
 
@@ -227,9 +232,7 @@ impl MessageLog {
     /// Whether the log has another message at the position of this one.
     pub(crate) fn contradicts(&self, message: &v1::Message) -> bool {
         let stored = self.stored();
-        let at = stored.entries.partition_point(|entry| entry.last() < message.position);
-
-        let (position, time, payload) = match stored.entries.get(at) {
+        let (position, time, payload) = match stored.at(message.position) {
             Some(Entry::Message(it, _)) => (it.position, it.time, &it.payload),
             Some(Entry::Api(Kind::Message(it))) => (it.position, it.time, &it.payload),
             Some(Entry::Api(_)) | None => return false,
@@ -242,6 +245,7 @@ impl MessageLog {
         let mut stored = self.stored();
         stored.entries = VecDeque::new();
         stored.bytes = 0;
+        stored.ids = Ids::default();
         self.end.send_modify(|end| *end = End { generation: end.generation + 1, ..End::default() });
     }
 
@@ -250,24 +254,67 @@ impl MessageLog {
         self.stored().count
     }
 
+    /// Whether the node has delivered the messages up to this position, and those from before its view.
+    pub(super) fn has_ids_up_to(&self, position: u64) -> bool {
+        let ids = &self.stored().ids;
+        ids.last >= position.max(ids.view_position)
+    }
+
+    /// Whether the log knows the id of each message after this position.
+    pub(super) fn has_ids_after(&self, position: u64) -> bool {
+        self.stored().ids.is_complete_after(position)
+    }
+
+    /// The position of the message with this id, and its payload unless that has left the log.
+    pub(super) fn find(&self, id: MessageId) -> Option<(u64, Option<Bytes>)> {
+        let stored = self.stored();
+        let position = stored.ids.position_of(id)?;
+
+        let entry = stored.at(position).filter(|entry| entry.last() == position);
+        Some((position, entry.and_then(Entry::payload).cloned()))
+    }
+
+    /// Waits until the log has this position, or is closed.
+    pub(super) async fn wait_for(&self, position: u64) {
+        let mut end = self.end.subscribe();
+        drop(end.wait_for(|end| end.is_closed || end.last >= position).await);
+    }
+
     /// Adds the next delivery. If messages may be lost, returns the position before them.
-    pub(crate) fn add(&self, delivered: Delivered, origin: Option<&Name>) -> Option<u64> {
+    pub(crate) fn add(
+        &self,
+        delivered: Delivered,
+        origin: Option<&Name>,
+        id: Option<MessageId>,
+    ) -> Option<u64> {
         if let Delivered::View(installed) = &delivered {
             if installed.view.number == 1 && self.last() > 0 {
                 self.start_over();
             }
             self.note_joined(installed.position);
+            self.stored().ids.view_position = installed.position;
         }
 
         let after = self.last();
         match delivered {
             Delivered::Message(delivery) => {
-                _ = self.push(Entry::Message(delivery, origin.cloned()));
+                let position = delivery.position;
+                let first = self.stored().ids.add(position, id, delivery.payload.len());
+                self.push(match first {
+                    Some(repeats) => Entry::Api(Kind::Missed(v1::Missed {
+                        from: position,
+                        to: position,
+                        repeats,
+                    })),
+                    None => Entry::Message(delivery, origin.cloned()),
+                });
             }
             Delivered::Missed { from, to } => {
-                self.push(Entry::Api(Kind::Missed(v1::Missed { from, to })));
+                self.stored().ids.skip_to(to);
+                self.push(Entry::Api(missed(from, to)));
             }
             Delivered::View(view) if view.loss => {
+                self.stored().ids.note_loss(view.position);
                 self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })));
                 return Some(after.min(view.position));
             }
@@ -325,14 +372,12 @@ impl MessageLog {
             if end.is_closed || end.generation != generation {
                 return None;
             }
-            let at = stored.entries.partition_point(|entry| entry.last() < position);
-            stored.entries.get(at)?.clone()
+            stored.at(position)?.clone()
         };
 
         let (first, last) = entry.positions();
         if first > position {
-            let missed = Kind::Missed(v1::Missed { from: position, to: first - 1 });
-            return Some((missed, Cursor { generation, position: first }));
+            return Some((missed(position, first - 1), Cursor { generation, position: first }));
         }
 
         let next = Cursor { generation, position: last + 1 };
@@ -344,7 +389,7 @@ impl MessageLog {
                 sequence: delivery.sequence,
                 payload: delivery.payload,
             }),
-            Entry::Api(Kind::Missed(_)) => Kind::Missed(v1::Missed { from: position, to: last }),
+            Entry::Api(Kind::Missed(gap)) => Kind::Missed(v1::Missed { from: position, ..gap }),
             Entry::Api(kind) => kind,
         };
         Some((kind, next))
@@ -391,13 +436,18 @@ impl MessageLog {
 }
 
 impl Stored {
+    /// The entry that has this position, or the next one.
+    fn at(&self, position: u64) -> Option<&Entry> {
+        self.entries.get(self.entries.partition_point(|entry| entry.last() < position))
+    }
+
     /// Adds an entry, and drops the oldest ones beyond the limits.
     fn push(&mut self, entry: Entry) {
         self.bytes += entry.bytes();
         self.count += u64::from(entry.payload().is_some());
         self.entries.push_back(entry);
 
-        let unread = self.first_unread();
+        let unread = if self.entries.len() > ENTRIES_MAX { self.first_unread() } else { 0 };
         while self.bytes > BYTES_MAX
             || self.entries.len() > ENTRIES_MAX && self.entries[0].last() < unread
         {
@@ -407,128 +457,15 @@ impl Stored {
     }
 
     /// The first position that a connected reader still needs.
-    fn first_unread(&mut self) -> u64 {
-        self.bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
-
+    fn first_unread(&self) -> u64 {
         let bookmarks = self.bookmarks.iter().filter_map(Weak::upgrade);
         bookmarks.map(|bookmark| bookmark.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use roundelay::NodeId;
-
-    fn message(position: u64) -> Delivered {
-        Delivered::Message(Delivery {
-            position,
-            time: position,
-            sender: NodeId::from_name("a"),
-            incarnation: 1,
-            sequence: position,
-            payload: vec![0; 3].into(),
-        })
-    }
-
-    #[test]
-    fn burst_is_kept_for_a_connected_reader() {
-        let log = MessageLog::default();
-        let bookmark = log.bookmark(5);
-        (1..20_000).for_each(|position| _ = log.add(message(position), None));
-        assert_eq!(log.stored().entries[0].positions(), (5, 5));
-
-        drop(bookmark);
-        log.add(message(20_000), None);
-        assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
-    }
-
-    #[tokio::test]
-    async fn readers_are_told_of_gaps() {
-        let log = MessageLog::default();
-        let read = async |position| {
-            let read = log.read(log.cursor(position), |_| "a".into()).await;
-            read.map(|(kind, next)| (kind, next.position))
-        };
-
-        log.add(message(1), None);
-        log.add(Delivered::Missed { from: 2, to: 4 }, None);
-        log.add(message(5), None);
-        assert!(matches!(read(1).await, Some((Kind::Message(_), 2))));
-        assert_eq!(read(3).await, Some((Kind::Missed(v1::Missed { from: 3, to: 4 }), 5)));
-        assert!(matches!(read(5).await, Some((Kind::Message(_), 6))));
-
-        for position in 6..=ENTRIES_MAX as u64 + 10 {
-            log.add(message(position), None);
-        }
-        assert_eq!(read(2).await, Some((Kind::Missed(v1::Missed { from: 2, to: 10 }), 11)));
-
-        let next = log.last() + 1;
-        let (waited, ()) = tokio::join!(read(next), async {
-            tokio::task::yield_now().await;
-            log.add(message(next), None);
-        });
-        assert!(matches!(waited, Some((Kind::Message(_), _))));
-
-        log.close();
-        assert_eq!(read(next + 1).await, None);
-    }
-
-    fn relayed(position: u64) -> Kind {
-        Kind::Message(v1::Message { position, ..v1::Message::default() })
-    }
-
-    fn positions(log: &MessageLog) -> Vec<(u64, u64)> {
-        log.stored().entries.iter().map(Entry::positions).collect()
-    }
-
-    #[test]
-    fn each_position_counts_once() {
-        let log = MessageLog::default();
-        (1..=3).for_each(|position| _ = log.add_relayed(relayed(position)));
-
-        // The node catches up from an earlier position, and overtakes the member.
-        log.add(Delivered::Missed { from: 1, to: 2 }, None);
-        (3..=4).for_each(|position| _ = log.add(message(position), None));
-        log.add_relayed(relayed(4));
-        assert_eq!(log.add_relayed(Kind::Loss(v1::Loss { after: 2, to: 4 })), None);
-        log.add_relayed(Kind::Missed(v1::Missed { from: 3, to: 6 }));
-
-        assert_eq!(positions(&log), [(1, 1), (2, 2), (3, 3), (4, 4), (5, 6)]);
-        assert_eq!(log.count(), 4);
-    }
-
-    #[test]
-    fn only_a_recovered_group_continues_the_positions() {
-        let log = MessageLog::default();
-        log.enter_group(GroupOfLog::new(7, 3, 7));
-        log.add_relayed(relayed(1));
-
-        log.enter_group(GroupOfLog::new(8, EPOCH_VIEWS + 1, 7));
-        assert_eq!(log.last(), 1);
-
-        // A new group has high view numbers if its fencing tokens start high.
-        log.enter_group(GroupOfLog::new(9, 5 * EPOCH_VIEWS, 9));
-        assert_eq!(log.last(), 0);
-    }
-
-    #[tokio::test]
-    async fn new_group_ends_old_readers() {
-        let log = MessageLog::default();
-        log.add(message(1), None);
-        let cursor = log.cursor(2);
-
-        let (read, ()) = tokio::join!(log.read(cursor, |_| "a".into()), async {
-            tokio::task::yield_now().await;
-            log.start_over();
-            log.add(message(1), None);
-            log.add(message(2), None);
-        });
-        assert!(read.is_none() && log.is_stale(cursor));
-        assert_eq!(log.next(), None, "the agent has not joined yet");
-
-        log.note_joined(1);
-        assert_eq!(log.begin().await, Some(log.cursor(2)));
-        assert_eq!(log.next(), Some(log.cursor(3)));
-    }
+fn missed(from: u64, to: u64) -> Kind {
+    Kind::Missed(v1::Missed { from, to, repeats: 0 })
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,17 +3,22 @@
 //! A message takes another way only after a refusal, and only when all earlier messages have their positions. So after
 //! a pause, an observer first checks that its member still answers.
 
-use super::{Messages, send_error};
+use super::{
+    Messages,
+    repetition::{advance, old_version, to_id, undecidable},
+    send_error,
+};
 use crate::group::{
     observer::{ANSWER_TIMEOUT, STATUS_AGE_MAX, UpstreamMember, relay_error},
     route::{Hop, RETRY_DELAY, is_temporary},
 };
 use bytes::Bytes;
-use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
-use roundelay::{Name, SendError};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, future::Either, stream};
+use roundelay::{MessageId, Name, SendError};
 use roundelay_client::api::{invalid, unknown, v1};
 use std::{
     collections::VecDeque,
+    future::ready,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -37,6 +42,7 @@ const FORMER_POLL: Duration = Duration::from_secs(1);
 /// How long a member may take to end a call after its last answer.
 const END_TIMEOUT: Duration = Duration::from_secs(1);
 
+const OVERTAKEN: &str = "the agent has refused a message, but not a later one";
 const GIVEN_UP: &str =
     "the member that this observer used does not respond, and is no longer in the group";
 
@@ -50,6 +56,8 @@ pub(super) struct Pipe<S> {
     /// The agent whose client sends the messages. The first batch decides it.
     sender: Name,
     has_begun: bool,
+    /// The id of the first message without a position.
+    id: Option<v1::MessageId>,
     /// The messages that neither the node nor a member has accepted.
     unsent: VecDeque<Bytes>,
     /// When a member has last answered a whole batch.
@@ -66,6 +74,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             batches,
             sender,
             has_begun: false,
+            id: None,
             unsent: VecDeque::new(),
             answered: None,
             end: None,
@@ -77,7 +86,9 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         while self.fill().await {
             let has_paused = self.answered.is_none_or(|at| at.elapsed() > STATUS_AGE_MAX);
             let Hop::Member(member) = self.messages.hop_with_majority(has_paused).await? else {
-                self.send_own(positions).await?;
+                if self.check_own().await? {
+                    self.send_own(positions).await?;
+                }
                 continue;
             };
 
@@ -92,10 +103,20 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 Err(error) if is_temporary(&error) => {
                     self.messages.pause_after(&member, RETRY_DELAY).await;
                 }
+                Err(error) if self.loses_ids(&member) && error.code() == Code::Unknown => {
+                    let reason =
+                        format!("{} runs a version without ids: {}", member.name, error.message());
+                    return Err(undecidable(&reason));
+                }
                 relayed => relayed?,
             }
         }
         self.end.unwrap_or(Ok(()))
+    }
+
+    /// Whether the messages have ids, which the version of this member ignores.
+    fn loses_ids(&self, member: &UpstreamMember) -> bool {
+        self.id.is_some() && member.status.features.is_none()
     }
 
     /// Waits for an unsent message. Returns false at the end of the call. This is cancel safe.
@@ -118,10 +139,26 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             return Err(invalid("all batches of a call must name the same machine"));
         }
 
+        if !self.has_begun {
+            self.id = batch.id;
+        }
         self.sender = sender;
         self.has_begun = true;
         self.unsent = batch.payloads.into();
         Ok(())
+    }
+
+    /// Waits until the own log can show earlier attempts, if there may be any. Returns false if the node observes first.
+    async fn check_own(&mut self) -> Result<bool, Status> {
+        let Some(id) = self.id.as_ref().filter(|id| !id.is_new) else { return Ok(true) };
+
+        tokio::select! {
+            biased;
+            () = self.messages.node.wait_role(true) => Ok(false),
+            checked = self.messages.unless_closed(self.messages.await_earlier_attempts(id)) => {
+                checked?.map(|()| true)
+            }
+        }
     }
 
     /// Passes messages to the own node until it observes, and waits for their results. Refused ones are unsent again.
@@ -129,18 +166,27 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         let messages = Arc::clone(&self.messages);
         let (receipts, mut pending) = mpsc::channel(WINDOW);
         let mut refused = VecDeque::new();
+        let mut answered = 0;
+        let mut id = self.id.as_ref().map(|id| to_id(id, "")).transpose()?;
+        let may_repeat = self.id.as_ref().is_some_and(|id| !id.is_new);
 
         let feed = async {
             let receipts = receipts;
             while self.fill().await {
                 let Ok(place) = receipts.reserve().await else { return };
-                match messages.enqueue(self.unsent[0].clone(), &self.sender).await {
-                    Ok(receipt) => place.send((self.unsent.pop_front(), receipt)),
+                let checked = id.filter(|_| may_repeat);
+
+                match messages.enqueue_once(&self.unsent[0], &self.sender, id, checked).await {
+                    Ok(receipt) => {
+                        let payload = self.unsent.pop_front().expect("it has just been sent");
+                        place.send((payload, checked, receipt));
+                    }
                     Err(error) => {
                         self.unsent.clear();
-                        self.end = Some(Err(send_error(error)));
+                        self.end = Some(Err(error));
                     }
                 }
+                id = id.map(MessageId::next);
             }
         };
         let feed_as_member = async {
@@ -154,24 +200,25 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         };
 
         let collect = async {
-            while let Some((payload, receipt)) = pending.recv().await {
+            while let Some((payload, checked, receipt)) = pending.recv().await {
                 match receipt.await {
-                    Ok(position) if refused.is_empty() => report(positions, position).await?,
+                    Ok(position) if refused.is_empty() => {
+                        let position = messages.visible_position(checked, &payload, position);
+                        report(positions, position.await?).await?;
+                        answered += 1;
+                    }
                     Err(SendError::Leaving) if !refused.is_empty() || messages.node.observes() => {
-                        refused.extend(payload);
+                        refused.push_back(payload);
                     }
                     Err(error) if refused.is_empty() => return Err(send_error(error)),
-                    _ => {
-                        return Err(unknown(
-                            "the agent has refused a message, but not a later one",
-                        ));
-                    }
+                    _ => return Err(unknown(OVERTAKEN)),
                 }
             }
             Ok(())
         };
         tokio::try_join!(feed_as_member, collect)?;
 
+        advance(&mut self.id, answered);
         refused.append(&mut self.unsent);
         self.unsent = refused;
         Ok(())
@@ -183,13 +230,18 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         member: &UpstreamMember,
         positions: &Positions,
     ) -> Result<(), Status> {
+        if let Some(id) = self.id.as_ref().filter(|id| !id.is_new && self.loses_ids(member)) {
+            return Err(old_version(member.name.as_str(), id));
+        }
+
         let payloads = self.next_batch();
         let count = payloads.len();
         let is_taken = Arc::new(AtomicBool::new(false));
 
         let taken = Arc::clone(&is_taken);
-        let batch = stream::iter([v1::SendBatch { payloads, machine: self.sender.to_string() }])
-            .inspect(move |_| taken.store(true, Ordering::Release));
+        let batch =
+            v1::SendBatch { payloads, machine: self.sender.to_string(), id: self.id.clone() };
+        let batch = stream::iter([batch]).inspect(move |_| taken.store(true, Ordering::Release));
 
         let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
             Ok(answers) => answers.into_inner(),
@@ -211,6 +263,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             for position in sent.positions.into_iter().take(left) {
                 left -= 1;
                 self.unsent.pop_front();
+                advance(&mut self.id, 1);
                 report(positions, position).await?;
             }
         }
@@ -233,10 +286,12 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             let request = v1::SendRequest {
                 payload: self.unsent[0].clone(),
                 machine: self.sender.to_string(),
+                id: None,
             };
             let sent = member.messages.clone().send(request).await.map_err(relay_error)?;
 
             self.unsent.pop_front();
+            advance(&mut self.id, 1);
             report(positions, sent.into_inner().position).await?;
         }
         Ok(())
@@ -258,22 +313,39 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 impl Messages {
     /// Sends an ordered message. Returns its position.
     pub(crate) async fn send(self: &Arc<Self>, request: v1::SendRequest) -> Result<u64, Status> {
-        let v1::SendRequest { payload, machine } = request;
+        let v1::SendRequest { payload, machine, id } = request;
         let sender = self.sender(&machine)?;
         self.stray().pass().await?;
 
-        if !self.node.observes() {
-            match self.enqueue(payload.clone(), &sender).await.map_err(send_error)?.await {
+        if !self.node.observes() && id.as_ref().is_none_or(|id| id.is_new) {
+            let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
+            match self.enqueue(payload.clone(), &sender, id).await.map_err(send_error)?.await {
                 Err(SendError::Leaving) if self.node.observes() => {}
                 sent => return sent.map_err(send_error),
             }
         }
 
         let (positions, mut answers) = mpsc::channel(1);
-        let batch = v1::SendBatch { payloads: vec![payload], machine };
+        let batch = v1::SendBatch { payloads: vec![payload], machine, id };
         let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(batch)]));
         Box::pin(pipe.run(&positions)).await?;
         answers.try_recv().map_err(unknown)?
+    }
+
+    /// Hands a message to the node, unless an earlier one has the id `checked`.
+    async fn enqueue_once(
+        self: &Arc<Self>,
+        payload: &Bytes,
+        sender: &Name,
+        id: Option<MessageId>,
+        checked: Option<MessageId>,
+    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, Status> {
+        if let Some(position) = self.earlier_position(checked, payload)? {
+            return Ok(Either::Left(ready(Ok(position))));
+        }
+
+        let receipt = self.enqueue(payload.clone(), sender, id).await;
+        receipt.map(Either::Right).map_err(send_error)
     }
 
     /// The agent whose client sends a message: the observer that the call names, or else this one.
@@ -316,7 +388,7 @@ impl Messages {
 
         loop {
             self.node.wait_plan(|plan| plan.voter(&member.name).is_none()).await;
-            if timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await.is_err() {
+            if timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await.is_err() {
                 return;
             }
             sleep(FORMER_POLL).await;

@@ -2,11 +2,14 @@
 //! in order, and the call answers in batches.
 
 use super::{
-    Messages, publish_error,
+    Messages,
+    publishing::Publisher,
+    rumor_log::Retention,
     sending::{Pipe, WINDOW},
     to_topic,
 };
-use futures_util::{Stream, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use roundelay::MessageId;
 use roundelay_client::api::{refused, unknown, v1};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -21,14 +24,21 @@ pub(crate) fn publish(
     mut batches: Streaming<v1::PublishBatch>,
 ) -> impl Stream<Item = Result<Vec<u64>, Status>> {
     let receipts = start(|receipts| async move {
+        let mut opened = None;
         while let Some(batch) =
             messages.unless_closed(batches.message()).await?.map_err(unreadable)?
         {
             messages.stray().pass().await?;
             let topic = to_topic(&batch.topic)?;
+            let publisher = match &mut opened {
+                Some(publisher) => publisher,
+                None => opened.insert(Publisher::open(&messages, batch.id, Retention::None).await?),
+            };
+
+            let mut id = publisher.take_ids(&topic, batch.payloads.len())?;
             for payload in batch.payloads {
-                let receipt = messages.enqueue_rumor(topic.clone(), payload).await;
-                push(&receipts, receipt.map_err(publish_error)?.map_err(publish_error)).await?;
+                push(&receipts, publisher.enqueue(&topic, payload, id).await?).await?;
+                id = id.map(MessageId::next);
             }
         }
         Ok(())

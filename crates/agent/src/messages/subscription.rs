@@ -1,18 +1,26 @@
 //! Streams rumors to subscribers. `Listen` reads the rumor log and moves a cursor through it.
 
-use super::rumor_log::{Entry, RumorLog, Stored, now_ms};
+mod start;
+mod values;
+
+use super::rumor_log::{Entry, Now, RumorLog, Stored, time_of, with_stamp};
 use futures_util::{Stream, StreamExt as _, stream};
 use rangemap::RangeSet;
-use roundelay::{InstanceId, Node};
+use roundelay::{InstanceId, Node, Topic};
 use roundelay_client::api::{
     cursor::{Cursor, instance_bytes},
-    invalid, topic,
+    invalid, topic, unavailable,
     v1::{
-        self,
+        self, CatchUp,
         listen_request::{Start, Topics},
     },
 };
-use std::{collections::BTreeMap, ops::Range, time::Duration};
+use start::Beginning;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    time::Duration,
+};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -36,30 +44,38 @@ pub(crate) async fn listen(
     log: &RumorLog,
     request: v1::ListenRequest,
 ) -> Result<impl Stream<Item = v1::ListenEvent> + use<>, Status> {
-    let log = log.open().await;
-    let is_new = !matches!(request.start, Some(Start::Cursor(_)));
-    let mut subscription = Subscription::new(request, &log.borrow(), now_ms())?;
-    if is_new {
-        subscription.shorten_cursor(&log.borrow(), now_ms());
+    if let Some(topics) = &request.topics {
+        topics.validate().map_err(invalid)?;
     }
 
-    let first = v1::ListenEvent { cursor: subscription.cursor.encode(), ..Default::default() };
+    let wants_earlier = request.start.is_some() || request.once;
+    let log = if wants_earlier { log.open_caught_up().await } else { log.open().await };
+    if wants_earlier && log.borrow().has_ended {
+        // It may not have caught up, as when it restarts to return to its previous group.
+        return Err(unavailable("the agent is stopping"));
+    }
+
+    let mut subscription = Subscription::new(request, &log.borrow(), Now::read())?;
+
+    let first = subscription.take_event(&log.borrow(), Now::read().boot_ms);
     let events = stream::unfold((subscription, log), |(mut subscription, mut log)| async {
-        loop {
-            let (event, end, has_ended) = {
+        while !subscription.is_complete {
+            let (event, has_work, has_ended) = {
                 let stored = log.borrow_and_update();
-                (subscription.step(&stored, now_ms()), stored.end(), stored.has_ended)
+                let event = subscription.step(&stored, Now::read().boot_ms);
+                (event, subscription.has_work(&stored), stored.has_ended)
             };
             match event {
                 Some(event) => return Some((event, (subscription, log))),
-                None if subscription.next < end => tokio::task::yield_now().await,
-                None if has_ended => return None,
+                None if has_work => tokio::task::yield_now().await,
+                None if has_ended => break,
                 None if subscription.needs_timer() => {
                     timeout(TICK, log.changed()).await.unwrap_or(Ok(())).ok()?;
                 }
                 None => log.changed().await.ok()?,
             }
         }
+        None
     });
     Ok(stream::iter([first]).chain(events))
 }
@@ -77,27 +93,47 @@ pub(crate) fn subscribe(
 
     Ok(stream::unfold(rumors, |mut rumors| async {
         let mut missed = 0;
-        let roundelay::Rumor { origin, life: instance, sequence, hops, topic, payload } = loop {
+        let rumor = loop {
             match rumors.next().await? {
                 Ok(rumor) => break rumor,
                 Err(lagged) => missed += lagged.0,
             }
         };
 
-        let topic = topic.to_string();
-        let instance = instance_bytes(instance);
-        Some((v1::Rumor { origin, sequence, hops, payload, missed, topic, instance }, rumors))
+        let stamp = rumor.stamp();
+        let rumor = v1::Rumor {
+            origin: rumor.origin,
+            sequence: rumor.sequence,
+            hops: rumor.hops,
+            payload: rumor.payload,
+            missed,
+            topic: rumor.topic.to_string(),
+            instance: instance_bytes(rumor.life),
+            time_ms: time_of(&stamp, Now::read()),
+            ..v1::Rumor::default()
+        };
+        Some((with_stamp(rumor, &stamp), rumors))
     }))
 }
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Subscription {
     topics: Option<Topics>,
     is_fifo: bool,
     batch: usize,
     cursor: Cursor,
-    /// The next entry to examine.
+    /// The entries to examine first.
+    backlog: VecDeque<u64>,
+    /// The next entry to examine after those.
     next: u64,
+    /// The entry at which the call ends, if it does.
+    end: Option<u64>,
+    is_complete: bool,
+    /// The last change of a value that was examined. None if the subscriber takes values for ordinary messages.
+    last_change: Option<u64>,
+    /// Whether the agent is still learning of the rumors that were gone before this subscription began.
+    ignores_gaps: bool,
     /// The losses and dropped entries of the log when gaps were last searched.
     losses: Option<u64>,
     dropped: u64,
@@ -122,38 +158,23 @@ struct Waiting {
 }
 
 impl Subscription {
-    fn new(request: v1::ListenRequest, log: &Stored, now_ms: u64) -> Result<Self, Status> {
-        let v1::ListenRequest { topics, start, fifo: is_fifo, batch } = request;
-        if let Some(topics) = &topics {
-            topics.validate().map_err(invalid)?;
-        }
-
-        let (cursor, next) = match start {
-            Some(Start::Cursor(bytes)) => {
-                let reason = "the cursor is invalid; pass the cursor of an event unchanged";
-                (Cursor::decode(&bytes).ok_or_else(|| invalid(reason))?, 0)
-            }
-            Some(Start::SinceMs(age)) => {
-                let since = now_ms.saturating_sub(age);
-                let older = log.starting_at(0).rfind(|(_, entry)| entry.arrived_ms < since);
-                before(log, older.map_or(0, |(number, _)| number + 1))
-            }
-            Some(Start::Last(count @ 1..)) => {
-                let all = log.starting_at(0).rev();
-                let mut wanted = all.filter(|(_, entry)| is_wanted(topics.as_ref(), entry));
-                before(log, wanted.nth((count - 1) as usize).map_or(0, |(number, _)| number))
-            }
-            Some(Start::Last(0)) | None => before(log, log.end()),
-        };
+    fn new(request: v1::ListenRequest, log: &Stored, now: Now) -> Result<Self, Status> {
+        let v1::ListenRequest { topics, start, fifo: is_fifo, batch, values, once } = request;
+        let is_new = !matches!(start, Some(Start::Cursor(_)));
+        let Beginning { cursor, backlog, next } =
+            start::find(start, once, topics.as_ref(), log, now)?;
 
         Ok(Self {
             topics,
             is_fifo,
             batch: batch.max(1) as usize,
+            ignores_gaps: is_new && cursor.since_ms.is_some(),
             cursor,
+            backlog,
             next,
-            reported_ms: now_ms,
-            started_ms: now_ms,
+            end: once.then(|| log.end()),
+            last_change: values.then_some(0),
+            started_ms: now.boot_ms,
             ..Self::default()
         })
     }
@@ -161,12 +182,15 @@ impl Subscription {
     /// Examines further entries. Returns an event if there is something to report.
     fn step(&mut self, log: &Stored, now_ms: u64) -> Option<v1::ListenEvent> {
         let has_lost_more = self.losses != Some(log.losses);
-        let has_fallen_behind = self.next < log.first && self.dropped != log.dropped;
-        if has_lost_more || has_fallen_behind {
+        let is_behind = self.next < log.first || !self.backlog.is_empty();
+        if has_lost_more || (is_behind && self.dropped != log.dropped) {
             self.find_gaps(log);
         }
 
-        self.next = self.examine_entries(log);
+        self.examine_backlog(log);
+        if self.backlog.is_empty() {
+            self.next = self.examine_entries(log);
+        }
 
         let mut waiting = std::mem::take(&mut self.waiting);
         waiting.retain(|instance, waiting| {
@@ -175,16 +199,37 @@ impl Subscription {
         });
         self.waiting = waiting;
 
-        let is_due = self.has_moved && now_ms >= self.reported_ms + PROGRESS_MS;
-        if self.event.rumors.is_empty() && self.event.gaps.is_empty() && !is_due {
-            return None;
+        if !self.has_entries(log) {
+            self.on_end_of_log(log);
         }
+        self.is_complete = self.end.is_some() && !self.has_work(log) && self.waiting.is_empty();
 
+        let is_due = self.has_moved && now_ms >= self.reported_ms + PROGRESS_MS;
+        let has_news = !self.event.rumors.is_empty() || !self.event.gaps.is_empty();
+        (has_news || is_due || self.is_complete).then(|| self.take_event(log, now_ms))
+    }
+
+    fn take_event(&mut self, log: &Stored, now_ms: u64) -> v1::ListenEvent {
         self.shorten_cursor(log, now_ms);
         self.has_moved = false;
         self.reported_ms = now_ms;
         self.bytes = 0;
-        Some(v1::ListenEvent { cursor: self.cursor.encode(), ..std::mem::take(&mut self.event) })
+
+        v1::ListenEvent {
+            cursor: self.cursor.encode(),
+            catch_up: log.catch_up.into(),
+            is_last: self.is_complete,
+            ..std::mem::take(&mut self.event)
+        }
+    }
+
+    /// Whether the next step can make progress without a change of the log.
+    fn has_work(&self, log: &Stored) -> bool {
+        self.has_entries(log) || self.has_new_values(log)
+    }
+
+    fn has_entries(&self, log: &Stored) -> bool {
+        !self.backlog.is_empty() || self.next < self.end.unwrap_or(log.end())
     }
 
     /// Whether an event becomes due without a change of the log.
@@ -192,25 +237,49 @@ impl Subscription {
         self.has_moved || !self.waiting.is_empty()
     }
 
+    fn on_end_of_log(&mut self, log: &Stored) {
+        if self.has_new_values(log) {
+            self.examine_values(log);
+        }
+
+        if log.catch_up == CatchUp::Complete && self.cursor.since_ms.take().is_some() {
+            self.ignores_gaps = false;
+            self.has_moved = true;
+        }
+    }
+
+    fn examine_backlog(&mut self, log: &Stored) {
+        for _ in 0..STEP_ENTRIES {
+            let Some(&number) = self.backlog.front() else { return };
+            if log.get(number).is_some_and(|entry| !self.examine(number, entry, log)) {
+                return;
+            }
+            self.backlog.pop_front();
+        }
+    }
+
     /// Handles the entries of one step. Returns the number of the first one that is left.
     fn examine_entries(&mut self, log: &Stored) -> u64 {
-        for (count, (number, entry)) in log.starting_at(self.next).enumerate() {
+        let end = self.end.unwrap_or(log.end());
+        let entries = log.starting_at(self.next).take_while(|(number, _)| *number < end);
+
+        for (count, (number, entry)) in entries.enumerate() {
             if count == STEP_ENTRIES || !self.examine(number, entry, log) {
                 return number;
             }
         }
-        log.end()
+        end
     }
 
     /// Handles the next entry. Returns false if it has to wait for the next event.
     fn examine(&mut self, number: u64, entry: &Entry, log: &Stored) -> bool {
-        let instance = entry.origin.instance;
-        let sequences = entry.sequences();
-        let is_wanted = is_wanted(self.topics.as_ref(), entry);
+        let (instance, sequences) = entry.place();
+        let is_too_old = self.cursor.since_ms.is_some_and(|ms| entry.is_fetched_from_before(ms));
+        let is_wanted = is_wanted(self.topics.as_ref(), &entry.topic) && !is_too_old;
         let is_fifo = self.is_fifo;
 
         let passed = self.passed(instance, log);
-        if passed.contains(&(sequences.end - 1)) {
+        if passed.contains(&entry.sequence) {
             return true;
         }
 
@@ -225,16 +294,41 @@ impl Subscription {
         true
     }
 
-    /// Adds a rumor to the event, unless that is full.
+    /// Adds a rumor to the event, unless the subscriber has had it in another form. Returns false if the event is full.
     fn deliver(&mut self, entry: &Entry, log: &Stored) -> bool {
-        let count = self.event.rumors.len();
-        let fits = count == 0 || count < self.batch && self.bytes + entry.bytes() <= EVENT_BYTES;
-        if fits {
-            self.bytes += entry.bytes();
+        if self.is_old_value(entry, log) {
+            self.has_moved = true;
+        } else if self.has_passed_copy(entry, log) {
+            self.cursor.copies.insert((entry.origin.instance, entry.sequences().start));
+            self.note_value(entry);
+            self.has_moved = true;
+        } else if self.make_room(entry.bytes()) {
             self.event.rumors.push(entry.to_rumor());
-            self.passed(entry.origin.instance, log).insert(entry.sequences());
+            self.note_value(entry);
+        } else {
+            return false;
+        }
+
+        self.passed(entry.origin.instance, log).insert(entry.sequences());
+        true
+    }
+
+    /// Counts a rumor of this size towards the event. Returns false if it does not fit.
+    fn make_room(&mut self, bytes: usize) -> bool {
+        let count = self.event.rumors.len();
+        let fits = count == 0 || count < self.batch && self.bytes + bytes <= EVENT_BYTES;
+        if fits {
+            self.bytes += bytes;
         }
         fits
+    }
+
+    /// Whether the publisher has repeated this message, and the subscriber has passed it at another place.
+    fn has_passed_copy(&self, entry: &Entry, log: &Stored) -> bool {
+        log.copies_of(entry).iter().any(|(instance, sequences)| {
+            self.cursor.passed.get(instance).is_some_and(|it| it.contains(&sequences.start))
+                && !self.cursor.copies.contains(&(*instance, sequences.start))
+        })
     }
 
     /// Delivers the rumors whose predecessors have arrived, or have not arrived in time.
@@ -252,7 +346,7 @@ impl Subscription {
                     waiting.since_ms = now_ms;
                 }
                 // The missing rumor may be among the entries that were not examined yet.
-                if now_ms < waiting.since_ms + FIFO_MS || self.next < log.end() {
+                if now_ms < waiting.since_ms + FIFO_MS || self.has_entries(log) {
                     return;
                 }
                 self.skip(instance, 1..sequence, log);
@@ -271,8 +365,12 @@ impl Subscription {
         self.dropped = log.dropped;
 
         for (instance, stream) in &log.streams {
-            for gone in stream.gone.iter() {
-                self.skip(*instance, gone.clone(), log);
+            for gone in stream.gone.iter().cloned() {
+                if self.ignores_gaps {
+                    self.passed(*instance, log).insert(gone);
+                } else {
+                    self.skip(*instance, gone, log);
+                }
             }
         }
     }
@@ -304,10 +402,13 @@ impl Subscription {
 
     /// Keeps the cursor from growing with every restart of a publisher.
     fn shorten_cursor(&mut self, log: &Stored, now_ms: u64) {
-        let Cursor { passed, horizon } = &mut self.cursor;
+        let Cursor { passed, horizon, copies, .. } = &mut self.cursor;
         let excess = passed.len().saturating_sub(INSTANCES_MAX);
         let has_caught_up = now_ms >= self.started_ms + CATCH_UP_MS;
 
+        copies.retain(|(instance, sequence)| {
+            log.streams.get(instance).map_or(!has_caught_up, |it| !it.gone.contains(sequence))
+        });
         let expired = passed.extract_if(.., |instance, passed| match log.streams.get(instance) {
             Some(stream) => stream.is_expired() && stream.gone == *passed,
             None => has_caught_up,
@@ -316,18 +417,8 @@ impl Subscription {
     }
 }
 
-fn is_wanted(topics: Option<&Topics>, entry: &Entry) -> bool {
-    topics.is_none_or(|topics| topics.matches(entry.topic.as_str()))
-}
-
-/// The cursor before the entry with this number, and that number.
-fn before(log: &Stored, number: u64) -> (Cursor, u64) {
-    let known = log.streams.iter().map(|(instance, stream)| (*instance, stream.known.clone()));
-    let mut cursor = Cursor { passed: known.collect(), horizon: None };
-    for (_, entry) in log.starting_at(number) {
-        cursor.passed.entry(entry.origin.instance).or_default().remove(entry.sequences());
-    }
-    (cursor, number)
+fn is_wanted(topics: Option<&Topics>, topic: &Topic) -> bool {
+    topics.is_none_or(|topics| topics.matches(topic.as_str()))
 }
 
 #[cfg(test)]

@@ -17,8 +17,7 @@ use crate::{
         table::LockTable,
     },
     messages::{
-        Messages, message_log::MessageLog, publish_error, rumor_log::RumorLog, streaming,
-        subscription, to_topic,
+        Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription, values,
     },
     status::{StatusSource, examine::Examiner},
 };
@@ -50,7 +49,6 @@ pub(crate) struct Calls {
     pub(crate) table: Arc<LockTable>,
     pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
-    pub(crate) rumors: RumorLog,
     pub(crate) status: Arc<StatusSource>,
     pub(crate) examiner: Examiner,
     /// Signals that the agent has left its group.
@@ -324,8 +322,10 @@ impl v1::agent_server::Agent for Service {
         }
     }
 
-    async fn status(&self, _: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {
-        Ok(Response::new(self.calls.status.agent().await))
+    async fn status(&self, request: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {
+        let source = &self.calls.status;
+        let is_local = request.get_ref().local;
+        Ok(Response::new(if is_local { source.known_here().await } else { source.agent().await }))
     }
 
     async fn examine(&self, _: Request<v1::ExamineRequest>) -> Reply<v1::ExamineResponse> {
@@ -333,16 +333,23 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
-        let v1::PublishRequest { topic, payload, audience } = request.into_inner();
-        let messages = &self.calls.messages;
-        messages.unless_closed(messages.stray().pass()).await??;
+        let published = self.calls.messages.publish_one(request.into_inner(), Retention::None);
+        published.await.map(Response::new)
+    }
 
-        let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
-        let reach = match audience {
-            Some(audience) => Some(messages.wait_delivered(sequence, audience).await?),
-            None => None,
-        };
-        Ok(Response::new(v1::PublishResponse { sequence, reach }))
+    async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
+        let v1::RetainRequest { message, remove } = request.into_inner();
+        let message = message.ok_or_else(|| invalid("the request has no message"))?;
+        if remove && !message.payload.is_empty() {
+            return Err(invalid("a removal cannot have a payload"));
+        }
+
+        let retention = if remove { Retention::Remove } else { Retention::Retain };
+        self.calls.messages.publish_one(message, retention).await.map(Response::new)
+    }
+
+    async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
+        values::page(&self.calls.messages.rumors, request.into_inner()).await.map(Response::new)
     }
 
     async fn publish_stream(
@@ -354,7 +361,8 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn listen(&self, request: Request<v1::ListenRequest>) -> Reply<Self::ListenStream> {
-        let events = subscription::listen(&self.calls.rumors, request.into_inner()).await?;
+        let events =
+            subscription::listen(&self.calls.messages.rumors, request.into_inner()).await?;
         Ok(Response::new(events.map(Ok).boxed()))
     }
 

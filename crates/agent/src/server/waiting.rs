@@ -71,8 +71,8 @@ impl Waiting {
     ) -> ControlFlow<Response<Body>, Request<Body>> {
         let method = request.uri().path().strip_prefix("/roundelay.client.v1.Agent/");
         ControlFlow::Break(match method.unwrap_or_default() {
-            "Publish" | "PublishStream" | "Send" | "SendStream" | "Listen" | "Subscribe"
-            | "Deliveries" => return ControlFlow::Continue(request),
+            "Publish" | "PublishStream" | "Retain" | "Send" | "SendStream" | "Listen"
+            | "Subscribe" | "Deliveries" => return ControlFlow::Continue(request),
             "Lock" | "Detach" => match self.hold_lock(request, started).await {
                 Ok(request) => return ControlFlow::Continue(request),
                 Err(error) => error.into_http(),
@@ -121,6 +121,7 @@ impl Waiting {
             version: env!("CARGO_PKG_VERSION").into(),
             clock_ns: boot::nanos(boot::now()),
             holds: Some(v1::HoldsStatus::default()),
+            features: Some(v1::Features::default()),
             ..<_>::default()
         }
     }

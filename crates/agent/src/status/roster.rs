@@ -7,6 +7,7 @@ use roundelay::{
     core::{gossip::Member, node::Status, view::MEMBERS_MAX},
     roles::{Plan, SIZE_MIN, Storage, storage_of},
 };
+use roundelay_client::api::cursor::instance_bytes;
 use roundelay_client::api::v1::{self, Promotion, member::State};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -273,6 +274,7 @@ impl<'a> Census<'a> {
 
     fn line(&self, id: NodeId, state: State, is_missing: bool, roster: &Roster) -> v1::Member {
         let record = self.records.get(&id);
+        let announced = record.filter(|record| record.is_announced());
         let member = self.is_member(id);
         let plan = self.plan.filter(|_| member);
         let voter = plan.and_then(|plan| plan.voters.iter().find(|voter| voter.name.id() == id));
@@ -293,6 +295,7 @@ impl<'a> Census<'a> {
             zone: voter.and_then(|it| Some(it.zone.as_ref()?.to_string())).unwrap_or_default(),
             can_retire: voter.is_some_and(|voter| storage_of(voter.instance).is_some()),
             dispensable: state == State::Down && !is_expected,
+            instance: announced.map(|record| instance_bytes(record.life)).unwrap_or_default(),
         }
     }
 }

@@ -11,7 +11,7 @@ use roundelay::{
     core::{roles::SIZE_MIN, view::MEMBERS_MAX},
 };
 use roundelay_client::{
-    api::{lock_name, topic},
+    api::{lock_name, series_name, topic},
     connection::Agent,
     link::{Patience, Target},
 };
@@ -66,6 +66,7 @@ const SEND: &str = "\
 Examples:
   roundelay send 'config v7'
   tail -f events.log | roundelay send      one message per line
+  roundelay send 'pay 100' --id order-17   safe to run again
 
 The command prints the position of the message when a majority of the members has it. `roundelay \
 deliveries` prints the messages.";
@@ -93,6 +94,8 @@ pub(crate) enum Client {
     Publish(Publish),
     /// Print messages published on a topic as they arrive
     Subscribe(Subscribe),
+    /// Print the retained value of a topic, or list the topics that have one
+    Get(Get),
     /// Send a message that every member receives in the same order
     #[command(after_help = SEND)]
     Send(MessageArgs),
@@ -184,7 +187,9 @@ Examples:
   roundelay publish deploys 'web 2.1 is out'
   roundelay publish deploys 'web 2.1 is out' --wait all --timeout 5s
   tail -f access.log | roundelay publish log/web1    one message per line
-  roundelay publish config --file nginx.conf         any content, up to 64 MiB
+  roundelay publish site --file site.tar             any content, up to 64 MiB
+  roundelay publish config --file nginx.conf --retain
+      also for `roundelay get config`, and for later subscribers
 
 Topics need no setup: `roundelay subscribe TOPIC` on any machine receives the messages. They arrive \
 once at each connected node, in no particular order; use `roundelay send` if the order matters.
@@ -202,6 +207,38 @@ pub(crate) struct Publish {
     /// Wait until N nodes have the message, this one included, or all live nodes
     #[arg(long, value_name = "N|all", value_parser = audience)]
     pub(crate) wait: Option<u64>,
+
+    /// Keep the message on every machine as the current value of the topic; up to 1 MiB
+    #[arg(long)]
+    pub(crate) retain: bool,
+
+    /// Remove the retained value of the topic from every machine
+    #[arg(long, conflicts_with_all = ["retain", "text", "file"])]
+    pub(crate) remove: bool,
+}
+
+#[derive(Args)]
+#[command(after_help = "\
+Examples:
+  roundelay get config/nginx > new.conf && mv new.conf nginx.conf
+  roundelay get 'config/*'      list the topics that match
+  roundelay get                 list all topics with a value
+
+`roundelay publish TOPIC --retain` sets a value. Every agent has all values, so the command needs no majority. It \
+warns if the value may be out of date.
+
+Exit codes: 0 found; 5 no value; 1 the agent cannot know yet; 3 no agent; 4 timeout.")]
+pub(crate) struct Get {
+    /// Topic whose value to print; with *, which stands for any text, the topics are listed
+    #[arg(value_name = "TOPIC", value_parser = topic, default_value = "*")]
+    pub(crate) topic: Topic,
+
+    /// Treat * in TOPIC as an ordinary character
+    #[arg(long)]
+    pub(crate) exact: bool,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
 }
 
 #[derive(Args)]
@@ -213,8 +250,9 @@ Examples:
   roundelay subscribe deploys --as deployer --exec ./deploy.sh
   roundelay subscribe reports --save inbox         one file per message
 
-The command survives a restart of its agent of up to 30 seconds, with --as of any length. A restarted agent gets the \
-messages of the last ten minutes from the others. The command reports messages that are no longer stored.
+The command begins with the retained values of its topics. It survives a restart of its agent of up to 30 seconds, with \
+--as of any length. A restarted agent gets the messages of the last 24 hours from the others. The command reports \
+messages that are no longer stored.
 
 The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
 $ROUNDELAY_ORIGIN, and a unique id in $ROUNDELAY_ID.")]
@@ -231,13 +269,17 @@ pub(crate) struct Subscribe {
     #[arg(long, requires = "topic")]
     pub(crate) exact: bool,
 
-    /// Begin with the messages that the agent has received within this time (30s, 5m, 1h)
+    /// Begin with the messages that were published within this time (30s, 5m, 1h)
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "last")]
     pub(crate) since: Option<Duration>,
 
     /// Begin with the last N messages
     #[arg(long, value_name = "N")]
     pub(crate) last: Option<u64>,
+
+    /// Print the messages that the agent has now, and exit
+    #[arg(long)]
+    pub(crate) once: bool,
 
     #[command(flatten)]
     pub(crate) receive: Receive,
@@ -309,6 +351,10 @@ pub(crate) struct MessageArgs {
     /// Send this file as one message, whatever it contains; - is stdin
     #[arg(long, value_name = "FILE", conflicts_with = "text")]
     pub(crate) file: Option<PathBuf>,
+
+    /// Name of the message: a later command with the same id sends nothing, and gets the same answer
+    #[arg(long, value_name = "ID", value_parser = series_name)]
+    pub(crate) id: Option<String>,
 
     /// Exit code if a message may or may not arrive; any other failure then means that it was not sent
     #[arg(long, value_name = "CODE")]

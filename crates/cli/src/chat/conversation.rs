@@ -75,7 +75,7 @@ impl Conversation {
     pub(super) fn deliver(&mut self, kind: Kind, node: &str) {
         match kind {
             Kind::Message(message) => self.on_message(message, node),
-            Kind::Missed(v1::Missed { from, to }) if to > self.last => {
+            Kind::Missed(v1::Missed { from, to, repeats: 0 }) if to > self.last => {
                 self.last = to;
                 self.note(format!(
                     "missed messages {from} to {to}: this agent does not store them any longer"
@@ -493,7 +493,7 @@ pub(super) mod tests {
         assert_eq!(shown(&conversation, 9).len(), 4);
         conversation.deliver(Kind::Loss(v1::Loss { after: 4, to: 6 }), "a");
         conversation.deliver(Kind::Loss(v1::Loss { after: 4, to: 6 }), "a");
-        conversation.deliver(Kind::Missed(v1::Missed { from: 1, to: 4 }), "a");
+        conversation.deliver(Kind::Missed(v1::Missed { from: 1, to: 4, repeats: 0 }), "a");
         assert_eq!(shown(&conversation, 9).len(), 6);
         conversation.deliver(message(1, "c", "new"), "a");
         conversation.deliver(message(2, "c", "newer"), "a");

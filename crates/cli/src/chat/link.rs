@@ -190,7 +190,7 @@ impl Session {
         let mut calls = self.agent.calls.clone();
         while let Some(text) = texts.recv().await {
             *is_sending = true;
-            let request = v1::SendRequest { payload: text.into(), machine: String::new() };
+            let request = v1::SendRequest { payload: text.into(), ..<_>::default() };
             let sent = match calls.send(request).await {
                 Ok(answer) => Ok(answer.into_inner().position),
                 Err(status) if status.metadata().contains_key(OUTCOME) => {

@@ -96,7 +96,7 @@ pub(crate) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
 }
 
 pub(crate) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
-    ask(agent, agent.calls.clone().status(v1::StatusRequest {})).await
+    ask(agent, agent.calls.clone().status(v1::StatusRequest::default())).await
 }
 
 pub(crate) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
@@ -116,7 +116,7 @@ pub(super) async fn long_call<T>(
     loop {
         let check = async {
             sleep(pause).await;
-            agent.promptly(agent.calls.clone().status(v1::StatusRequest {})).await
+            agent.promptly(agent.calls.clone().status(v1::StatusRequest::default())).await
         };
         let status = tokio::select! {
             answer = &mut call => return Ok(answer),

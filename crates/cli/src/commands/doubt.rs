@@ -15,6 +15,9 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The part of a time limit that is left for the answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
+pub(super) const NOT_CAUGHT_UP: &str = "the agent has not caught up with its group, so messages and values may be \
+                                        missing or out of date; `roundelay doctor` shows why";
+
 /// The reason why the answer of an agent may be empty or old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Doubt {

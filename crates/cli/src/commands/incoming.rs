@@ -60,6 +60,16 @@ enum Source<'a> {
     Members,
 }
 
+impl Source<'_> {
+    fn is_once(self) -> bool {
+        match self {
+            Self::Rumors(args) => args.once,
+            Self::Order(args) => args.once,
+            Self::Members => false,
+        }
+    }
+}
+
 /// Runs a source, which reads batches from the saved position on, together with the consumer.
 struct Command<'a> {
     source: Source<'a>,
@@ -125,7 +135,7 @@ impl<'a> Command<'a> {
         let (sender, batches) = mpsc::channel(read_ahead);
         let read = async {
             match source {
-                Source::Rumors(args) => rumors::read(args, link, saved, sender).await,
+                Source::Rumors(args) => rumors::read(args, link, saved, sender, output).await,
                 Source::Order(args) => order::read(args, link, saved, path, sender, output).await,
                 Source::Members => members::read(link, sender).await,
             }
@@ -170,7 +180,7 @@ impl<'a> Command<'a> {
     /// action.
     async fn interruption(&self) -> anyhow::Result<()> {
         let Receive { name, save, handle, count, .. } = self.receive;
-        let has_end = count.is_some() || matches!(self.source, Source::Order(args) if args.once);
+        let has_end = count.is_some() || self.source.is_once();
         let has_work = name.is_some() || save.is_some() || handle.exec.is_some();
         tokio::select! {
             signaled = next_signal(), if has_work => {

@@ -54,7 +54,7 @@ pub(super) async fn read_file(path: PathBuf, limit: usize) -> anyhow::Result<Byt
     });
     let content =
         read.await?.map_err(|error| Usage(format!("cannot read {name}: {error}; check --file")))?;
-    let reason = "the limit of a message; compress or split it";
+    let reason = "the limit for this kind of message; compress or split it";
     let too_large = Usage(format!("{name} is larger than {} MiB, {reason}", limit >> 20));
     anyhow::ensure!(content.len() <= limit, too_large);
     Ok(content.into())

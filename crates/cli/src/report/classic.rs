@@ -252,7 +252,7 @@ mod tests {
             hops: 1,
             topic: None,
             text: text.into(),
-            base64: None,
+            ..Rumor::default()
         }
     }
 

@@ -117,7 +117,7 @@ fn due(time_ms: Option<u64>) -> String {
     left.map_or_else(|| "now".into(), |ms| format!("in {}", lasting(ms.saturating_add(999))))
 }
 
-fn ago(time_ms: u64) -> String {
+pub(super) fn ago(time_ms: u64) -> String {
     match now_ms().saturating_sub(time_ms) {
         ..1000 => "just now".into(),
         ms => format!("{} ago", lasting(ms)),

@@ -1,6 +1,7 @@
 //! The list of members and observers.
 
 use super::{counted, first_names};
+use bytes::Bytes;
 use roundelay_client::api::v1;
 use roundelay_program::output::{PeerState, escape};
 use serde::Serialize;
@@ -46,6 +47,9 @@ pub(crate) struct MemberLine {
     pub(crate) zone: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) promotion: Option<Promotion>,
+    /// Identifies the run of the node. Empty if the agent does not say.
+    #[serde(skip)]
+    pub(crate) instance: Bytes,
 }
 
 /// The role of a node in a group.
@@ -164,7 +168,15 @@ impl MemberLine {
     #[cfg(test)]
     pub(crate) fn member(name: &str, state: PeerState) -> Self {
         let role = Role::Member;
-        Self { name: name.into(), address: None, role, state, zone: None, promotion: None }
+        Self {
+            name: name.into(),
+            address: None,
+            role,
+            state,
+            zone: None,
+            promotion: None,
+            instance: Bytes::new(),
+        }
     }
 
     fn describe(&self) -> String {
@@ -222,7 +234,7 @@ impl From<v1::Member> for MemberLine {
         let promotion = Promotion::from_api(line.promotion());
         let address = Some(line.address).filter(|address| !address.is_empty());
         let zone = Some(line.zone).filter(|zone| !zone.is_empty());
-        Self { name: line.name, address, role, state, zone, promotion }
+        Self { name: line.name, address, role, state, zone, promotion, instance: line.instance }
     }
 }
 

@@ -3,9 +3,11 @@
 mod content;
 mod handlers;
 mod members;
+mod repetitions;
 mod resume;
 mod senders;
 mod streams;
+mod values;
 
 use crate::harness::{Group, Process, wait_until};
 

@@ -8,13 +8,15 @@ const OBSERVER: usize = 3;
 const FLAGS: &str = "--data-dir $NAME --durable";
 
 /// One call of each kind, with a part of its output.
-const CALLS: [(&str, &str); 7] = [
+const CALLS: [(&str, &str); 9] = [
     ("lock free $LIMIT -- echo mine", "mine"),
     ("send text $LIMIT", ""),
     ("publish other text $LIMIT", ""),
     ("deliveries --from 1 --count 1 $LIMIT", "first"),
     ("subscribe news --last 1 --count 1 $LIMIT", "first"),
     ("deliveries --once $LIMIT", "first"),
+    ("subscribe news --once $LIMIT", "first"),
+    ("get config $LIMIT", "first"),
     ("locks taken $LIMIT", "held by web1"),
 ];
 
@@ -38,7 +40,12 @@ impl Walk {
     fn new(index: usize) -> Self {
         let mut group = Group::joined(3, "--durable");
         group.observe(OBSERVER);
-        for line in ["send first", "publish news first", "lock taken --ttl 1h --detach"] {
+        for line in [
+            "send first",
+            "publish news first",
+            "publish config first --retain",
+            "lock taken --ttl 1h --detach",
+        ] {
             group.ok(0, line);
         }
         Self { group, index }
@@ -101,23 +108,17 @@ impl Walk {
         self.group[self.index].signal("STOP");
         let mut calls = self.start_calls("--timeout 2m");
         let impatient = ["send text", "send text --timeout 1s"];
-        let impatient = impatient.map(|line| self.spawn(&format!("{line} --unknown-exit-code 9")));
+        let [plain, limited] =
+            impatient.map(|it| self.spawn(&format!("{it} --unknown-exit-code 9")));
 
-        for call in impatient {
-            call.pipe("").reports(9, "may still");
-        }
+        plain.pipe("").reports(3, "does not respond");
+        limited.pipe("").reports(4, "no answer");
         thread::sleep(secs(1));
         assert!(calls.iter_mut().all(Process::is_running));
 
         self.group[self.index].signal("CONT");
-        for (call, (line, text)) in calls.into_iter().zip(CALLS) {
-            let ended = call.pipe("");
-            // A member may accept a message before it learns that the group has removed it.
-            let is_unknown = line.starts_with("send") && ended.stderr.contains("unknown");
-            assert!(
-                is_unknown || ended.code == Some(0) && ended.stdout.contains(text),
-                "{ended:?}"
-            );
+        for (call, (_, text)) in calls.into_iter().zip(CALLS) {
+            call.pipe("").prints(0, text);
         }
     }
 
@@ -137,7 +138,9 @@ impl Walk {
         self.spawn("locks taken").pipe("").prints(1, "held by web1").reports(1, "out of date");
         self.spawn("deliveries --once").pipe("").prints(0, "first").reports(0, "out of date");
         self.spawn("lock free --timeout 1s -- true").pipe("").reports(3, "majority");
-        self.spawn("publish news still").pipe("").ok();
+        self.spawn("publish config still --retain").pipe("").ok();
+        self.spawn("get config").pipe("").prints(0, "still").reports(0, "out of date");
+        self.spawn("get unknown").pipe("").reports(1, "out of date");
 
         let sender = self.spawn("send late");
         sender.wait_stderr("majority");

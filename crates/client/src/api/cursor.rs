@@ -7,8 +7,11 @@ use super::v1;
 use bytes::Bytes;
 use prost::Message;
 use rangemap::RangeSet;
-use roundelay::{InstanceId, Limits};
-use std::{collections::BTreeMap, ops::Range};
+use roundelay::{InstanceId, Limits, core::id::hash64};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 /// The first byte of an encoded cursor.
 const VERSION: u8 = 1;
@@ -20,6 +23,13 @@ pub struct Cursor {
     pub passed: BTreeMap<InstanceId, RangeSet<u64>>,
     /// Instances up to this one may be omitted, because all of their rumors had expired.
     pub horizon: Option<InstanceId>,
+    /// The last version that the subscriber has received of each value, by the hash of its topic.
+    pub values: BTreeMap<u64, u128>,
+    /// Set until the agent has caught up: the rumors that it fetches are not wanted if they are older than this time.
+    pub since_ms: Option<u64>,
+    /// The passed rumors that were skipped as second copies, by their first sequence number. They do not stand for
+    /// their message if the subscriber rewinds that.
+    pub copies: BTreeSet<(InstanceId, u64)>,
 }
 
 /// Identifies a rumor in a [`Cursor`].
@@ -48,7 +58,17 @@ impl Cursor {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let encoded = Encoded::decode(bytes.strip_prefix(&[VERSION])?).ok()?;
         let passed = encoded.streams.iter().map(EncodedStream::passed).collect::<Option<_>>()?;
-        Some(Self { passed, horizon: to_instance(&encoded.horizon) })
+
+        let values = to_pairs(&encoded.values)?.collect();
+        let copies = to_pairs(&encoded.copies)?.map(|(sequence, it)| (InstanceId(it), sequence));
+
+        Some(Self {
+            passed,
+            horizon: to_instance(&encoded.horizon),
+            values,
+            since_ms: encoded.since_ms,
+            copies: copies.collect(),
+        })
     }
 
     pub fn encode(&self) -> Bytes {
@@ -57,11 +77,19 @@ impl Cursor {
             bounds: ranges.iter().flat_map(|range| [range.start, range.end]).collect(),
         });
         let horizon = self.horizon.map(instance_bytes).unwrap_or_default();
+        let values = self.values.iter().flat_map(|(topic, version)| to_words(*topic, *version));
+        let copies = self.copies.iter().flat_map(|(instance, first)| to_words(*first, instance.0));
 
         let mut bytes = vec![VERSION];
-        Encoded { streams: streams.collect(), horizon }
-            .encode(&mut bytes)
-            .expect("a vector has no limit");
+        Encoded {
+            streams: streams.collect(),
+            horizon,
+            values: values.collect(),
+            since_ms: self.since_ms,
+            copies: copies.collect(),
+        }
+        .encode(&mut bytes)
+        .expect("a vector has no limit");
         bytes.into()
     }
 
@@ -70,6 +98,24 @@ impl Cursor {
         if let Some(passed) = self.passed.get_mut(&rumor.instance) {
             passed.remove(rumor.sequences.clone());
         }
+    }
+
+    /// Like [`Self::rewind`], for a rumor that is a value. The subscriber receives it again or a newer one, but no older one.
+    pub fn rewind_value(&mut self, rumor: &v1::Rumor) {
+        let Ok(version) = rumor.version[..].try_into().map(u128::from_be_bytes) else { return };
+
+        if let Some(known) = self.values.get_mut(&hash64(rumor.topic.as_bytes())) {
+            *known = version.saturating_sub(1).min(*known);
+        }
+    }
+
+    /// The last version of a value that the subscriber has received.
+    pub fn value(&self, topic: &str) -> Option<u128> {
+        self.values.get(&hash64(topic.as_bytes())).copied()
+    }
+
+    pub fn note_value(&mut self, topic: &str, version: u128) {
+        self.values.insert(hash64(topic.as_bytes()), version);
     }
 }
 
@@ -84,6 +130,21 @@ pub fn instance_bytes(instance: InstanceId) -> Bytes {
     Bytes::copy_from_slice(&instance.0.to_be_bytes())
 }
 
+pub fn version_bytes(version: u128) -> Bytes {
+    Bytes::copy_from_slice(&version.to_be_bytes())
+}
+
+fn to_words(short: u64, long: u128) -> [u64; 3] {
+    [short, (long >> 64) as u64, long as u64]
+}
+
+fn to_pairs(words: &[u64]) -> Option<impl Iterator<Item = (u64, u128)>> {
+    let (triples, rest) = words.as_chunks();
+    let to_pair =
+        |&[short, high, low]: &[u64; 3]| (short, u128::from(high) << 64 | u128::from(low));
+    rest.is_empty().then(|| triples.iter().map(to_pair))
+}
+
 fn to_instance(bytes: &[u8]) -> Option<InstanceId> {
     Some(InstanceId(u128::from_be_bytes(bytes.try_into().ok()?)))
 }
@@ -95,6 +156,14 @@ struct Encoded {
     streams: Vec<EncodedStream>,
     #[prost(bytes = "bytes", tag = "2")]
     horizon: Bytes,
+    /// Three numbers per value: the hash of its topic, and the halves of its version.
+    #[prost(fixed64, repeated, tag = "3")]
+    values: Vec<u64>,
+    #[prost(uint64, optional, tag = "4")]
+    since_ms: Option<u64>,
+    /// Three numbers per copy: its sequence number, and the halves of its instance.
+    #[prost(fixed64, repeated, tag = "5")]
+    copies: Vec<u64>,
 }
 
 #[derive(Message)]
@@ -126,7 +195,10 @@ mod tests {
 
     fn cursor(random: &mut Random) -> Cursor {
         let horizon = (random.below(2) == 0).then(|| InstanceId(random.number().into()));
-        let mut cursor = Cursor { passed: BTreeMap::new(), horizon };
+        let since_ms = (random.below(2) == 0).then(|| random.number());
+        let mut cursor = Cursor { horizon, since_ms, ..Cursor::default() };
+        cursor.copies.insert((InstanceId(u128::MAX - 1), random.number()));
+        cursor.note_value("config", u128::from(random.number()) << random.below(65));
         for _ in 0..random.below(8) {
             let instance = InstanceId(random.pick(&[0, 7, u128::MAX]));
             let range = sequences(random.number(), random.below(1 << 20));
@@ -173,7 +245,7 @@ mod tests {
     #[test]
     fn stored_format_is_stable() {
         let passed = [(InstanceId(7), [1..4, 6..9].into_iter().collect())].into();
-        let cursor = Cursor { passed, horizon: None };
+        let cursor = Cursor { passed, ..Cursor::default() };
         assert_eq!(cursor.encode(), stored([1, 4, 6, 9]));
         assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));
     }

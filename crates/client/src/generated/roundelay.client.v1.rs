@@ -522,6 +522,9 @@ pub struct Member {
     /// without --observer.
     #[prost(bool, tag = "9")]
     pub dispensable: bool,
+    /// Identifies the current or last run of the node: 16 bytes. Empty if this agent does not know it.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub instance: ::prost::bytes::Bytes,
 }
 /// Nested message and enum types in `Member`.
 pub mod member {
@@ -573,7 +576,11 @@ pub mod member {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StatusRequest {}
+pub struct StatusRequest {
+    /// An observer answers at once, with what its member has reported last. Otherwise it asks the member first.
+    #[prost(bool, tag = "1")]
+    pub local: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
     /// Name of the agent.
@@ -652,6 +659,15 @@ pub struct StatusResponse {
     /// position may then be those of an empty group that it is about to give up.
     #[prost(bool, tag = "33")]
     pub provisional: bool,
+    /// Not set by version 0.1.1 and earlier. These ignore MessageId, and the fields "list", "values" and "once" of Listen.
+    #[prost(message, optional, tag = "34")]
+    pub features: ::core::option::Option<Features>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Features {
+    /// Whether the agent is in a group whose members all keep the ids of ordered messages.
+    #[prost(bool, tag = "1")]
+    pub send_ids: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldsStatus {
@@ -773,6 +789,82 @@ pub struct PublishRequest {
     /// Wait until these nodes have received the message. Not set: answer immediately.
     #[prost(message, optional, tag = "3")]
     pub audience: ::core::option::Option<Audience>,
+    #[prost(message, optional, tag = "4")]
+    pub id: ::core::option::Option<MessageId>,
+}
+/// Makes a message safe to repeat: readers get it once, and the repetition gets the answer of the first attempt. An id
+/// counts for 10,000 ordered messages, or while a published message is stored on the same topic.
+///
+/// Unless "is_new" is set, the call fails with ALREADY_EXISTS if the id belongs to another content, and with
+/// FAILED_PRECONDITION while a node runs a version without ids.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MessageId {
+    /// Name that the sender has chosen: 1 to 255 bytes without control characters.
+    #[prost(string, tag = "1")]
+    pub series: ::prost::alloc::string::String,
+    /// Number of the message in its series.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// Set if there was certainly no earlier attempt. The agent then does not look for one.
+    #[prost(bool, tag = "3")]
+    pub is_new: bool,
+    /// Set after an attempt with an unknown outcome. If the agent cannot tell whether that has taken effect, it sends
+    /// nothing, and fails with OUT_OF_RANGE.
+    #[prost(message, optional, tag = "4")]
+    pub repetition: ::core::option::Option<Repetition>,
+}
+/// Describes an earlier attempt. Repeat an ordered message only if Status had "send_ids" before that attempt.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Repetition {
+    /// Number of messages, from this one on, that the attempt may have sent.
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// For ordered messages: the group in that Status, and a position from before the attempt.
+    #[prost(fixed64, tag = "2")]
+    pub group: u64,
+    #[prost(uint64, tag = "3")]
+    pub after: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub message: ::core::option::Option<PublishRequest>,
+    /// Remove the value instead. The payload must be empty.
+    #[prost(bool, tag = "2")]
+    pub remove: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValuesRequest {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Whether "topic" is a pattern, as in ListenRequest.
+    #[prost(bool, tag = "2")]
+    pub is_pattern: bool,
+    /// For the next page of a pattern: the last topic of the page before.
+    #[prost(string, tag = "3")]
+    pub after: ::prost::alloc::string::String,
+    /// Omit the payloads.
+    #[prost(bool, tag = "4")]
+    pub sizes_only: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValuesResponse {
+    /// Sorted by topic. Empty if no topic has a value.
+    #[prost(message, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<Value>,
+    /// Whether more values follow on the next page.
+    #[prost(bool, tag = "2")]
+    pub more: bool,
+    #[prost(enumeration = "CatchUp", tag = "3")]
+    pub catch_up: i32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Value {
+    #[prost(message, optional, tag = "1")]
+    pub message: ::core::option::Option<Rumor>,
+    /// Size of the payload.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 /// The nodes that should receive a message before its publisher gets an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -794,6 +886,9 @@ pub struct PublishResponse {
     /// Nodes that have the message, if an audience was given.
     #[prost(message, optional, tag = "2")]
     pub reach: ::core::option::Option<Reach>,
+    /// Whether a message with this id was published before. Without an audience, "sequence" is then that of the first one.
+    #[prost(bool, tag = "3")]
+    pub is_repetition: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reach {
@@ -844,6 +939,17 @@ pub struct Rumor {
     /// sequence.
     #[prost(bytes = "bytes", tag = "7")]
     pub instance: ::prost::bytes::Bytes,
+    /// Time of publication in milliseconds since 1970, on the clock of the publisher. If version 0.1.1 or earlier has
+    /// published or passed on the message, this is an estimate of this agent.
+    #[prost(uint64, tag = "8")]
+    pub time_ms: u64,
+    /// Set if the message is the value of its topic: 16 bytes that sort from old to new. A value that the agent has not
+    /// got as a message has no sequence, hops or instance.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub version: ::prost::bytes::Bytes,
+    /// Whether the value was removed. The payload is empty.
+    #[prost(bool, tag = "10")]
+    pub removed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishBatch {
@@ -853,6 +959,9 @@ pub struct PublishBatch {
     /// Contents of the messages, at most 64 MiB together.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub payloads: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Only in the first batch: the id of the first message. The further ones of the call have the next numbers.
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<MessageId>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishedBatch {
@@ -868,6 +977,13 @@ pub struct ListenRequest {
     /// Most messages in one event. 0 means 1, so that each message has a cursor of its own.
     #[prost(uint32, tag = "7")]
     pub batch: u32,
+    /// Also return the current value of each topic, unless the subscriber has had it. It then never gets an older value
+    /// after a newer one, and a removal only after a value. Otherwise changes of values are ordinary messages.
+    #[prost(bool, tag = "9")]
+    pub values: bool,
+    /// End after the messages that the agent has now. Without a start, begin with all of them, except replaced values.
+    #[prost(bool, tag = "10")]
+    pub once: bool,
     /// Not set: all topics.
     #[prost(oneof = "listen_request::Topics", tags = "1, 2, 8")]
     pub topics: ::core::option::Option<listen_request::Topics>,
@@ -896,10 +1012,10 @@ pub mod listen_request {
         /// Continue after the event with this cursor. Ask for the same topics as before.
         #[prost(bytes, tag = "3")]
         Cursor(::prost::bytes::Bytes),
-        /// Begin with the messages that this agent has received within this time, in milliseconds.
+        /// Begin with the stored messages that were published within this time, in milliseconds.
         #[prost(uint64, tag = "4")]
         SinceMs(u64),
-        /// Begin with this number of earlier messages on the topics.
+        /// Begin with this number of earlier messages on the topics, by their time of publication.
         #[prost(uint64, tag = "5")]
         Last(u64),
     }
@@ -923,6 +1039,11 @@ pub struct ListenEvent {
     /// Opaque. Store it when the messages of this event are handled.
     #[prost(bytes = "bytes", tag = "3")]
     pub cursor: ::prost::bytes::Bytes,
+    #[prost(enumeration = "CatchUp", tag = "4")]
+    pub catch_up: i32,
+    /// Set in the last event of a call with "once".
+    #[prost(bool, tag = "5")]
+    pub is_last: bool,
 }
 /// Messages that the subscriber has not received and that are no longer stored. Their topics are unknown.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -941,6 +1062,8 @@ pub struct SendRequest {
     /// Set by an observer to its own name, which readers get as the sender.
     #[prost(string, tag = "2")]
     pub machine: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<MessageId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendResponse {
@@ -956,6 +1079,9 @@ pub struct SendBatch {
     /// As in SendRequest. It must be the same in all batches of a call.
     #[prost(string, tag = "2")]
     pub machine: ::prost::alloc::string::String,
+    /// As in PublishBatch.
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<MessageId>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SentBatch {
@@ -1013,6 +1139,9 @@ pub struct Missed {
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
+    /// If set, nothing is missing: the one position has a second copy of the message at this position. Skip it.
+    #[prost(uint64, tag = "3")]
+    pub repeats: u64,
 }
 /// Messages after this position may be lost, because too many members have lost their state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1129,6 +1258,38 @@ impl Promotion {
             "PROMOTION_NEVER" => Some(Self::Never),
             "PROMOTION_NEEDS_DATA_DIR" => Some(Self::NeedsDataDir),
             "PROMOTION_NEEDS_DURABLE" => Some(Self::NeedsDurable),
+            _ => None,
+        }
+    }
+}
+/// Whether an agent has got the published messages and values from before its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CatchUp {
+    Complete = 0,
+    /// The agent has just started. This takes at most five seconds, or a minute while messages keep arriving.
+    Running = 1,
+    /// That time is over, and the agent keeps trying. Its answers may be old or incomplete.
+    Overdue = 2,
+}
+impl CatchUp {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Complete => "CATCH_UP_COMPLETE",
+            Self::Running => "CATCH_UP_RUNNING",
+            Self::Overdue => "CATCH_UP_OVERDUE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CATCH_UP_COMPLETE" => Some(Self::Complete),
+            "CATCH_UP_RUNNING" => Some(Self::Running),
+            "CATCH_UP_OVERDUE" => Some(Self::Overdue),
             _ => None,
         }
     }
@@ -1633,8 +1794,8 @@ pub mod agent_client {
             self.inner.streaming(req, path, codec).await
         }
         /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
-        /// continues after the event, also at a restarted agent or at another one. The first event comes immediately and has
-        /// only a cursor.
+        /// continues after the event, also at a restarted agent or at another one. The first event has only a cursor. If the
+        /// call asks for earlier messages, that event waits while the agent catches up (see CatchUp).
         pub async fn listen(
             &mut self,
             request: impl tonic::IntoRequest<super::ListenRequest>,
@@ -1658,6 +1819,55 @@ pub mod agent_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
             self.inner.server_streaming(req, path, codec).await
+        }
+        /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
+        /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
+        /// topics or 64 MiB of values, and with FAILED_PRECONDITION while a node runs a version without values.
+        pub async fn retain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PublishResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Retain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the value of a topic, or one page of the values that match a pattern.
+        pub async fn values(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ValuesRequest>,
+        ) -> std::result::Result<tonic::Response<super::ValuesResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Values",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
+            self.inner.unary(req, path, codec).await
         }
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         pub async fn send(
@@ -2178,12 +2388,24 @@ pub mod agent_server {
             + std::marker::Send
             + 'static;
         /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
-        /// continues after the event, also at a restarted agent or at another one. The first event comes immediately and has
-        /// only a cursor.
+        /// continues after the event, also at a restarted agent or at another one. The first event has only a cursor. If the
+        /// call asks for earlier messages, that event waits while the agent catches up (see CatchUp).
         async fn listen(
             &self,
             request: tonic::Request<super::ListenRequest>,
         ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
+        /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
+        /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
+        /// topics or 64 MiB of values, and with FAILED_PRECONDITION while a node runs a version without values.
+        async fn retain(
+            &self,
+            request: tonic::Request<super::RetainRequest>,
+        ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status>;
+        /// Returns the value of a topic, or one page of the values that match a pattern.
+        async fn values(
+            &self,
+            request: tonic::Request<super::ValuesRequest>,
+        ) -> std::result::Result<tonic::Response<super::ValuesResponse>, tonic::Status>;
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         async fn send(
             &self,
@@ -3166,6 +3388,92 @@ pub mod agent_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Retain" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetainSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::RetainRequest>
+                    for RetainSvc<T> {
+                        type Response = super::PublishResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::retain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetainSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Values" => {
+                    #[allow(non_camel_case_types)]
+                    struct ValuesSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ValuesRequest>
+                    for ValuesSvc<T> {
+                        type Response = super::ValuesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ValuesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::values(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ValuesSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

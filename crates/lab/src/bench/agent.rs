@@ -45,7 +45,7 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
     let mut reader = agents[agents.len() - 1].1.clone();
     let load = Load { count, size };
     // The first message of a new group is delayed, so it is not measured.
-    let single = v1::SendRequest { payload: load.payload(0), machine: String::new() };
+    let single = v1::SendRequest { payload: load.payload(0), ..<_>::default() };
     in_time("the first message", writer.send(single.clone())).await??;
 
     let send_rate = send(&mut writer, &mut reader, load).await.context("ordered messages")?;
@@ -103,7 +103,7 @@ pub(super) async fn start(
 
     while child.try_wait()?.is_none() {
         if let Ok(Agent { mut calls, .. }) = Agent::reach(&address, None).await
-            && calls.status(v1::StatusRequest {}).await?.into_inner().view > 0
+            && calls.status(v1::StatusRequest::default()).await?.into_inner().view > 0
         {
             return Ok((child, calls));
         }
@@ -123,7 +123,7 @@ async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::R
     let arrived = watch::Sender::new(0);
     let batches = load
         .batches(arrived.subscribe())
-        .map(|payloads| v1::SendBatch { payloads, machine: String::new() });
+        .map(|payloads| v1::SendBatch { payloads, ..<_>::default() });
     let answers = writer.send_stream(batches).await?.into_inner();
     load.verify(answers.map(|it| Ok(it?.positions)), arrivals, &arrived).await?;
     Ok(per(load.count, started.elapsed().as_secs_f64()))
@@ -137,7 +137,7 @@ async fn publish(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow
         events.map(|it| Ok(it?.rumors.into_iter().map(|it| (it.sequence, it.payload)).collect()));
     let started = Instant::now();
     let arrived = watch::Sender::new(0);
-    let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads };
+    let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads, id: None };
     let answers = writer.publish_stream(load.batches(arrived.subscribe()).map(batch)).await?;
     load.verify(answers.into_inner().map(|it| Ok(it?.sequences)), arrivals, &arrived).await?;
     Ok(per(load.count, started.elapsed().as_secs_f64()))

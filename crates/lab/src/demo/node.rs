@@ -191,7 +191,7 @@ impl Worker {
             Delivered::Restored { .. } | Delivered::Snapshot(_) => return Ok(()),
             Delivered::Missed { from, to } => anyhow::bail!("messages {from} to {to} were missed"),
         }
-        self.state.note_delivered(delivered, None);
+        self.state.note_delivered(delivered, None, None);
         Ok(())
     }
 

@@ -59,6 +59,8 @@ impl Rumor {
         let text = escape(text);
 
         match hops {
+            _ if self.removed => format!("{origin} removed the value{subject}"),
+            _ if self.retained => format!("{origin} (retained){subject}: {text}"),
             0 => format!("{origin} (this node){subject}: {text}"),
             1 => format!("{origin} (1 hop){subject}: {text}"),
             _ => format!("{origin} ({hops} hops){subject}: {text}"),
@@ -143,7 +145,8 @@ mod tests {
         let text = "\x1b]0;gotcha\x07".to_owned();
         let origin = "p\u{9b}".into();
         let topic = Some("a\u{202e}b".into());
-        let rumor = Rumor { origin, sequence: 1, hops: 2, topic, text: text.clone(), base64: None };
+        let rumor =
+            Rumor { origin, sequence: 1, hops: 2, topic, text: text.clone(), ..Rumor::default() };
         let message = Message { position: 1, time: 1, sender: "a\x1b".into(), sequence: 1, text };
 
         for report in [

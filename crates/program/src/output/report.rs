@@ -58,7 +58,7 @@ pub enum Report {
 }
 
 /// A delivered rumor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Rumor {
     pub origin: String,
     pub sequence: u64,
@@ -70,6 +70,15 @@ pub struct Rumor {
     /// The exact content, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base64: Option<String>,
+    /// The time of publication in milliseconds since 1970, if the agent reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_ms: Option<u64>,
+    /// Whether the message is the value of its topic.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub retained: bool,
+    /// Whether that value was removed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub removed: bool,
 }
 
 impl From<roundelay::Rumor> for Rumor {
@@ -82,6 +91,7 @@ impl From<roundelay::Rumor> for Rumor {
             topic: (!rumor.topic.is_default()).then(|| rumor.topic.to_string()),
             text,
             base64,
+            ..Self::default()
         }
     }
 }
@@ -148,7 +158,7 @@ impl From<Kind> for Report {
                     None => Self::Delivered(message),
                 }
             }
-            Kind::Missed(v1::Missed { from, to }) => Self::Missed { from, to },
+            Kind::Missed(v1::Missed { from, to, .. }) => Self::Missed { from, to },
             Kind::Loss(v1::Loss { after, .. }) => Self::Loss { after },
         }
     }
@@ -196,7 +206,14 @@ mod tests {
 
         let rumor = |topic, text: &str| {
             let text = text.into();
-            Report::Rumor(Rumor { origin: p1(), sequence: 3, hops: 2, topic, text, base64: None })
+            Report::Rumor(Rumor {
+                origin: p1(),
+                sequence: 3,
+                hops: 2,
+                topic,
+                text,
+                ..Rumor::default()
+            })
         };
         let json = r#"{"event":"rumor","origin":"p1","sequence":3,"hops":2,"topic":"deploys","text":"v2"}"#;
         check(rumor(Some("deploys".into()), "v2"), json);

@@ -376,7 +376,8 @@ impl Upstream {
 /// Reads the status of a member. An error means that the observer should use another one. A member without a majority
 /// still knows the state of the group.
 async fn usable_status(calls: &mut Client) -> anyhow::Result<v1::StatusResponse> {
-    let status = timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await??.into_inner();
+    let status =
+        timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await??.into_inner();
     anyhow::ensure!(status.view > 0, "it is not in the group");
     anyhow::ensure!(!status.observer && status.through.is_empty(), "it is an observer itself");
     // An older member reports no clock, and would release a lock when it loses the observer.

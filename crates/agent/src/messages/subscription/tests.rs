@@ -1,8 +1,15 @@
 use super::*;
 use bytes::Bytes;
-use roundelay::{RUMOR_BYTES_MAX, Rumor, Topic};
+use roundelay::{
+    MessageId, Name, RUMOR_BYTES_MAX, Rumor, Stamp,
+    values::{Value, Version},
+};
 
 const TWO_DAYS: u64 = 48 * 3_600_000;
+
+fn at(ms: u64) -> Now {
+    Now { boot_ms: ms, wall_ms: ms }
+}
 
 fn rumor(sequence: u64, topic: &str) -> Rumor {
     let topic = Topic::new(topic).unwrap();
@@ -13,14 +20,19 @@ fn rumor(sequence: u64, topic: &str) -> Rumor {
 fn log_of(sequences: &[u64]) -> Stored {
     let mut log = Stored::default();
     for sequence in sequences {
-        log.add(rumor(*sequence, "news"), 0);
+        log.add(rumor(*sequence, "news"), at(0));
     }
     log
 }
 
 fn subscribe(log: &Stored, start: Option<Start>, now_ms: u64) -> Subscription {
     let topics = Some(Topics::Topic("news".into()));
-    Subscription::new(v1::ListenRequest { topics, start, ..<_>::default() }, log, now_ms).unwrap()
+    Subscription::new(
+        v1::ListenRequest { topics, start, values: true, ..<_>::default() },
+        log,
+        at(now_ms),
+    )
+    .unwrap()
 }
 
 fn resume(log: &Stored, earlier: &Subscription) -> Subscription {
@@ -32,7 +44,15 @@ fn read(subscription: &mut Subscription, log: &Stored, now_ms: u64) -> String {
     let mut words = Vec::new();
     while let Some(event) = subscription.step(log, now_ms) {
         words.extend(event.gaps.iter().map(|gap| format!("({} gone)", gap.count)));
-        words.extend(event.rumors.iter().map(|rumor| rumor.sequence.to_string()));
+        words.extend(event.rumors.iter().map(|rumor| match rumor.version.get(7) {
+            Some(_) if rumor.removed => "removed".into(),
+            Some(counter) => format!("v{counter}"),
+            None => rumor.sequence.to_string(),
+        }));
+        if event.is_last {
+            words.push("end".into());
+            break;
+        }
     }
     words.join(" ")
 }
@@ -41,18 +61,18 @@ fn read(subscription: &mut Subscription, log: &Stored, now_ms: u64) -> String {
 fn cursor_survives_reordering() {
     let mut log = log_of(&[1]);
     let mut first = subscribe(&log, None, 0);
-    log.add(rumor(3, "news"), 0);
+    log.add(rumor(3, "news"), at(0));
     assert_eq!(read(&mut first, &log, 0), "3");
 
     let restarted = log_of(&[4, 3, 2, 1]);
-    assert_eq!(read(&mut resume(&restarted, &first), &restarted, 0), "4 2");
+    assert_eq!(read(&mut resume(&restarted, &first), &restarted, 0), "2 4");
 }
 
 #[test]
 fn expired_and_lost_rumors_are_reported_once() {
     let away = subscribe(&log_of(&[1]), None, 0);
     let mut log = log_of(&[1, 2, 3]);
-    log.add(rumor(4, "news"), TWO_DAYS);
+    log.add(rumor(4, "news"), at(TWO_DAYS));
 
     let mut back = resume(&log, &away);
     assert_eq!(read(&mut back, &log, 0), "(2 gone) 4");
@@ -69,7 +89,7 @@ fn log_holds_two_of_the_largest_rumors() {
     let mut slow = subscribe(&log, None, 0);
     let payload = Bytes::from(vec![0; RUMOR_BYTES_MAX]);
     for sequence in [1093, 2186, 3279] {
-        log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "news") }, 0);
+        log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "news") }, at(0));
     }
     log.settle(InstanceId(1), 3279, String::new);
 
@@ -82,9 +102,9 @@ fn busy_topic_does_not_displace_a_quiet_one() {
     let mut log = log_of(&[1, 2]);
     let payload = Bytes::from(vec![0; RUMOR_BYTES_MAX]);
     for sequence in [1095, 2188, 3281] {
-        log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "files") }, 0);
+        log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "files") }, at(0));
     }
-    log.add(rumor(3282, "news"), 0);
+    log.add(rumor(3282, "news"), at(0));
 
     assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 1 2 3282");
     assert_eq!(read(&mut subscribe(&log, Some(Start::Last(2)), 0), &log, 0), "2 3282");
@@ -94,7 +114,7 @@ fn busy_topic_does_not_displace_a_quiet_one() {
 fn earlier_rumors_are_selected_by_age_or_count() {
     let mut log = Stored::default();
     for (sequence, topic) in (1..).zip(["news", "news", "other", "news", "other"]) {
-        log.add(rumor(sequence, topic), sequence * 100);
+        log.add(rumor(sequence, topic), at(sequence * 100));
     }
 
     let from = |start| read(&mut subscribe(&log, Some(start), 500), &log, 500);
@@ -107,13 +127,13 @@ fn fifo_waits_for_a_limited_time() {
     let mut fifo = Subscription { is_fifo: true, ..subscribe(&log_of(&[]), None, 0) };
     let mut log = log_of(&[4, 3, 1, 6]);
     assert_eq!(read(&mut fifo, &log, 0), "1");
-    assert_eq!(read(&mut resume(&log, &fifo), &log, 0), "4 3 6");
+    assert_eq!(read(&mut resume(&log, &fifo), &log, 0), "3 4 6");
 
-    log.add(rumor(2, "other"), 0);
+    log.add(rumor(2, "other"), at(0));
     assert_eq!(read(&mut fifo, &log, 0), "3 4");
     assert_eq!(read(&mut fifo, &log, FIFO_MS), "(1 gone) 6");
 
-    log.add(rumor(5, "news"), 0);
+    log.add(rumor(5, "news"), at(0));
     assert_eq!(read(&mut fifo, &log, FIFO_MS), "");
 }
 
@@ -121,14 +141,174 @@ fn fifo_waits_for_a_limited_time() {
 fn cursor_omits_expired_instances() {
     let mut log = Stored::default();
     for instance in 1..2000 {
-        log.add(Rumor { life: InstanceId(instance), ..rumor(1, "news") }, 0);
+        log.add(Rumor { life: InstanceId(instance), ..rumor(1, "news") }, at(0));
     }
 
     let mut first = subscribe(&log, None, 0);
-    log.add(Rumor { life: InstanceId(2000), ..rumor(1, "news") }, TWO_DAYS);
+    log.add(Rumor { life: InstanceId(2000), ..rumor(1, "news") }, at(TWO_DAYS));
     assert_eq!(read(&mut first, &log, 0), "1");
     assert_eq!(first.cursor.passed.len(), INSTANCES_MAX);
 
-    log.add(rumor(2, "news"), TWO_DAYS);
+    log.add(rumor(2, "news"), at(TWO_DAYS));
     assert_eq!(read(&mut resume(&log, &first), &log, 0), "2");
+}
+
+/// A rumor on the topic `news` from this instance.
+fn stamped(instance: u128, sequence: u64, fill: impl FnOnce(&mut Stamp)) -> Rumor {
+    let mut stamp = Stamp::default();
+    fill(&mut stamp);
+
+    let plain = rumor(sequence, "news");
+    Rumor { life: InstanceId(instance), topic: plain.topic.with_stamp(stamp), ..plain }
+}
+
+fn add_value_rumor(log: &mut Stored, sequence: u64, counter: u64) {
+    log.add(stamped(1, sequence, |it| it.version = Some(Version::new(counter, 0))), at(0));
+}
+
+fn add_value(log: &mut Stored, counter: u64, payload: Option<Bytes>) {
+    let topic = Topic::new("news").unwrap();
+    let origin = Name::new("web1").unwrap();
+    log.values.merge(Value::new(topic, Version::new(counter, 0), origin, 0, payload).into());
+}
+
+#[test]
+fn earlier_rumors_follow_their_time_of_publication() {
+    let mut log = Stored::default();
+    for (instance, sequence, time_ms) in [(2, 5, 900), (1, 3, 700), (1, 4, 800)] {
+        let rumor =
+            stamped(instance, sequence, |it| (it.time_ms, it.age_ms) = (time_ms, 1000 - time_ms));
+        log.add(rumor, at(50));
+    }
+
+    let from = |start| read(&mut subscribe(&log, Some(start), 50), &log, 50);
+    assert_eq!(
+        [Start::Last(1), Start::Last(9), Start::SinceMs(250)].map(from),
+        ["5", "3 4 5", "4 5"]
+    );
+}
+
+#[test]
+fn new_subscriber_skips_what_its_agent_is_fetching() {
+    let mut log = Stored::default();
+    log.catch_up = CatchUp::Running;
+    let mut first = subscribe(&log, None, 5000);
+
+    log.add(stamped(1, 8, |it| it.age_ms = 4000), at(6000));
+    log.add(stamped(1, 9, |it| it.age_ms = 500), at(6000));
+    log.settle(InstanceId(1), 9, String::new);
+    assert_eq!(read(&mut resume(&log, &first), &log, 0), "(7 gone) 9");
+    assert_eq!(read(&mut first, &log, 0), "9");
+
+    log.catch_up = CatchUp::Complete;
+    assert_eq!(read(&mut first, &log, 0), "");
+    log.add(stamped(2, 1, |it| it.age_ms = 4000), at(6000));
+    assert_eq!(read(&mut first, &log, 0), "1");
+}
+
+#[test]
+fn repeated_rumor_arrives_once_in_any_order() {
+    let copy =
+        |instance| stamped(instance, instance as u64, |it| it.id = Some(MessageId::new("a", 1)));
+    let log_with = |instances: &[u128]| {
+        let mut log = Stored::default();
+        for instance in instances {
+            log.add(copy(*instance), at(0));
+        }
+        log
+    };
+
+    let mut first = subscribe(&log_with(&[]), None, 0);
+    assert_eq!(read(&mut first, &log_with(&[2]), 0), "2");
+
+    for log in [log_with(&[1, 2]), log_with(&[2, 1])] {
+        assert_eq!(read(&mut resume(&log, &first), &log, 0), "");
+        assert_eq!(read(&mut subscribe(&log, Some(Start::Last(5)), 0), &log, 0).len(), 1);
+    }
+}
+
+#[test]
+fn skipped_copy_does_not_finish_a_message() {
+    let mut log = Stored::default();
+    let mut first = subscribe(&log, None, 0);
+    for instance in [1, 2] {
+        log.add(stamped(instance, 1, |it| it.id = Some(MessageId::new("a", 1))), at(0));
+    }
+    assert_eq!(read(&mut first, &log, 0), "1");
+
+    first.cursor.passed.remove(&InstanceId(1));
+    assert_eq!(read(&mut resume(&log, &first), &log, 0), "1");
+}
+
+#[test]
+fn id_hides_neither_another_content_nor_a_much_later_message() {
+    let with_id = |sequence| stamped(1, sequence, |it| it.id = Some(MessageId::new("a", 1)));
+    let mut log = Stored::default();
+    let mut reader = subscribe(&log, None, 0);
+
+    log.add(with_id(1), at(0));
+    log.add(with_id(2), at(TWO_DAYS / 4));
+    log.add(Rumor { payload: "other".into(), ..with_id(3) }, at(TWO_DAYS / 4));
+    assert_eq!(read(&mut reader, &log, 0), "1 3");
+
+    log.add(with_id(4), at(TWO_DAYS / 2 + 1));
+    assert_eq!(read(&mut reader, &log, 0), "4");
+}
+
+#[test]
+fn value_arrives_once_and_never_after_a_newer_one() {
+    let mut log = Stored::default();
+    add_value(&mut log, 3, Some("x".into()));
+    let mut first = subscribe(&log, None, 0);
+    assert_eq!(read(&mut first, &log, 0), "v3");
+
+    (2..=5).for_each(|counter| add_value_rumor(&mut log, counter - 1, counter));
+    add_value(&mut log, 5, Some("x".into()));
+    assert_eq!(read(&mut first, &log, 0), "v4 v5");
+    assert_eq!(read(&mut subscribe(&log, Some(Start::Last(2)), 0), &log, 0), "v4 v5");
+
+    // An agent that has lost its data may get an older value first.
+    let mut restarted = Stored::default();
+    add_value(&mut restarted, 4, Some("x".into()));
+    assert_eq!(read(&mut resume(&restarted, &first), &restarted, 0), "");
+}
+
+#[test]
+fn removal_concerns_only_subscribers_of_the_value() {
+    let mut log = Stored::default();
+    add_value(&mut log, 1, Some("x".into()));
+    let mut early = subscribe(&log, None, 0);
+    assert_eq!(read(&mut early, &log, 0), "v1");
+
+    add_value(&mut log, 3, None);
+    let mut late = subscribe(&log, None, 0);
+    assert_eq!([read(&mut early, &log, 0), read(&mut late, &log, 0)], ["removed", ""]);
+
+    add_value_rumor(&mut log, 1, 2);
+    assert_eq!([read(&mut early, &log, 0), read(&mut late, &log, 0)], ["", ""]);
+}
+
+#[test]
+fn values_wait_until_the_agent_has_caught_up() {
+    let mut log = Stored::default();
+    log.catch_up = CatchUp::Running;
+    add_value(&mut log, 1, Some("from the disk".into()));
+    let mut first = subscribe(&log, None, 0);
+    assert_eq!(read(&mut first, &log, 0), "");
+
+    add_value(&mut log, 2, Some("x".into()));
+    log.catch_up = CatchUp::Complete;
+    assert_eq!(read(&mut first, &log, 0), "v2");
+}
+
+#[test]
+fn once_ends_with_the_messages_of_its_start() {
+    let mut log = log_of(&[1, 2]);
+    add_value(&mut log, 7, Some("x".into()));
+    let start = Some(Start::Last(u64::MAX));
+    let request = v1::ListenRequest { start, once: true, values: true, ..<_>::default() };
+    let mut once = Subscription::new(request, &log, at(0)).unwrap();
+
+    log.add(rumor(3, "news"), at(0));
+    assert_eq!(read(&mut once, &log, 0), "1 2 v7 end");
 }

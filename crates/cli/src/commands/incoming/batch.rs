@@ -4,7 +4,7 @@ use crate::{args::receive::Receive, report::MemberLine};
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use roundelay::NodeId;
+use roundelay::{NodeId, core::id::hash64};
 use roundelay_client::api::{
     cursor::{Cursor, RumorId},
     v1::{self, delivery::Kind},
@@ -78,11 +78,18 @@ impl Item {
 
     pub(super) fn payload(&self) -> Option<&Bytes> {
         match self {
+            Self::Rumor(rumor) if rumor.removed => None,
             Self::Rumor(v1::Rumor { payload, .. }) | Self::Message(v1::Message { payload, .. }) => {
                 Some(payload)
             }
             Self::Member(_) | Self::Notice(_) => None,
         }
+    }
+
+    /// The topic, if the item is the value of one.
+    pub(super) fn value_topic(&self) -> Option<&str> {
+        let Self::Rumor(rumor) = self else { return None };
+        (!rumor.version.is_empty()).then_some(&rumor.topic)
     }
 
     /// The node that has sent a message, or whose state has changed.
@@ -98,6 +105,11 @@ impl Item {
     /// Identifies a message on all machines. It contains no text that the sender has chosen.
     pub(super) fn id(&self) -> Option<String> {
         match self {
+            Self::Rumor(rumor) if let Ok(version) = rumor.version[..].try_into() => {
+                // Values of different topics can have the same version.
+                let topic = hash64(rumor.topic.as_bytes());
+                Some(format!("{:032x}-{topic:016x}", u128::from_be_bytes(version)))
+            }
             Self::Rumor(rumor) if let Some(id) = RumorId::of(rumor) => Some(id.to_string()),
             Self::Rumor(v1::Rumor { origin, sequence, .. }) => {
                 Some(format!("{:016x}-{sequence:010}", NodeId::from_name(origin).raw()))
@@ -109,10 +121,19 @@ impl Item {
 
     pub(super) fn into_report(self, shows_topic: bool) -> Report {
         match self {
-            Self::Rumor(v1::Rumor { origin, sequence, hops, payload, topic, .. }) => {
-                let (text, base64) = text_and_base64(&payload);
-                let topic = shows_topic.then_some(topic);
-                Report::Rumor(Rumor { origin, sequence, hops, topic, text, base64 })
+            Self::Rumor(rumor) => {
+                let (text, base64) = text_and_base64(&rumor.payload);
+                Report::Rumor(Rumor {
+                    origin: rumor.origin,
+                    sequence: rumor.sequence,
+                    hops: rumor.hops,
+                    topic: shows_topic.then_some(rumor.topic),
+                    text,
+                    base64,
+                    time_ms: (rumor.time_ms > 0).then_some(rumor.time_ms),
+                    retained: !rumor.version.is_empty(),
+                    removed: rumor.removed,
+                })
             }
             Self::Message(message) => Kind::Message(message).into(),
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
@@ -131,9 +152,9 @@ impl Position {
                 let mut cursor = Cursor::decode(cursor)
                     .context("the agent uses a newer kind of cursor; upgrade this command")?;
                 for item in items {
-                    if let Item::Rumor(rumor) = item
-                        && let Some(id) = RumorId::of(rumor)
-                    {
+                    let Item::Rumor(rumor) = item else { continue };
+                    cursor.rewind_value(rumor);
+                    if let Some(id) = RumorId::of(rumor) {
                         cursor.rewind(&id);
                     }
                 }

@@ -61,8 +61,10 @@ impl Consumer<'_> {
         let mut ended = Ok(());
         loop {
             let has_room = running.len() < parallel && !self.stop.is_requested();
-            let is_next =
-                |item: &mut Item| (has_room || matches!(item, Item::Notice(_))) && self.admit(item);
+            let is_next = |item: &mut Item| {
+                let may_start = has_room && !waits_for_value(item, started.values());
+                (may_start || matches!(item, Item::Notice(_))) && self.admit(item)
+            };
             match waiting.pop_front_if(is_next) {
                 Some(Item::Notice(report)) => self.output.report(*report).await,
                 Some(item) => {
@@ -161,4 +163,10 @@ impl Consumer<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether a handler is still applying an older value of the same topic. It might finish after the new one.
+fn waits_for_value<'a>(item: &Item, mut unfinished: impl Iterator<Item = &'a Item>) -> bool {
+    let topic = item.value_topic();
+    topic.is_some() && unfinished.any(|other| other.value_topic() == topic)
 }

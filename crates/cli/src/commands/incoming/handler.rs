@@ -230,10 +230,14 @@ fn is_program(program: &Path) -> bool {
 }
 
 fn variables(item: &Item) -> Vec<(&'static str, String)> {
+    let flag = |is_set| if is_set { "1".into() } else { String::new() };
     let mut variables = match item {
         Item::Rumor(rumor) => vec![
             ("ROUNDELAY_TOPIC", rumor.topic.clone()),
             ("ROUNDELAY_SEQUENCE", rumor.sequence.to_string()),
+            ("ROUNDELAY_TIME_MS", rumor.time_ms.to_string()),
+            ("ROUNDELAY_RETAINED", flag(item.value_topic().is_some())),
+            ("ROUNDELAY_REMOVED", flag(rumor.removed)),
         ],
         Item::Message(message) => vec![("ROUNDELAY_POSITION", message.position.to_string())],
         Item::Member(member) => vec![
@@ -253,6 +257,7 @@ fn variables(item: &Item) -> Vec<(&'static str, String)> {
 /// Names an item in the log.
 fn subject(item: &Item) -> String {
     match item {
+        Item::Rumor(it) if item.value_topic().is_some() => format!("the value of {}", it.topic),
         Item::Rumor(it) => format!("message {} of {} on {}", it.sequence, it.origin, it.topic),
         Item::Message(it) => format!("message {} from {}", it.position, it.sender),
         Item::Member(it) => format!("{} {}", it.name, json_name(it.state)),

@@ -62,6 +62,13 @@ fn changes(
             known.extend(old.map(|old| (member.name, old)));
             continue;
         }
+        let old = match old {
+            Some(old) if has_restarted(&old, &member) => {
+                changes.push(MemberLine { state: PeerState::Down, ..old });
+                None
+            }
+            old => old,
+        };
         if old.is_none_or(|old| is_change(&old, &member)) {
             changes.push(member.clone());
         }
@@ -69,6 +76,12 @@ fn changes(
     }
     let left = before.into_values().map(|old| MemberLine { state: PeerState::Left, ..old });
     changes.into_iter().chain(left)
+}
+
+/// Whether a node has stopped and returned between two lists.
+fn has_restarted(old: &MemberLine, new: &MemberLine) -> bool {
+    let is_running = |line: &MemberLine| line.state == PeerState::Up && !line.instance.is_empty();
+    is_running(old) && is_running(new) && old.instance != new.instance
 }
 
 /// A dead node changes its role when the group removes it, which is no news.
@@ -93,6 +106,17 @@ mod tests {
             assert_eq!(changes(&mut known, vec![line.clone()]).count(), 1);
             assert_eq!(changes(&mut known, vec![line]).count(), 0);
         }
+    }
+
+    #[test]
+    fn quick_restart_is_two_changes() {
+        let mut known = Known::new();
+        let line =
+            |run: &'static str| MemberLine { instance: run.into(), ..MemberLine::member("a", Up) };
+
+        let found =
+            ["1", "1", "2"].into_iter().flat_map(|run| changes(&mut known, vec![line(run)]));
+        assert_eq!(found.map(|it| it.state).collect::<Vec<_>>(), [Up, Down, Up]);
     }
 
     #[test]

@@ -235,6 +235,9 @@ impl Reader<'_> {
             let Some(kind) = self.unread(kind)? else { break };
 
             self.next = Some(kind.positions().1 + 1);
+            if kind.is_repetition() {
+                break;
+            }
             let Kind::Message(message) = kind else {
                 items.push(Item::Notice(Box::new(kind.into())));
                 break;
@@ -294,12 +297,13 @@ async fn warn_of_doubts(mut calls: Client, warning: &mut Warning, output: &Outpu
 
     loop {
         sleep(CHECK_DELAY).await;
-        let problem = match timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await {
-            Ok(Ok(status)) => Doubt::of(status.get_ref()).map(|doubt| doubt.to_string()),
-            // The reader reports a lost connection.
-            Ok(Err(_)) => continue,
-            Err(_) => Some(SILENT.to_owned()),
-        };
+        let problem =
+            match timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await {
+                Ok(Ok(status)) => Doubt::of(status.get_ref()).map(|doubt| doubt.to_string()),
+                // The reader reports a lost connection.
+                Ok(Err(_)) => continue,
+                Err(_) => Some(SILENT.to_owned()),
+            };
 
         // A start or a change of the members passes before the next check.
         if problem.is_none() || problem == previous {
@@ -312,7 +316,7 @@ async fn warn_of_doubts(mut calls: Client, warning: &mut Warning, output: &Outpu
 /// Waits until the agent is in a group that it will keep, and returns its status.
 async fn joined(mut calls: Client) -> Result<v1::StatusResponse, Status> {
     loop {
-        let status = calls.status(v1::StatusRequest {}).await?.into_inner();
+        let status = calls.status(v1::StatusRequest::default()).await?.into_inner();
         if status.view > 0 && status.group != 0 && !status.provisional {
             return Ok(status);
         }

@@ -1,7 +1,7 @@
 //! Reads published messages from the agent.
 
 use super::batch::{Batch, Item, Position, batch_max};
-use crate::args::client::Subscribe;
+use crate::{args::client::Subscribe, commands::doubt::NOT_CAUGHT_UP};
 use roundelay_client::{
     api::v1::{
         self,
@@ -10,13 +10,10 @@ use roundelay_client::{
     connection::NoAgent,
     link::Link,
 };
-use roundelay_program::Usage;
+use roundelay_program::{Usage, output::Output};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use tonic::Code;
-
-/// The versions of agents that take a list of topics for all topics.
-const WITHOUT_LISTS: [&str; 2] = ["0.1.0", "0.1.1"];
 
 /// Whether the subscription covers more than one topic.
 pub(super) fn has_many_topics(args: &Subscribe) -> bool {
@@ -37,42 +34,82 @@ pub(super) async fn read(
     mut link: Link,
     saved: Option<Position>,
     batches: mpsc::Sender<Batch>,
+    output: &Output,
 ) -> anyhow::Result<()> {
     let since = args.since.map(|age| Start::SinceMs(age.as_millis() as u64));
+    let last = args.last.map(Start::Last);
     let start = match saved {
         Some(Position::Cursor(cursor)) => Some(Start::Cursor(cursor)),
-        _ => since.or(args.last.map(Start::Last)),
+        _ => since.or(last),
     };
+
+    let wants_earlier = start.is_some() || args.once;
+    let mut doubt = Doubt { wants_earlier, is_shown: false, has_message: false };
     let mut request = v1::ListenRequest {
         topics: topics(args),
         start,
         fifo: args.fifo,
         batch: batch_max(&args.receive),
+        values: true,
+        once: args.once,
     };
 
     link.repeat(async |link| {
-        if matches!(request.topics, Some(Topics::List(_))) {
-            ensure_lists(link).await?;
-        }
-
+        ensure_features(link, &request).await?;
         let answer = link.agent.calls.listen(request.clone()).await;
         if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
             let is_named = args.receive.name.is_some();
             return read_without_cursor(link, &request, is_named, &batches).await;
         }
+
         let mut events = link.check(answer)?.into_inner();
         link.confirm();
         loop {
             let room = batches.reserve().await?;
-            let v1::ListenEvent { gaps, rumors, cursor } =
-                link.stream_item(events.message().await)?;
+            let event = link.stream_item(events.message().await)?;
+            doubt.check(&event, args.once, output).await?;
+
+            let v1::ListenEvent { gaps, rumors, cursor, is_last, .. } = event;
             let gaps = gaps.iter().map(|gap| gap_notice(gap, args.fifo));
             let items = gaps.chain(rumors.into_iter().map(Item::Rumor)).collect();
             room.send(Batch { items, position: Some(Position::Cursor(cursor.clone())) });
+
             request.start = Some(Start::Cursor(cursor));
+            if is_last {
+                return Ok(());
+            }
         }
     })
     .await
+}
+
+/// Tells the user if the earlier messages or the values come from an agent that has not caught up.
+struct Doubt {
+    wants_earlier: bool,
+    is_shown: bool,
+    has_message: bool,
+}
+
+impl Doubt {
+    async fn check(
+        &mut self,
+        event: &v1::ListenEvent,
+        is_once: bool,
+        output: &Output,
+    ) -> anyhow::Result<()> {
+        self.has_message |= !event.rumors.is_empty();
+        if event.catch_up() != v1::CatchUp::Overdue || self.is_shown {
+            return Ok(());
+        }
+
+        if is_once && !self.has_message {
+            anyhow::ensure!(!event.is_last, NOT_CAUGHT_UP);
+        } else if self.wants_earlier || event.rumors.iter().any(|it| !it.version.is_empty()) {
+            self.is_shown = true;
+            output.stderr_line(format!("warning: {NOT_CAUGHT_UP}")).await;
+        }
+        Ok(())
+    }
 }
 
 /// Reads from an agent of version 0.1. Reconnecting would repeat messages, so errors are final.
@@ -111,11 +148,18 @@ async fn read_without_cursor(
     }
 }
 
-async fn ensure_lists(link: &mut Link) -> anyhow::Result<()> {
-    let v1::StatusResponse { node, version, .. } = link.status().await?;
-    let reason =
-        "runs a version that serves one topic per subscription; upgrade it, or use a pattern";
-    anyhow::ensure!(!WITHOUT_LISTS.contains(&version.as_str()), Usage(format!("{node} {reason}")));
+/// An earlier version would take a list for all topics, and never end.
+async fn ensure_features(link: &mut Link, request: &v1::ListenRequest) -> anyhow::Result<()> {
+    let lack = match request.topics {
+        Some(Topics::List(_)) => {
+            "that serves one topic per subscription; upgrade it, or use a pattern"
+        }
+        _ if request.once => "without --once; upgrade it, or use --last and --count",
+        _ => return Ok(()),
+    };
+
+    let v1::StatusResponse { node, features, .. } = link.local_status().await?;
+    anyhow::ensure!(features.is_some(), Usage(format!("{node} runs a version {lack}")));
     Ok(())
 }
 

@@ -68,8 +68,8 @@ impl Backlog {
         self.0.borrow().lines.is_empty()
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
-        self.0.borrow().under_way > 0
+    pub(super) fn under_way(&self) -> u64 {
+        self.0.borrow().under_way as u64
     }
 
     /// Removes lines that have got their answers.
@@ -82,17 +82,17 @@ impl Backlog {
         });
     }
 
-    /// Notes that the agent has refused the lines that were under way.
+    /// Notes that the lines that were under way have to be sent again.
     pub(super) fn take_back(&self) {
         self.0.send_modify(|state| state.under_way = 0);
     }
 
-    /// Names the lines that are under way, or else the next one.
-    pub(super) fn describe(&self) -> String {
-        let State { answered, under_way, .. } = *self.0.borrow();
-        match under_way {
+    /// Names the lines that are under way or `in_doubt` from an earlier call, or else the next one.
+    pub(super) fn describe(&self, in_doubt: u64) -> String {
+        let answered = self.0.borrow().answered;
+        match self.under_way().max(in_doubt) {
             0 | 1 => format!("line {}", answered + 1),
-            _ => format!("lines {} to {}", answered + 1, answered + under_way as u64),
+            count => format!("lines {} to {}", answered + 1, answered + count),
         }
     }
 

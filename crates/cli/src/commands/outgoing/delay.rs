@@ -15,6 +15,7 @@ const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB
                      `roundelay doctor` shows which nodes are missing";
 const UNCONFIRMED: &str =
     "the other nodes have not yet received all data of this agent; a link may be slow";
+const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
     "too few nodes have received it; `roundelay members` shows the nodes that are up";
 const UNORDERED: &str =
@@ -27,6 +28,8 @@ pub(super) enum Awaited {
     Position,
     /// Room in the agent for a published message.
     Room,
+    /// The values from before the start of the agent, and its disk.
+    Value,
     /// The nodes that `--wait` asks for.
     Audience,
 }
@@ -81,6 +84,7 @@ impl Delay {
             Awaited::Position => {
                 delay_reason(&status(agent).await?).or(is_long.then_some(UNORDERED))
             }
+            Awaited::Value => is_long.then_some(UNSAVED),
             Awaited::Audience => is_long.then_some(TOO_FEW),
             Awaited::Room => {
                 let members = members(agent).await?.members;

@@ -75,11 +75,14 @@ async fn invalid_and_changing_machines_are_refused() {
     let group = Group::joined(1, "");
     let mut calls = connect(group.ports[0]).await;
 
-    let request = v1::SendRequest { payload: "lost".into(), machine: "two words".into() };
+    let request = v1::SendRequest { payload: "lost".into(), machine: "two words".into(), id: None };
     assert_eq!(calls.send(request).await.unwrap_err().code(), Code::InvalidArgument);
 
-    let batch =
-        |machine: &str| v1::SendBatch { payloads: vec!["text".into()], machine: machine.into() };
+    let batch = |machine: &str| v1::SendBatch {
+        payloads: vec!["text".into()],
+        machine: machine.into(),
+        id: None,
+    };
     let batches = stream::iter([batch("edge1"), batch("edge2")]);
     let mut answers = calls.send_stream(batches).await.unwrap().into_inner();
     assert_eq!(answers.message().await.unwrap().unwrap().positions, [1]);
@@ -100,7 +103,7 @@ async fn released_members_get_the_same_messages() {
         assert_eq!(senders(&group, 1), ["web1"; 4]);
 
         // The observer may choose either member, so the test tells the current one the name.
-        let request = v1::SendRequest { payload: "live".into(), machine: "web4".into() };
+        let request = v1::SendRequest { payload: "live".into(), machine: "web4".into(), id: None };
         connect(group.ports[0]).await.send(request).await.unwrap();
         for (index, sender) in [(0, "web4"), (1, "web1")] {
             let live = group.json(index, "deliveries --from 5 --count 1");

@@ -75,7 +75,11 @@ fn subscription_covers_several_topics() {
 async fn refusal_covers_unanswered_messages() {
     let group = agents(1, 0);
     let mut calls = connect(group.ports[0]).await;
-    let batch = |topic: &str| v1::PublishBatch { topic: topic.into(), payloads: vec!["x".into()] };
+    let batch = |topic: &str| v1::PublishBatch {
+        topic: topic.into(),
+        payloads: vec!["x".into()],
+        id: None,
+    };
     let call = calls.publish_stream(stream::iter(["good", "bad\n", "good"].map(batch))).await;
     let answers: Vec<_> = call.unwrap().into_inner().collect().await;
     let [Ok(first), Err(error)] = &answers[..] else { panic!("{answers:?}") };

@@ -15,8 +15,7 @@ const OUTCOME: &str = "roundelay-outcome";
 async fn unconfirmed_message_has_unknown_outcome() {
     let mut group = Group::joined(2, "");
     let mut calls = connect(group.ports[1]).await;
-    let send =
-        |text: &str| v1::SendRequest { payload: text.to_owned().into(), machine: String::new() };
+    let send = |text: &str| v1::SendRequest { payload: text.to_owned().into(), ..<_>::default() };
     let sent = calls.send(send("done")).await.unwrap();
     assert_eq!(sent.into_inner().position, 1);
 
@@ -25,7 +24,14 @@ async fn unconfirmed_message_has_unknown_outcome() {
     let (mut sender, message) = (calls.clone(), send("unconfirmed"));
     let sending = tokio::spawn(async move { sender.send(message).await });
     let deadline = Instant::now() + SOON;
-    while calls.status(v1::StatusRequest {}).await.unwrap().into_inner().order_wait.is_none() {
+    while calls
+        .status(v1::StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .order_wait
+        .is_none()
+    {
         assert!(Instant::now() < deadline, "the message is not pending");
         sleep(ms(20)).await;
     }

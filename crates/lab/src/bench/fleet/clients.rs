@@ -192,7 +192,9 @@ impl Clients {
 
         let number = self.next_number();
         let payload = encode(number);
-        calls.publish(v1::PublishRequest { topic: TOPIC.into(), payload, audience: None }).await?;
+        calls
+            .publish(v1::PublishRequest { topic: TOPIC.into(), payload, ..<_>::default() })
+            .await?;
         self.ledger.borrow_mut().published.push(number);
 
         self.pause_for_receivers().await;
@@ -201,7 +203,7 @@ impl Clients {
 
     async fn send(&self, mut calls: Client) -> anyhow::Result<()> {
         let number = self.next_number();
-        let request = v1::SendRequest { payload: encode(number), machine: String::new() };
+        let request = v1::SendRequest { payload: encode(number), ..<_>::default() };
 
         let position = calls.send(request).await?.into_inner().position;
         self.ledger.borrow_mut().sent.push((position, number));

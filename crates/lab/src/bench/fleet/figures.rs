@@ -190,7 +190,7 @@ async fn read_messages(clients: &[Client]) -> anyhow::Result<Duration> {
 
     let started = Instant::now();
     let payloads = (0..MESSAGES).map(payload).collect();
-    let batch = v1::SendBatch { payloads, machine: String::new() };
+    let batch = v1::SendBatch { payloads, ..<_>::default() };
     let mut writer = clients[0].clone();
     let send = async {
         let mut answers = writer.send_stream(stream::iter([batch])).await?.into_inner();

@@ -1,0 +1,213 @@
+//! Publishes the messages of a call, unless they are repetitions, and changes values.
+
+use super::{
+    Messages, publish_error,
+    repetition::{old_version, other_content, to_id, undecidable},
+    rumor_log::{Entry, Retention},
+    to_topic,
+};
+use bytes::Bytes;
+use futures_util::{TryFutureExt as _, future::Either};
+use roundelay::{
+    MessageId, Topic,
+    values::{RetainError, Value},
+};
+use roundelay_client::api::{UNKNOWN, invalid, refused, v1, with_outcome};
+use std::{
+    future::ready,
+    sync::{Arc, atomic::Ordering},
+};
+use tonic::{Code, Status};
+
+const NOT_CAUGHT_UP: &str = "the agent has not caught up with its group, so it cannot check the id of a value; try \
+                             again, or omit the id";
+
+/// The messages of one call.
+pub(super) struct Publisher {
+    messages: Arc<Messages>,
+    retention: Retention,
+    /// The id of the next message.
+    id: Option<v1::MessageId>,
+}
+
+impl Publisher {
+    /// Waits until the log has the earlier attempts, if there may be any.
+    pub(super) async fn open(
+        messages: &Arc<Messages>,
+        id: Option<v1::MessageId>,
+        retention: Retention,
+    ) -> Result<Self, Status> {
+        if let Some(id) = id.as_ref().filter(|id| !id.is_new) {
+            let log = messages.unless_closed(messages.rumors.open_caught_up()).await?;
+            let has_caught_up = log.borrow().catch_up == v1::CatchUp::Complete;
+            if let Some(node) = messages.node.node_without_stamps().await {
+                return Err(old_version(node.as_str(), id));
+            }
+
+            // The first attempt may be old, and a new version would undo all changes since then.
+            if id.repetition.is_none() && retention != Retention::None && !has_caught_up {
+                return Err(refused(Code::FailedPrecondition, NOT_CAUGHT_UP));
+            }
+
+            // A local subscriber may have had the first copy, which has ended with the agent. A value is on disk.
+            let gossip = messages.node.brief_status().await.gossip;
+            let has_witness = has_caught_up && gossip.is_some_and(|it| !it.neighbors.is_empty());
+            if id.repetition.is_some() && retention == Retention::None && !has_witness {
+                return Err(undecidable("no other agent can tell whether it has arrived"));
+            }
+        }
+
+        Ok(Self { messages: Arc::clone(messages), retention, id })
+    }
+
+    /// Takes the ids of the next messages on a topic. Returns that of the first.
+    pub(super) fn take_ids(
+        &mut self,
+        topic: &Topic,
+        count: usize,
+    ) -> Result<Option<MessageId>, Status> {
+        let Some(id) = &mut self.id else { return Ok(None) };
+        let first = to_id(id, topic.as_str())?;
+
+        id.number = id.number.wrapping_add(count as u64);
+        Ok(Some(first))
+    }
+
+    /// Hands a message to the node, unless it is a repetition. The returned future waits for its sequence number.
+    pub(super) async fn enqueue(
+        &self,
+        topic: &Topic,
+        payload: Bytes,
+        id: Option<MessageId>,
+    ) -> Result<impl Future<Output = Result<u64, Status>> + use<>, Status> {
+        if let Some(sequence) = self.earlier_sequence(id, &payload)? {
+            return Ok(Either::Left(ready(Ok(sequence))));
+        }
+
+        let receipt = self.messages.enqueue_rumor(topic.clone(), payload, id).await;
+        Ok(Either::Right(receipt.map_err(publish_error)?.map_err(publish_error)))
+    }
+
+    /// Whether the topic has the value that this message would give it.
+    async fn is_current(&self, topic: &Topic, payload: &Bytes) -> bool {
+        let value = self.messages.node.value(topic).await;
+        let wanted = (self.retention == Retention::Retain).then_some(payload);
+        value.as_ref().and_then(|value| value.payload.as_ref()) == wanted
+    }
+
+    /// Whether an interrupted attempt has set this value. Its rumor may have been lost with the agent.
+    async fn has_retained(&self, topic: &Topic, payload: &Bytes) -> bool {
+        let is_repeated = self.id.as_ref().is_some_and(|id| id.repetition.is_some());
+        let node = &self.messages.node;
+        let is_own =
+            |it: Arc<Value>| it.origin == *node.name() && it.payload.as_ref() == Some(payload);
+
+        is_repeated
+            && self.retention == Retention::Retain
+            && node.value(topic).await.is_some_and(is_own)
+    }
+
+    fn earlier_sequence(
+        &self,
+        id: Option<MessageId>,
+        payload: &Bytes,
+    ) -> Result<Option<u64>, Status> {
+        let is_new = self.id.as_ref().is_none_or(|id| id.is_new);
+        let sequence = |first: &Entry| {
+            let is_same = first.payload == payload && first.retention() == self.retention;
+            is_same.then_some(first.sequence).ok_or_else(other_content)
+        };
+
+        id.filter(|_| !is_new).and_then(|id| self.messages.rumors.find(id, sequence)).transpose()
+    }
+}
+
+impl Messages {
+    /// Publishes one message, and waits for its audience.
+    pub(crate) async fn publish_one(
+        self: &Arc<Self>,
+        request: v1::PublishRequest,
+        retention: Retention,
+    ) -> Result<v1::PublishResponse, Status> {
+        let v1::PublishRequest { topic, payload, audience, id } = request;
+        let topic = to_topic(&topic)?;
+        self.unless_closed(self.stray().pass()).await??;
+
+        let mut publisher = Publisher::open(self, id, retention).await?;
+        let id = publisher.take_ids(&topic, 1)?;
+        let mut earlier = publisher.earlier_sequence(id, &payload)?;
+        if earlier.is_none() && publisher.has_retained(&topic, &payload).await {
+            earlier = Some(0);
+        }
+
+        // Only an own message can be tracked, so an audience needs a second copy, which readers skip. But a value that
+        // was replaced must not come back.
+        let is_value = retention != Retention::None;
+        let is_replaced =
+            is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
+        let audience = audience.filter(|_| !is_replaced);
+
+        let sequence = match earlier.filter(|_| audience.is_none()) {
+            Some(sequence) if is_value => {
+                self.node.save_values().await.map_err(retain_error)?;
+                sequence
+            }
+            Some(sequence) => sequence,
+            None if is_value => self.change_value(topic, payload, id, retention).await?,
+            None => {
+                let receipt = self.enqueue_rumor(topic, payload, id).await;
+                receipt.map_err(publish_error)?.await.map_err(publish_error)?
+            }
+        };
+
+        let reach = match audience {
+            Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
+            None => None,
+        };
+        Ok(v1::PublishResponse { sequence, reach, is_repetition: earlier.is_some() })
+    }
+
+    async fn change_value(
+        &self,
+        topic: Topic,
+        payload: Bytes,
+        id: Option<MessageId>,
+        retention: Retention,
+    ) -> Result<u64, Status> {
+        // The new version has to exceed those from before the start of this agent.
+        self.unless_closed(self.rumors.open_caught_up()).await?;
+        if let Some(node) = self.node.node_without_stamps().await {
+            let reason =
+                format!("{node} runs an earlier version without retained values; upgrade it first");
+            return Err(refused(Code::FailedPrecondition, reason));
+        }
+
+        let is_pattern = retention == Retention::Remove && topic.as_str().contains('*');
+        if is_pattern && self.node.value(&topic).await.is_none() {
+            return Err(invalid(format!(
+                "{topic} has no value; a removal takes one topic, not a pattern"
+            )));
+        }
+
+        let publisher = self.publisher(topic, id);
+        let changed = match retention {
+            Retention::Remove => publisher.remove().await,
+            // The value would keep the whole buffer of its call.
+            _ => publisher.retain(Bytes::copy_from_slice(&payload)).await,
+        };
+
+        let sequence = changed.map_err(retain_error)?;
+        self.published.fetch_add(1, Ordering::Relaxed);
+        Ok(sequence)
+    }
+}
+
+fn retain_error(error: RetainError) -> Status {
+    match error {
+        RetainError::Publish(error) => publish_error(error),
+        RetainError::TooLarge => invalid(error),
+        RetainError::TooMany | RetainError::Full => refused(Code::ResourceExhausted, error),
+        RetainError::NoValues => refused(Code::FailedPrecondition, error),
+        _ => with_outcome(Code::DataLoss, error, UNKNOWN),
+    }
+}

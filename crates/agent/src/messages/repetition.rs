@@ -1,0 +1,120 @@
+//! Keeps a message that its sender repeats from taking effect twice.
+//!
+//! An agent looks for the id before it sends the message. Two attempts may still be under way at once, so the logs also
+//! hide the second copy from readers.
+
+use super::{Messages, POLL};
+use bytes::Bytes;
+use roundelay::{MessageId, Name, Node, core::rules};
+use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_outcome};
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+/// Converts the id of a call. The same series on another `topic` is another one.
+pub(super) fn to_id(id: &v1::MessageId, topic: &str) -> Result<MessageId, Status> {
+    let name = series_name(&id.series).map_err(invalid)?;
+    Ok(MessageId::new(&format!("{topic}\n{name}"), id.number))
+}
+
+/// Moves an id past messages that have their answers.
+pub(super) fn advance(id: &mut Option<v1::MessageId>, answered: u64) {
+    let Some(id) = id else { return };
+    id.number = id.number.wrapping_add(answered);
+
+    let rest = |it: v1::Repetition| v1::Repetition { count: it.count - answered, ..it };
+    id.repetition = id.repetition.filter(|it| it.count > answered).map(rest);
+}
+
+/// A member that would drop the ids of ordered messages.
+pub(crate) fn member_without_ids(node: &Node) -> Option<Name> {
+    let view = node.view()?;
+    let old = view.members.iter().find(|member| rules::known_to(member.life) < rules::VALUES);
+    old.map(|member| member.name.clone())
+}
+
+/// The error for a message whose id cannot be checked, because of a node with an earlier version.
+pub(super) fn old_version(node: &str, id: &v1::MessageId) -> Status {
+    let reason = format!("{node} runs an earlier version that cannot recognize a repeated message");
+    match id.repetition {
+        Some(_) => undecidable(&reason),
+        None => refused(Code::FailedPrecondition, format!("{reason}; upgrade it, or omit the id")),
+    }
+}
+
+pub(super) fn other_content() -> Status {
+    refused(
+        Code::AlreadyExists,
+        "an earlier message has this id, but another content; use a new id",
+    )
+}
+
+pub(super) fn undecidable(reason: &str) -> Status {
+    let text = format!("the message is not repeated, because {reason}");
+    with_outcome(Code::OutOfRange, text, UNKNOWN)
+}
+
+impl Messages {
+    /// Waits until the log has every earlier attempt that is in the order. Fails if it cannot have them.
+    pub(super) async fn await_earlier_attempts(&self, id: &v1::MessageId) -> Result<(), Status> {
+        let (group, position) = self.settled_order().await;
+        while !self.log.has_ids_up_to(position) {
+            sleep(POLL).await;
+        }
+
+        if let Some(member) = member_without_ids(&self.node) {
+            return Err(old_version(member.as_str(), id));
+        }
+        match id.repetition {
+            Some(first) if first.group != group => Err(undecidable("the group was replaced")),
+            Some(first) if !self.log.has_ids_after(first.after) => {
+                Err(undecidable("the agent no longer has all messages since the first attempt"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until no member is about to be removed, whose last messages could still get positions. Returns the group and
+    /// its last position.
+    async fn settled_order(&self) -> (u64, u64) {
+        loop {
+            let status = self.node.brief_status().await;
+            let group = status.founding.and_then(|bootstrap| bootstrap.run).unwrap_or_default();
+
+            if let Some((change, order)) = status.change.zip(status.order)
+                && change.member
+                && change.quorum
+                && !change.wedged
+                && change.unheard.is_empty()
+            {
+                return (group, order.position);
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// The position of the first ordered message with this id, if there is one.
+    pub(super) fn earlier_position(
+        &self,
+        id: Option<MessageId>,
+        payload: &Bytes,
+    ) -> Result<Option<u64>, Status> {
+        match id.and_then(|id| self.log.find(id)) {
+            Some((_, Some(earlier))) if earlier != payload => Err(other_content()),
+            Some((_, None)) => Err(undecidable("the first one with its id is no longer stored")),
+            found => Ok(found.map(|(position, _)| position)),
+        }
+    }
+
+    /// The position at which readers see a message that has got this one. Another attempt may have been faster.
+    pub(super) async fn visible_position(
+        &self,
+        id: Option<MessageId>,
+        payload: &Bytes,
+        position: u64,
+    ) -> Result<u64, Status> {
+        if id.is_some() {
+            self.log.wait_for(position).await;
+        }
+        Ok(self.earlier_position(id, payload)?.unwrap_or(position))
+    }
+}

@@ -1,0 +1,145 @@
+//! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/outages.md`).
+
+use crate::{
+    api::{OUTCOME, v1},
+    link::is_refusal,
+};
+use std::hash::{BuildHasher as _, RandomState};
+use tonic::{Code, Status};
+
+/// The messages that a client sends one after the other.
+#[derive(Debug)]
+pub struct Series {
+    name: String,
+    /// Whether the user has chosen the name, so that an earlier process may have sent the same messages.
+    is_named: bool,
+    is_ordered: bool,
+    /// The number of the first message without an answer.
+    next: u64,
+    has_ids: bool,
+    /// Describes the attempt that is under way or in doubt. None if no agent could recognize its messages.
+    attempt: Option<v1::Repetition>,
+}
+
+impl Series {
+    /// Begins a series of ordered or published messages. Without a name, it gets a random one.
+    pub fn new(name: Option<String>, is_ordered: bool) -> Self {
+        let is_named = name.is_some();
+        let name = name.unwrap_or_else(|| format!("{:016x}", RandomState::new().hash_one(())));
+        Self { name, is_named, is_ordered, next: 1, has_ids: false, attempt: None }
+    }
+
+    /// Notes the status of the agent before an attempt.
+    ///
+    /// # Errors
+    ///
+    /// The agent would ignore an id that the messages depend on.
+    pub fn prepare(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
+        let has_ids = status.features.is_some();
+        anyhow::ensure!(
+            has_ids || (!self.is_named && self.in_doubt() == 0),
+            "{} runs a version that cannot recognize a repeated message; upgrade it",
+            status.node
+        );
+
+        self.has_ids = has_ids;
+        if self.in_doubt() == 0 {
+            let keeps_ids = |features: v1::Features| !self.is_ordered || features.send_ids;
+            let attempt = v1::Repetition { count: 0, group: status.group, after: status.position };
+            self.attempt = status.features.is_some_and(keeps_ids).then_some(attempt);
+        }
+        Ok(())
+    }
+
+    /// Whether a later status may let the client repeat messages, such as one from after the agent has joined.
+    pub fn needs_status(&self) -> bool {
+        self.has_ids && self.attempt.is_none()
+    }
+
+    /// The id of the first message without an answer.
+    pub fn id(&self) -> Option<v1::MessageId> {
+        let repetition = self.attempt.filter(|attempt| attempt.count > 0);
+        let is_new = !self.is_named && repetition.is_none();
+
+        let id = v1::MessageId { series: self.name.clone(), number: self.next, is_new, repetition };
+        self.has_ids.then_some(id)
+    }
+
+    /// The number of messages that may have taken effect in an earlier attempt.
+    pub fn in_doubt(&self) -> u64 {
+        self.attempt.map_or(0, |attempt| attempt.count)
+    }
+
+    /// Whether a message with this position was in the order before the attempt.
+    pub fn was_sent_before(&self, position: u64) -> bool {
+        self.attempt.is_some_and(|attempt| position <= attempt.after)
+    }
+
+    /// Notes the positions or sequence numbers of the next messages.
+    pub fn on_answers(&mut self, answers: &[u64]) {
+        self.next += answers.len() as u64;
+
+        if let Some(attempt) = &mut self.attempt {
+            attempt.count = attempt.count.saturating_sub(answers.len() as u64);
+            attempt.after = answers.iter().copied().fold(attempt.after, u64::max);
+        }
+    }
+
+    /// Notes that a call has failed with this many messages under way. Returns true if their outcome is unknown, and
+    /// another attempt can settle it.
+    pub fn on_failure(&mut self, status: &Status, under_way: u64) -> bool {
+        let is_cut =
+            !status.metadata().contains_key(OUTCOME) && status.code() != Code::Unimplemented;
+        let is_interrupted = is_cut || (!is_refusal(status) && status.code() == Code::Unknown);
+
+        let Some(attempt) = self.attempt.as_mut().filter(|_| is_interrupted) else { return false };
+        attempt.count = attempt.count.max(under_way);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::{UNKNOWN, unavailable, unknown, with_outcome};
+
+    fn status(send_ids: Option<bool>, position: u64) -> v1::StatusResponse {
+        let features = send_ids.map(|send_ids| v1::Features { send_ids });
+        v1::StatusResponse { features, group: 7, position, ..<_>::default() }
+    }
+
+    #[test]
+    fn repetition_describes_the_first_attempt() {
+        let mut series = Series::new(None, true);
+        series.prepare(&status(Some(true), 40)).unwrap();
+        series.on_answers(&[41, 45]);
+        assert!(series.id().unwrap().is_new);
+
+        assert!(series.on_failure(&Status::unavailable("connection reset"), 3));
+        series.prepare(&status(Some(true), 90)).unwrap();
+        assert!(series.on_failure(&unknown("the member has closed the connection"), 1));
+
+        let id = series.id().unwrap();
+        assert_eq!((id.number, id.is_new), (3, false));
+        assert_eq!(id.repetition, Some(v1::Repetition { count: 3, group: 7, after: 45 }));
+        assert!(series.prepare(&status(None, 90)).is_err());
+
+        series.on_answers(&[46, 91, 92]);
+        assert_eq!(series.id().unwrap().repetition, None);
+    }
+
+    #[test]
+    fn only_a_recognizable_message_is_repeated() {
+        let may_repeat = |send_ids, is_ordered, failure: Status| {
+            let mut series = Series::new(None, is_ordered);
+            series.prepare(&status(send_ids, 0)).unwrap();
+            series.on_failure(&failure, 1)
+        };
+
+        assert!(may_repeat(Some(false), false, unknown("stopped")));
+        assert!(!may_repeat(Some(false), true, unknown("stopped")));
+        assert!(!may_repeat(None, false, unknown("stopped")));
+        assert!(!may_repeat(Some(true), true, unavailable("leaving")));
+        assert!(!may_repeat(Some(true), true, with_outcome(Code::OutOfRange, "too late", UNKNOWN)));
+    }
+}
