@@ -119,11 +119,11 @@ def group(size: int, lease: float = 20) -> Iterator[list[Agent]]:
 class Machine:
     """Runs an agent that a test may stop and start again."""
 
-    def __init__(self, stack: ExitStack, name: str, *flags: str) -> None:
+    def __init__(self, stack: ExitStack, name: str, *flags: str, lease: float = 20) -> None:
         (self.address,) = stack.enter_context(reserved(1))
         self.data = Path(stack.enter_context(TemporaryDirectory()), "data")
         self.name = name
-        self._flags = ["--lease=20s", f"--data-dir={self.data}", *flags]
+        self._flags = [f"--lease={lease}s", f"--data-dir={self.data}", *flags]
         self._stack = stack
         self.agent: Process | None = None
         self._nodes = self.data.with_name("nodes.txt")

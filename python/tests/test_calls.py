@@ -1,4 +1,4 @@
-"""A call with a timeout waits for its agent, and no call repeats a write that may have arrived."""
+"""A call with a timeout waits for its agent, and does not repeat a write that the agent cannot recognize."""
 
 import asyncio
 import signal

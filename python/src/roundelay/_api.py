@@ -118,6 +118,10 @@ def is_transient(failed: Call) -> bool:
     return _outcome(failed) is None or failed.code() == grpc.StatusCode.UNAVAILABLE
 
 
+def is_refusal(failed: Call) -> bool:
+    return _outcome(failed) == "refused"
+
+
 def explain(failed: Call, address: str) -> Error:
     outcome = _outcome(failed)
     is_late = failed.code() == grpc.StatusCode.DEADLINE_EXCEEDED

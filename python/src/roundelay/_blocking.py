@@ -3,11 +3,11 @@
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent import futures
 from contextlib import AbstractContextManager
 
-from . import _api, _calls, _gevent, _group, _holds
+from . import _api, _calls, _gevent, _group, _holds, _values, _writes
 from ._calls import Deadline, run
 from ._errors import LockLost, StreamClosed
 from ._group import Member
@@ -15,13 +15,13 @@ from ._holds import Hold, Holder
 from ._interrupt import Interrupter, protected
 from ._jobs import Job
 from ._lock import Lock, Session, log_loss
-from ._messages import Message, Rumor, encode
+from ._messages import Message, Rumor
 from ._request import LockOptions
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
-from ._streams.rumors import Rumors
+from ._streams.rumors import Rumors, Topics
 
 
 def lock(
@@ -105,42 +105,81 @@ def members(*, timeout: float | None = None, agent: _api.Address | None = None) 
 
 
 def publish(
-    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
+    topic: str,
+    payload: bytes | str,
+    *,
+    retain: bool = False,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
 ) -> int:
-    """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    request = {"topic": topic, "payload": encode(payload)}
-    return int(run(_calls.write("Publish", request, timeout, agent)).sequence)
+    """Publishes a message to every connected machine, and returns its sequence number at this agent.
+
+    Args:
+        retain: Makes the message the value of its topic, which every machine keeps.
+        id: Readers get only the first message with this id on the topic, for as long as it is stored.
+    """
+    return run(_writes.publish(topic, payload, retain, id, timeout, agent))
+
+
+def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
+    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet."""
+    return run(_values.get(topic, timeout, agent))
+
+
+def values(
+    pattern: str = "*", *, timeout: float | None = None, agent: _api.Address | None = None
+) -> list[Rumor]:
+    """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
+    return run(_values.read(pattern, True, timeout, agent))
+
+
+def remove(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Removes the value of a topic on every machine."""
+    run(_writes.remove(topic, timeout, agent))
 
 
 def subscribe(
-    topic: str | None = None,
+    topic: str | Iterable[str] | None = None,
     *,
     fifo: bool = False,
     last: int | None = None,
     since: float | None = None,
     exact: bool = False,
+    once: bool = False,
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
-    """Returns the messages on a topic, or on all topics, that arrive from now on.
+    """Returns the current values of the topics, and then the messages that arrive from now on.
 
     Args:
-        topic: A "*" in it stands for any text, unless `exact` is set.
+        topic: One topic, several, or None for all. A "*" stands for any text, unless `exact` is set.
         fifo: Returns the messages of each machine in the order of their publication.
         last: Begins with this many earlier messages.
-        since: Begins with the messages that the agent has received within this many seconds.
+        since: Begins with the messages that were published within this many seconds.
+        once: Begins with all stored messages by default, and ends after those that the agent has now.
         name: Continues where the subscription of this name has stopped, like `roundelay subscribe --as`.
         state_dir: The directory in which a named subscription keeps its place.
         timeout: Seconds to wait for the agent at the start. `Stream.get` limits the wait for a message.
     """
-    return Stream(Feed(Rumors(topic, exact, fifo, last, since), naming(name, state_dir), timeout, agent))
+    source = Rumors(Topics(topic, exact), fifo, last, since, once)
+    return Stream(Feed(source, naming(name, state_dir), timeout, agent))
 
 
-def send(payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None) -> int:
-    """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return int(run(_calls.write("Send", {"payload": encode(payload)}, timeout, agent)).position)
+def send(
+    payload: bytes | str,
+    *,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> int:
+    """Sends a totally ordered message, and returns its position once a majority of the members has it.
+
+    If one of the last 10,000 messages has this `id`, the call sends nothing, and returns that position.
+    """
+    return run(_writes.send(payload, id, timeout, agent))
 
 
 def deliveries(

@@ -24,6 +24,8 @@ RETRY = 0.1
 ANSWER_TIMEOUT = 5.0
 #: Seconds after which an agent that owes an answer counts as unresponsive.
 PATIENCE = 30.0
+#: Seconds for which a call without a timeout waits for an agent that it has lost.
+RESTART_MAX = 30.0
 
 
 class Deadline:
@@ -77,15 +79,17 @@ def repeat(attempt: Callable[[], Steps[T]], deadline: Deadline) -> Steps[T]:
         yield RETRY
 
 
-def probe(address: str, limit: float | None) -> Steps[object]:
-    """Checks that the agent answers. A request on a dead connection would have an unknown outcome."""
-    return read(address, "Status", limit)
+def probe(address: str, limit: float | None) -> Steps[_api.Proto]:
+    """Returns the status of the agent alone. A request on a dead connection would have an unknown outcome."""
+    return read(address, "Status", limit, {"local": True})
 
 
-def read(address: str, method: str, limit: float | None) -> Steps[_api.Proto]:
+def read(
+    address: str, method: str, limit: float | None, fields: Mapping[str, object] | None = None
+) -> Steps[_api.Proto]:
     """Asks a question. It changes nothing, so the caller may always repeat it."""
     with harmless():
-        return (yield from ask(address, method, {}, limit))
+        return (yield from ask(address, method, fields or {}, limit))
 
 
 @contextmanager

@@ -1,6 +1,9 @@
 """Published and ordered messages."""
 
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+
+from ._api import Proto
 
 
 @dataclass(frozen=True)
@@ -24,6 +27,12 @@ class Rumor(_Content):
     """Its number, counted since that node started."""
     missed: int
     """At most this many rumors are missing before this one, on any topic. They are no longer stored."""
+    time: datetime | None = field(default=None, compare=False, repr=False)
+    """When it was published, on the clock of its origin. Agents up to version 0.1.1 do not report this."""
+    retained: bool = field(default=False, compare=False, repr=False)
+    """Whether it is the value of its topic. Its `sequence` may then be 0."""
+    removed: bool = field(default=False, compare=False, repr=False)
+    """Whether it reports that the value of its topic was removed. Its payload is then empty."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +45,19 @@ class Message(_Content):
     """The name of the agent through which it was sent."""
     reset: bool = field(default=False, compare=False, repr=False)
     """Whether this is the first message since the group was replaced, or restored from a backup."""
+
+
+def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
+    return Rumor(
+        payload=rumor.payload,
+        topic=rumor.topic,
+        origin=rumor.origin,
+        sequence=rumor.sequence,
+        missed=missed,
+        time=datetime.fromtimestamp(rumor.time_ms / 1e3, UTC) if rumor.time_ms else None,
+        retained=bool(rumor.version),
+        removed=rumor.removed,
+    )
 
 
 def encode(payload: bytes | str) -> bytes:

@@ -1,11 +1,24 @@
 """Decides whether an agent knows the current state of its group."""
 
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 
 from ._api import Proto
 
 #: Seconds for which a question without a timeout waits until the agent has found its group.
 SETTLE_TIMEOUT = 5.0
+
+NOT_CAUGHT_UP = (
+    "has not caught up with its group, so messages and values may be missing or out of date; "
+    "`roundelay doctor` shows why"
+)
+
+
+class CatchUp(IntEnum):
+    """Whether an agent has got the published messages and values from before its start."""
+
+    COMPLETE = 0
+    RUNNING = 1
+    OVERDUE = 2
 
 
 class Doubt(StrEnum):

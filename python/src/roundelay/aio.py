@@ -4,12 +4,12 @@ import asyncio
 import inspect
 import os
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, closing, suppress
 from typing import Any, TypeVar
 
-from . import _api, _calls, _group, _holds
+from . import _api, _calls, _group, _holds, _values, _writes
 from ._calls import Deadline, Steps
 from ._errors import LockLost, StreamClosed
 from ._group import Member
@@ -17,27 +17,30 @@ from ._holds import Hold, Holder
 from ._interrupt import REPEAT
 from ._jobs import Job
 from ._lock import Lock, Session
-from ._messages import Message, Rumor, encode
+from ._messages import Message, Rumor
 from ._request import LockOptions
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
-from ._streams.rumors import Rumors
+from ._streams.rumors import Rumors, Topics
 
 __all__ = [
     "Stream",
     "acquire",
     "break_lock",
     "deliveries",
+    "get",
     "jobs",
     "lock",
     "members",
     "publish",
     "release",
+    "remove",
     "renew",
     "send",
     "subscribe",
+    "values",
 ]
 
 R = TypeVar("R")
@@ -121,34 +124,62 @@ async def members(*, timeout: float | None = None, agent: _api.Address | None = 
 
 
 async def publish(
-    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
+    topic: str,
+    payload: bytes | str,
+    *,
+    retain: bool = False,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
 ) -> int:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    request = {"topic": topic, "payload": encode(payload)}
-    return int((await _run(_calls.write("Publish", request, timeout, agent))).sequence)
+    return await _run(_writes.publish(topic, payload, retain, id, timeout, agent))
+
+
+async def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
+    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet."""
+    return await _run(_values.get(topic, timeout, agent))
+
+
+async def values(
+    pattern: str = "*", *, timeout: float | None = None, agent: _api.Address | None = None
+) -> list[Rumor]:
+    """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
+    return await _run(_values.read(pattern, True, timeout, agent))
+
+
+async def remove(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Removes the value of a topic on every machine."""
+    await _run(_writes.remove(topic, timeout, agent))
 
 
 def subscribe(
-    topic: str | None = None,
+    topic: str | Iterable[str] | None = None,
     *,
     fifo: bool = False,
     last: int | None = None,
     since: float | None = None,
     exact: bool = False,
+    once: bool = False,
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
-    """Returns the messages on a topic, or on all topics, that arrive once the stream has begun."""
-    return _stream(Feed(Rumors(topic, exact, fifo, last, since), naming(name, state_dir), timeout, agent))
+    """Returns the current values of the topics, and the messages that arrive once the stream has begun."""
+    source = Rumors(Topics(topic, exact), fifo, last, since, once)
+    return _stream(Feed(source, naming(name, state_dir), timeout, agent))
 
 
 async def send(
-    payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
+    payload: bytes | str,
+    *,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
 ) -> int:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return int((await _run(_calls.write("Send", {"payload": encode(payload)}, timeout, agent))).position)
+    return await _run(_writes.send(payload, id, timeout, agent))
 
 
 def deliveries(

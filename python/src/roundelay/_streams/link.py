@@ -8,11 +8,9 @@ from collections.abc import Callable
 import grpc
 
 from .. import _api
-from .._calls import ANSWER_TIMEOUT, RETRY
+from .._calls import ANSWER_TIMEOUT, RESTART_MAX, RETRY
 from .._errors import Error, NoAgent, Refused, StreamClosed
 
-#: Seconds for which a stream without a name waits for an agent that it has lost.
-RESTART_MAX = 30.0
 #: A stream may be idle for days, so only pings reveal an agent that hangs or a machine that is gone.
 KEEPALIVE = [("grpc.keepalive_time_ms", 10_000), ("grpc.http2.max_pings_without_data", 0)]
 

@@ -185,6 +185,8 @@ class Order:
                 return False
             case "message" if delivery.message.position >= (self._next or 0):
                 self._add_message(delivery.message, inbox)
+            case "missed" if delivery.missed.repeats:
+                self._skip_copy(delivery.missed.to, inbox)
             case "missed":
                 self._add_gap(getattr(delivery.missed, "from"), delivery.missed.to, inbox)
             case "loss":
@@ -198,6 +200,13 @@ class Order:
         self._next = message.position + 1
         self._was_reached = True
         inbox.add([item], self._position())
+
+    def _skip_copy(self, position: int, inbox: Inbox[Message]) -> None:
+        """Passes the second copy of a message that its sender has repeated."""
+        if position >= (self._next or 0):
+            self._next = position + 1
+            self._was_reached = True
+            inbox.add([], self._position())
 
     def _add_gap(self, first: int, last: int, inbox: Inbox[Message]) -> None:
         # The call may have begun with the landmark.

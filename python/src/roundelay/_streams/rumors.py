@@ -3,14 +3,16 @@
 import logging
 import math
 import re
+from collections.abc import Iterable
 from itertools import chain
 
 import grpc
 
 from .. import _api
 from .._calls import check_seconds
-from .._errors import NoAgent, Refused
-from .._messages import Rumor
+from .._errors import NoAgent, Refused, Unavailable
+from .._messages import Rumor, to_rumor
+from .._status import NOT_CAUGHT_UP, CatchUp
 from .inbox import Inbox
 from .link import Link
 from .place import Position
@@ -21,45 +23,70 @@ BATCH = 256
 _log = logging.getLogger("roundelay")
 
 
+class Topics:
+    """The topics and patterns of a subscription. Without any, it covers all topics."""
+
+    def __init__(self, topic: str | Iterable[str] | None, exact: bool) -> None:
+        texts = list(topic) if isinstance(topic, Iterable) and not isinstance(topic, str | bytes) else [topic]
+        if not texts:
+            raise ValueError("the list of topics is empty; use None for all topics")
+        if topic is not None and (wrong := [text for text in texts if not isinstance(text, str)]):
+            raise TypeError(f"a topic must be str, not {type(wrong[0]).__name__}")
+
+        self.texts = sorted({text for text in texts if text is not None})
+        self._patterns = [] if exact else [text for text in self.texts if "*" in text]
+        self._names = [text for text in self.texts if exact or "*" not in text]
+
+    def subject(self) -> str:
+        command = "subscribe --exact" if any("*" in name for name in self._names) else "subscribe"
+        return " ".join([command, *(f"'{text}'" for text in self.texts)])
+
+    def fields(self) -> dict[str, object]:
+        """Returns them as fields of a request to `Listen`."""
+        if len(self.texts) > 1:
+            return {"list": {"topics": self._names, "patterns": self._patterns}}
+        return {"pattern" if self._patterns else "topic": next(iter(self.texts), None)}
+
+
 class Rumors:
-    def __init__(
-        self, topic: str | None, exact: bool, fifo: bool, last: int | None, since: float | None
-    ) -> None:
-        if not isinstance(topic, str | None):
-            raise TypeError(f"a topic must be str, not {type(topic).__name__}")
+    def __init__(self, topics: Topics, fifo: bool, last: int | None, since: float | None, once: bool) -> None:
         if last is not None and not (isinstance(last, int) and 0 <= last < 1 << 64):
             raise ValueError(f"last is {last!r}; use a number of messages from 0")
         if last is not None and since is not None:
             raise ValueError("last and since both say where the stream begins; use only one of them")
         check_seconds("since", since)
 
-        self._pattern = topic if topic and "*" in topic and not exact else None
-        self._topic = None if self._pattern else topic
+        self._topics = topics
         self._fifo = fifo
+        self._once = once
         self._start: dict[str, object] = {}
         if last is not None:
             self._start = {"last": last}
         elif since is not None:
             self._start = {"since_ms": math.ceil(since * 1e3)}
 
+        self._wants_earlier = bool(self._start) or once
+        self._has_message = False
+        self._has_warned = False
         #: The messages that are missing since the last one that has arrived.
         self._missed = 0
 
     @property
     def subject(self) -> str:
-        if self._topic is None:
-            return f"subscribe '{self._pattern}'" if self._pattern else "subscribe"
-        return f"subscribe --exact '{self._topic}'" if "*" in self._topic else f"subscribe '{self._topic}'"
+        return self._topics.subject()
 
     def resume(self, saved: Position) -> None:
         if isinstance(saved, bytes):
             self._start = {"cursor": saved}
+            self._wants_earlier = True
 
     def read(self, link: Link, inbox: Inbox[Rumor]) -> None:
+        self._check_features(link)
+
         # A named subscription needs a cursor after each message.
         batch = 1 if inbox.bookmark else BATCH
-        request = {"topic": self._topic, "pattern": self._pattern, "fifo": self._fifo, "batch": batch}
-        events = link.open("Listen", request | self._start)
+        options = {"fifo": self._fifo, "batch": batch, "values": True, "once": self._once}
+        events = link.open("Listen", self._topics.fields() | options | self._start)
 
         try:
             first = next(events, None)
@@ -69,6 +96,7 @@ class Rumors:
             return self._read_without_cursor(link, inbox)
 
         for event in chain([first] if first else [], events):
+            self._check_catch_up(event, link)
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
@@ -77,7 +105,29 @@ class Rumors:
             if event is first:
                 link.confirm()
                 inbox.begin()
+            if event.is_last:
+                return None
         raise _api.stopped(link.address)
+
+    def _check_features(self, link: Link) -> None:
+        """An earlier version would take a list for all topics, and never end."""
+        if self._once or len(self._topics.texts) > 1:
+            status = link.status()
+            if not status.HasField("features"):
+                raise Refused(f"{status.node} runs a version without once and lists of topics; upgrade it")
+
+    def _check_catch_up(self, event: _api.Proto, link: Link) -> None:
+        """Reports if the earlier messages or the values come from an agent that has not caught up."""
+        self._has_message |= bool(event.rumors)
+        if event.catch_up != CatchUp.OVERDUE or self._has_warned:
+            return
+
+        if self._once and not self._has_message:
+            if event.is_last:
+                raise Unavailable(f"the agent at {link.address} {NOT_CAUGHT_UP}")
+        elif self._wants_earlier or any(rumor.version for rumor in event.rumors):
+            self._has_warned = True
+            _log.warning("the agent at %s %s", link.address, NOT_CAUGHT_UP)
 
     def _read_without_cursor(self, link: Link, inbox: Inbox[Rumor]) -> None:
         """Reads from an agent of the first release. Reconnecting would lose or repeat messages."""
@@ -88,13 +138,14 @@ class Rumors:
         if "cursor" in self._start:
             raise NoAgent(f"{too_old}, or subscribe again")
 
-        rumors = link.open("Subscribe", {"topic": self._topic, "fifo": self._fifo})
+        fields = self._topics.fields()
+        rumors = link.open("Subscribe", {"topic": fields.get("topic"), "fifo": self._fifo})
         # The agent sends the headers once it has subscribed.
         rumors.initial_metadata()
         link.confirm()
         inbox.begin()
 
-        wanted = re.compile(".*".join(map(re.escape, (self._pattern or "*").split("*"))))
+        wanted = re.compile(".*".join(map(re.escape, str(fields.get("pattern", "*")).split("*"))))
         for rumor in rumors:
             if rumor.missed:
                 self._note_gap(rumor.missed, "they were read too slowly")
@@ -110,4 +161,4 @@ class Rumors:
     def _convert(self, rumor: _api.Proto) -> Rumor:
         missed = self._missed
         self._missed = 0
-        return Rumor(rumor.payload, rumor.topic, rumor.origin, rumor.sequence, missed)
+        return to_rumor(rumor, missed)

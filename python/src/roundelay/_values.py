@@ -1,0 +1,69 @@
+"""Reads the retained values of topics."""
+
+import logging
+
+from . import _api, _calls
+from ._calls import Deadline, Steps
+from ._errors import Refused, Unavailable
+from ._messages import Rumor, to_rumor
+from ._status import NOT_CAUGHT_UP, SETTLE_TIMEOUT, CatchUp, doubt_of
+
+_log = logging.getLogger("roundelay")
+
+
+def get(topic: str, timeout: float | None, agent: _api.Address | None) -> Steps[Rumor | None]:
+    found = yield from read(topic, False, timeout, agent)
+    return found[0] if found else None
+
+
+def read(
+    topic: str, is_pattern: bool, timeout: float | None, agent: _api.Address | None
+) -> Steps[list[Rumor]]:
+    """Returns the values, and logs a warning if they may be out of date."""
+    _calls.check_seconds("timeout", timeout)
+    address = _api.address_of(agent)
+    deadline = Deadline(SETTLE_TIMEOUT if timeout is None else timeout)
+    patience = Deadline((timeout or 0) / 2)
+
+    def limit() -> float | None:
+        return deadline.left() if timeout else _calls.ANSWER_TIMEOUT
+
+    def page(after: str) -> Steps[_api.Proto]:
+        return _calls.read(
+            address, "Values", limit(), {"topic": topic, "is_pattern": is_pattern, "after": after}
+        )
+
+    def attempt() -> Steps[list[Rumor]]:
+        status = yield from _calls.probe(address, limit())
+        if not status.HasField("features"):
+            raise Refused(f"{status.node} runs a version without values; upgrade it")
+
+        answer = yield from page("")
+        while _is_awaited(answer.catch_up, patience):
+            yield _calls.RETRY
+            answer = yield from page("")
+        has_caught_up = answer.catch_up == CatchUp.COMPLETE
+
+        values = [to_rumor(value.message) for value in answer.values]
+        while answer.more:
+            answer = yield from page(values[-1].topic)
+            values += [to_rumor(value.message) for value in answer.values]
+
+        # Values need no majority, but an agent without one may be cut off from the publisher.
+        doubt = (
+            doubt_of((yield from _calls.read(address, "Status", limit()))) if has_caught_up else NOT_CAUGHT_UP
+        )
+        if doubt and not values:
+            raise Unavailable(f"the agent at {address} {doubt}")
+        if doubt:
+            _log.warning("the agent at %s %s", address, doubt)
+        return values
+
+    if timeout is None:
+        # The call then waits for the group, but not for the agent.
+        yield from _calls.probe(address, limit())
+    return (yield from _calls.repeat(attempt, deadline))
+
+
+def _is_awaited(catch_up: int, patience: Deadline) -> bool:
+    return catch_up == CatchUp.RUNNING or (catch_up == CatchUp.OVERDUE and bool(patience.left()))

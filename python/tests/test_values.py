@@ -1,0 +1,71 @@
+"""Topics have a current value, and subscriptions cover several topics."""
+
+import asyncio
+from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+import roundelay
+from processes import PROGRAM, Agent, Machine, released_program, reserved, run, wait_until
+from roundelay import aio
+
+
+def test_value_is_read_replaced_and_removed(local: Machine, remote: str, topic: str) -> None:
+    assert roundelay.get(topic) is None
+    roundelay.publish(topic, "v1", retain=True, agent=remote)
+    wait_until(lambda: roundelay.get(topic) is not None)
+
+    with roundelay.subscribe(topic) as rumors:
+        first = rumors.get(60)
+        assert (first.text, first.origin, first.retained) == ("v1", "first", True)
+        assert abs(datetime.now(UTC) - first.time) < timedelta(minutes=5)
+
+        asyncio.run(aio.publish(topic, b"\xff", retain=True))
+        assert rumors.get(60).payload == asyncio.run(aio.get(topic)).payload == b"\xff"
+
+        asyncio.run(aio.remove(topic))
+        assert rumors.get(60).removed
+    assert roundelay.get(topic) is None
+
+
+def test_pattern_returns_all_pages(local: Machine, topic: str) -> None:
+    payloads = [bytes([number]) * (1 << 20) for number in range(6)]
+    for number, payload in enumerate(payloads):
+        roundelay.publish(f"{topic}/{number}", payload, retain=True)
+
+    assert [value.payload for value in roundelay.values(f"{topic}/*")] == payloads
+    assert asyncio.run(aio.values(f"{topic}/none*")) == []
+    with pytest.raises(roundelay.Refused, match="1 MiB"):
+        roundelay.publish(topic, payloads[0] + b"!", retain=True)
+
+    for number in range(len(payloads)):
+        roundelay.remove(f"{topic}/{number}")
+
+
+def test_command_continues_a_subscription_to_several_topics(local: Machine, topic: str) -> None:
+    topics = [f"{topic}/b", f"{topic}/a*"]
+    for suffix in ("a1", "b", "c"):
+        roundelay.publish(f"{topic}/{suffix}", suffix)
+
+    with roundelay.subscribe(topics, once=True, name="both") as rumors:
+        assert [rumor.text for rumor in rumors] == ["a1", "b"]
+
+    roundelay.publish(f"{topic}/a2", "a2")
+    assert run(PROGRAM, "subscribe", *reversed(topics), "--as=both", "--once", "--raw") == "a2"
+
+
+def test_released_agent_refuses_what_it_would_ignore(stack: ExitStack) -> None:
+    (address,) = stack.enter_context(reserved(1))
+    stack.enter_context(Agent("old", address, program=released_program("251e7268")))
+
+    calls = [
+        lambda: roundelay.get("config", agent=address),
+        lambda: roundelay.publish("config", "v1", retain=True, agent=address),
+        lambda: roundelay.send("pay", id="order 17", agent=address),
+        lambda: next(roundelay.subscribe(["a", "b"], agent=address)),
+        lambda: next(roundelay.subscribe("a", once=True, agent=address)),
+    ]
+    for call in calls:
+        with pytest.raises(roundelay.Refused, match="upgrade it"):
+            call()
