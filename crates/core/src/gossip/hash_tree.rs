@@ -24,8 +24,10 @@ const PARTS_MAX: usize = 1 << (LEVELS * BITS);
 
 /// The hash of each part that is not empty. The number of a part consists of the number of the part
 /// around it, followed by its own [`BITS`].
+///
+/// A sorted list is quick to copy, and has at most 16,513 entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct HashTree(BTreeMap<u32, u64>);
+pub(super) struct HashTree(Vec<(u32, u64)>);
 
 impl HashTree {
     /// Replaces the hash of something that belongs to this id. 0 stands for nothing.
@@ -34,10 +36,15 @@ impl HashTree {
             let bits = level * BITS;
             let part = ROOT << bits | id.raw().checked_shr(64 - bits).unwrap_or(0) as u32;
 
-            let sum = self.0.entry(part).or_default();
+            let index = self.find(part).unwrap_or_else(|index| {
+                self.0.insert(index, (part, 0));
+                index
+            });
+
+            let (_, sum) = &mut self.0[index];
             *sum = sum.wrapping_sub(before).wrapping_add(after);
             if *sum == 0 {
-                self.0.remove(&part);
+                self.0.remove(index);
             }
         }
     }
@@ -48,7 +55,12 @@ impl HashTree {
     }
 
     fn hash(&self, part: u32) -> u64 {
-        self.0.get(&part).copied().unwrap_or(0)
+        self.find(part).map_or(0, |index| self.0[index].1)
+    }
+
+    /// The index of a part, or else the one that it would get.
+    fn find(&self, part: u32) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&part, |(part, _)| *part)
     }
 
     /// The hashes of the largest parts.
@@ -62,8 +74,8 @@ impl HashTree {
         let mut divided = Vec::new();
         for part in parts {
             let before = divided.len();
-            let within = self.0.range(part << BITS..(part + 1) << BITS);
-            divided.extend(within.map(|(part, sum)| (*part, *sum)));
+            let (Ok(first) | Err(first)) = self.find(part << BITS);
+            divided.extend(self.0[first..].iter().take_while(|(child, _)| child >> BITS == *part));
 
             if divided.len() == before {
                 divided.push((part << BITS, 0));

@@ -15,7 +15,8 @@ use alloc::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Table {
     records: Records,
-    live: BTreeSet<NodeId>,
+    /// Most changes leave this as it is, so copies of a table share it.
+    live: Arc<BTreeSet<NodeId>>,
     /// The live members of the group.
     group: BTreeSet<NodeId>,
     /// The hashes of the live members' records.
@@ -64,7 +65,12 @@ impl Table {
 
     fn put(&mut self, member: Member, is_live: bool) {
         let id = member.id();
-        let was_live = if is_live { !self.live.insert(id) } else { self.live.remove(&id) };
+        let was_live = self.live.contains(&id);
+        if is_live && !was_live {
+            Arc::make_mut(&mut self.live).insert(id);
+        } else if was_live && !is_live {
+            Arc::make_mut(&mut self.live).remove(&id);
+        }
 
         if is_live && member.in_group {
             self.group.insert(id);
