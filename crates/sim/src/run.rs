@@ -218,6 +218,10 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         for split in &fault_plan.splits {
             self.report_partition(split);
         }
+        for jam in &fault_plan.jams {
+            // It may outlast the other faults, and its messages still get answers.
+            self.planned_until = self.planned_until.max(jam.until);
+        }
         for pause in &fault_plan.pauses {
             self.planned_until = self.planned_until.max(pause.at + pause.span);
             self.sim.pause_at(pause.at, pause.node, pause.span);

@@ -1,4 +1,4 @@
-//! Changes [values](roundelay_core::values) on nodes with wrong clocks, while the network splits and machines restart
+//! Changes [values] on nodes with wrong clocks, while the network splits and machines restart
 //! with or without their disks.
 //!
 //! `ledger` checks the safety properties after every step. Once the faults are over, all nodes must have the newest value

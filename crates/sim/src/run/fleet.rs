@@ -56,7 +56,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         match intervention {
             Intervention::Resize(size) => self.resize(size),
             Intervention::Departure => {
-                for node in self.members() {
+                // A group ends with its last machine, and those that return would create another one.
+                let members = self.members();
+                let is_observer = |who: &Instance| !members.contains(&who.node) && self.stays(*who);
+                let has_observer = self.running().iter().any(is_observer);
+
+                for node in members.into_iter().skip(usize::from(!has_observer)) {
                     self.leave(node);
                 }
             }

@@ -34,7 +34,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         // The rules of the plan may find further improvements, and the views go on changing until there are none.
         let members = self.members().into_iter().map(|node| self.voter(node)).collect();
         let actual = Plan::new(plan.group_id, plan.origin, plan.view, plan.size, members);
-        for candidate in self.candidates().into_iter().map(|node| self.voter(node)) {
+        for candidate in self.possible_volunteers().into_iter().map(|node| self.voter(node)) {
             if improves(&actual, &candidate) || plan.gains_from(&candidate) {
                 let what = format!("{} would improve view {}", candidate.name, plan.view);
                 unmet.push(BALANCED.unmet(what));
@@ -86,12 +86,20 @@ impl<P: SystemUnderTest> Run<'_, P> {
         plans.filter(|plan| plan.view == number).max_by_key(|plan| plan.size).map(|plan| &**plan)
     }
 
-    /// Returns the running machines outside of the view that have the storage of the group.
+    /// Returns the possible volunteers that the group can rely on.
     pub(super) fn candidates(&self) -> Vec<NodeId> {
+        let mut nodes = self.possible_volunteers();
+        nodes.retain(|node| !self.crashing.contains(node));
+        nodes
+    }
+
+    /// Returns the running machines outside of the view that have the storage of the group. A planned crash may not
+    /// happen until such a machine has volunteered.
+    fn possible_volunteers(&self) -> Vec<NodeId> {
         let Some(plan) = self.newest_plan() else { return Vec::new() };
         let members = self.members();
 
-        let running = self.running().into_iter().filter(|who| self.stays(*who));
+        let running = self.running().into_iter().filter(|who| !self.leavers.contains(who));
         let suitable = running.filter(|who| plan.accepts(who.id)).map(|who| who.node);
         suitable.filter(|node| !members.contains(node)).collect()
     }
