@@ -9,7 +9,7 @@ use rangemap::RangeSet;
 use roundelay::{InstanceId, Node, Topic};
 use roundelay_client::api::{
     cursor::{Cursor, instance_bytes},
-    invalid, topic, unavailable,
+    invalid, topic,
     v1::{
         self, CatchUp,
         listen_request::{Start, Topics},
@@ -50,14 +50,13 @@ pub(crate) async fn listen(
 
     let wants_earlier = request.start.is_some() || request.once;
     let log = if wants_earlier { log.open_caught_up().await } else { log.open().await };
-    if wants_earlier && log.borrow().has_ended {
-        // It may not have caught up, as when it restarts to return to its previous group.
-        return Err(unavailable("the agent is stopping"));
-    }
-
     let mut subscription = Subscription::new(request, &log.borrow(), Now::read())?;
 
-    let first = subscription.take_event(&log.borrow(), Now::read().boot_ms);
+    // The agent may stop before it has caught up, to return to its previous group. The client then calls again.
+    subscription.is_complete = wants_earlier && log.borrow().has_ended;
+    let first = (!subscription.is_complete)
+        .then(|| subscription.take_event(&log.borrow(), Now::read().boot_ms));
+
     let events = stream::unfold((subscription, log), |(mut subscription, mut log)| async {
         while !subscription.is_complete {
             let (event, has_work, has_ended) = {
@@ -77,7 +76,7 @@ pub(crate) async fn listen(
         }
         None
     });
-    Ok(stream::iter([first]).chain(events))
+    Ok(stream::iter(first).chain(events))
 }
 
 /// The rumors for the older `Subscribe` call, which reads from the node and cannot be resumed.
