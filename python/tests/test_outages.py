@@ -98,7 +98,14 @@ class Walk:
         self.calls_wait_for(lambda: self.local.agent.send_signal(signal.SIGCONT))
 
     def without_majority(self) -> None:
-        with roundelay.deliveries() as messages, ThreadPoolExecutor() as pool:
+        wait_until(lambda: [each.role for each in roundelay.members(timeout=60)].count("member") == 3)
+        ready = roundelay.send("ready", timeout=60)
+        self.caplog.clear()
+
+        with roundelay.deliveries(ready + 1) as messages, ThreadPoolExecutor() as pool:
+            # After one death at a time, the last member could have a view of its own.
+            for other in self.others:
+                other.suspend()
             for other in self.others:
                 other.kill()
             wait_until(lambda: "cannot reach a majority" in self.caplog.text)
