@@ -99,6 +99,18 @@ fn start_creates_same_view_everywhere() {
     }
 }
 
+/// Idle nodes that are each other's contacts would otherwise wait forever.
+#[test]
+fn idle_node_asks_a_listed_node_beside_its_contact() {
+    let config = Config { life: crate::rules::current(instance_id(100)), ..config(0, 3, 1) };
+    let mut p1 = Driver::of(Bootstrap::keeping_id(config));
+    p1.handle(Input::LinkUp(id(1)));
+    p1.handle(Input::Command(Command::Follow(id(1))));
+
+    let sent = receive(&mut p1, 2, Message::Active { run: 7, answer: true });
+    assert!(matches!(sent[..], [Message::Ask { .. }]), "{sent:?}");
+}
+
 #[test]
 fn start_names_absent_nodes() {
     let mut group = Group::new(2, 1, |i| Bootstrap::new(config(i, 2, 1 - i)));
