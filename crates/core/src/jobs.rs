@@ -2,15 +2,20 @@
 //!
 //! A job is a lock with a *record* of its last run, which every member stores. Only the holder of the lock changes the
 //! record. It reads the record from all members before it decides whether the job is due, and writes the result to all
-//! members before it releases the lock. This is the register of Attiya, Bar-Noy and Dolev 1995, with the whole view as
-//! the quorum. `docs/protocols/jobs.md` has the rules J1 to J7.
+//! members before it releases the lock. `docs/protocols/jobs.md` has the rules.
+//!
+//! [`Jobs`] is the protocol of a [`Node`](crate::node::Node). A [`Stack`](crate::stack::Stack) runs its successor, the
+//! [`scheduler`](crate::scheduler), and both work in one group.
 
 mod machine;
 mod record;
+pub(crate) mod register;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 mod types;
 
 pub use machine::Jobs;
-pub use record::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait};
+pub use record::{Call, Outcome, Record, Run, longest_wait};
+pub use table::JOBS_MAX;
 pub use types::{Answer, Command, Event, Message, Refusal, Timer};

@@ -2,7 +2,7 @@
 //!
 //! * [`tokenring`]: locks by a token on a ring, with fencing tokens. [`holders`] asks who has one.
 //! * [`holds`]: locks that all members store, so that they outlive the member that granted them.
-//! * [`jobs`]: records that let work under a lock run once per period.
+//! * [`jobs`]: records that let work under a lock run once per period. The [`scheduler`] adds schedules.
 //! * [`gossip`]: messages that reach every connected node exactly once.
 //! * [`values`]: the newest retained message of each topic, on every node.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
@@ -40,6 +40,7 @@ pub mod protocol;
 pub mod recording;
 pub mod roles;
 pub mod rules;
+pub mod scheduler;
 pub mod stack;
 pub mod stray;
 mod tally;

@@ -51,12 +51,14 @@ impl Lane {
             }
             Message::Gossip(_) | Message::Values(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
+            Message::Scheduler(message) if message.jobs.len() > 1 => Self::State,
             Message::Holds(message) if is_table(message) => Self::State,
             Message::Detector(_)
             | Message::Bootstrap(_)
             | Message::Change(_)
             | Message::Lock(_)
             | Message::Jobs(_)
+            | Message::Scheduler(_)
             | Message::Holds(_)
             | Message::Roles(_)
             | Message::Holders(_) => Self::Urgent,
@@ -95,6 +97,7 @@ impl Subject {
             Message::Order(message) => Self::of_order(message),
             Message::Gossip(message) => Self::of_gossip(message),
             Message::Jobs(records) if records.records.len() > 1 => Some(Self::exactly(message)),
+            Message::Scheduler(jobs) if jobs.jobs.len() > 1 => Some(Self::exactly(message)),
             Message::Holds(holds) if is_table(holds) => Some(Self::exactly(message)),
             _ => None,
         }

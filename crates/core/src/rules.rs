@@ -15,7 +15,8 @@ use crate::id::{InstanceId, mix64};
 /// * 4: members store holds.
 /// * 5: a group has a size, and automatic nodes observe while it is full.
 /// * 6: nodes keep values, and pass on the stamps of rumors and the ids of ordered messages.
-pub const CURRENT: u8 = 6;
+/// * 7: jobs have schedules, histories and pauses.
+pub const CURRENT: u8 = 7;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -35,6 +36,9 @@ pub const ROLES: u8 = 5;
 
 /// The first rules with [`values`](crate::values), [stamps](crate::gossip::Stamp) and [ids](crate::id::MessageId).
 pub const VALUES: u8 = 6;
+
+/// The first rules with the [`scheduler`](crate::scheduler).
+pub const SCHEDULES: u8 = 7;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

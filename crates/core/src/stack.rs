@@ -32,6 +32,7 @@ use crate::{
     protocol::{Context, EffectOf, Input, InputOf, Protocol},
     roles::{self, Plan},
     rules,
+    scheduler::{self, Scheduler},
     time::Time,
     tokenring::{self, TokenRing},
     values::Values,
@@ -39,7 +40,7 @@ use crate::{
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::time::Duration;
-use group::Group;
+use group::{Group, JobProtocol};
 use role::RoleState;
 
 type Cx<'a> = Context<'a, Stack>;
@@ -214,9 +215,16 @@ impl Stack {
         Some(&self.group.as_ref()?.lock.as_ref()?.machine)
     }
 
-    /// Returns the records of jobs.
+    /// Returns the records of jobs, if this stack follows rules from before the [scheduler](Self::scheduler).
     pub fn jobs(&self) -> Option<&Jobs> {
-        Some(&self.group.as_ref()?.jobs.machine)
+        let JobProtocol::Jobs(jobs) = &self.group.as_ref()?.jobs else { return None };
+        Some(&jobs.machine)
+    }
+
+    /// Returns the scheduler, which has the jobs.
+    pub fn scheduler(&self) -> Option<&Scheduler> {
+        let JobProtocol::Scheduler(scheduler) = &self.group.as_ref()?.jobs else { return None };
+        Some(&scheduler.machine)
     }
 
     /// Returns the holds, if this node takes part in a group.
@@ -399,6 +407,9 @@ impl Stack {
             Message::Jobs(message) if let Some(group) = &mut self.group => {
                 group.on_jobs_message(from, message, cx);
             }
+            Message::Scheduler(message) if let Some(group) = &mut self.group => {
+                group.on_scheduler_message(from, message, cx);
+            }
             Message::Holds(message) if let Some(group) = &mut self.group => {
                 group.on_holds_message(from, message, cx);
             }
@@ -440,7 +451,7 @@ impl Stack {
             (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
             (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
             (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
-            (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
+            (Timer::Jobs(timer), Some(group)) => group.jobs.on_timer(timer, cx),
             (Timer::Holds(timer), Some(group)) => group.drive_holds(Input::Timer(timer), cx),
         }
     }
@@ -497,6 +508,7 @@ impl Stack {
                 Command::Lock(_)
                 | Command::Order(_)
                 | Command::Jobs(_)
+                | Command::Scheduler(_)
                 | Command::Holds(_)
                 | Command::AllowAbsent,
                 None,
@@ -594,6 +606,8 @@ impl ChildEvent for multicast::Event {
 }
 
 impl ChildEvent for jobs::Event {}
+
+impl ChildEvent for scheduler::Event {}
 
 impl ChildEvent for holds::Event {}
 

@@ -1,14 +1,8 @@
-//! The record of a job, when the job is due, and the table of records that a member stores.
+//! The record of a job, and when the job is due.
 
+use super::table::Entry;
 use crate::{id::Name, tokenring::LockName};
-use alloc::collections::BTreeMap;
 use core::time::Duration;
-
-/// The most jobs that a group remembers.
-pub const JOBS_MAX: usize = 1000;
-
-/// Up to this number of records, the invariants of all are checked after each input.
-const FEW_JOBS: usize = 8;
 
 /// A request to run a job if it is due.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,7 +85,26 @@ impl Record {
         Self { lock, last: None, success: None, forgotten: 0 }
     }
 
-    /// Adds what another member knows. The result does not depend on the order of merges.
+    /// Returns the number for a change by the holder with this fence.
+    pub(super) fn next_number(&self, fence: u64) -> u64 {
+        let newest = self.last.as_ref().map_or(self.forgotten, |run| run.number);
+        fence.max(newest.saturating_add(1))
+    }
+
+    fn runs(&self) -> impl Iterator<Item = &Run> {
+        self.last.iter().chain(&self.success)
+    }
+}
+
+impl Entry for Record {
+    fn empty(name: LockName) -> Self {
+        Self::new(name)
+    }
+
+    fn name(&self) -> &LockName {
+        &self.lock
+    }
+
     fn merge(&mut self, other: Self) {
         let forgotten = self.forgotten.max(other.forgotten);
         let counts = |run: &Run| run.number > forgotten;
@@ -101,78 +114,11 @@ impl Record {
         self.forgotten = forgotten;
     }
 
-    /// Returns the number for a change by the holder with this fence.
-    pub(super) fn next_number(&self, fence: u64) -> u64 {
-        let newest = self.last.as_ref().map_or(self.forgotten, |run| run.number);
-        fence.max(newest.saturating_add(1))
-    }
-
-    /// Returns when the job is due again. The record can be dropped from then on.
     fn expiry_ms(&self) -> u64 {
-        let runs = self.last.iter().chain(&self.success);
-        runs.map(|run| run.call.next_due_ms()).max().unwrap_or(0)
-    }
-}
-
-/// The records, by the names of their locks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Table(BTreeMap<LockName, Record>);
-
-impl Table {
-    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
-        self.0.values()
+        self.runs().map(|run| run.call.next_due_ms()).max().unwrap_or(0)
     }
 
-    /// Returns the record of a job, which is empty if the job is unknown.
-    pub(super) fn get(&self, lock: &LockName) -> Record {
-        self.0.get(lock).cloned().unwrap_or_else(|| Record::new(lock.clone()))
-    }
-
-    /// Merges a record, and returns whether that changed anything. A full table drops the record
-    /// that expires first.
-    pub(super) fn merge(&mut self, record: Record) -> bool {
-        let before = self.get(&record.lock);
-        let mut merged = before.clone();
-        merged.merge(record);
-        if merged == before {
-            return false;
-        }
-
-        debug_assert!(merged.forgotten >= before.forgotten, "forgotten runs stay forgotten");
-        debug_assert!(
-            merged.last.is_none() || merged.last >= before.last,
-            "the last run never goes back"
-        );
-
-        self.0.insert(before.lock, merged);
-        if self.0.len() > JOBS_MAX
-            && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
-        {
-            self.0.remove(&first.lock.clone());
-        }
-
-        true
-    }
-
-    /// Returns whether this job fits without dropping a record that has not expired (J6).
-    pub(super) fn has_room(&self, lock: &LockName, now_ms: u64) -> bool {
-        self.0.len() < JOBS_MAX
-            || self.0.contains_key(lock)
-            || self.records().any(|record| record.expiry_ms() <= now_ms)
-    }
-
-    /// Panics if an invariant is violated. The records are checked only while there are few.
-    pub(super) fn check_invariants(&self) {
-        assert!(self.0.len() <= JOBS_MAX, "the table is within its limit (J6)");
-        if self.0.len() > FEW_JOBS {
-            return;
-        }
-
-        for (lock, record) in &self.0 {
-            assert_eq!(*lock, record.lock, "a record is stored under its lock");
-            for run in record.last.iter().chain(&record.success) {
-                assert!(run.number > record.forgotten, "a record has no forgotten runs");
-            }
-        }
+    fn check_invariants(&self) {
+        assert!(self.runs().all(|run| run.number > self.forgotten), "no run is forgotten");
     }
 }

@@ -65,7 +65,10 @@ impl TryFrom<stack::Message> for Message {
             stack::Message::Gossip(message) => Self::Gossip(message),
             stack::Message::Jobs(message) => Self::Jobs(message),
             stack::Message::Holders(message) => Self::Holders(message),
-            stack::Message::Holds(_) | stack::Message::Roles(_) | stack::Message::Values(_) => {
+            stack::Message::Holds(_)
+            | stack::Message::Roles(_)
+            | stack::Message::Values(_)
+            | stack::Message::Scheduler(_) => {
                 return Err(message);
             }
         })
@@ -140,7 +143,10 @@ impl TryFrom<stack::Event> for Event {
             stack::Event::LeaveDone => Self::LeaveDone,
             stack::Event::Jobs(event) => Self::Jobs(event),
             stack::Event::Holders(member, clients) => Self::Holders(member, clients),
-            stack::Event::Holds(_) | stack::Event::Roles(_) | stack::Event::Values(_) => {
+            stack::Event::Holds(_)
+            | stack::Event::Roles(_)
+            | stack::Event::Values(_)
+            | stack::Event::Scheduler(_) => {
                 return Err(event);
             }
         })

@@ -8,7 +8,10 @@ mod events;
 mod holds;
 mod inputs;
 mod invariants;
+mod jobs;
 mod role;
+
+pub(super) use jobs::JobProtocol;
 
 use super::{Child, Cx, GroupConfig, link_input, rivals::Rivals};
 use crate::{
@@ -17,7 +20,6 @@ use crate::{
     detector::State,
     holds::Holds,
     id::NodeId,
-    jobs::Jobs,
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
     rules,
@@ -33,7 +35,7 @@ pub(super) struct Group {
     pub(super) change: Child<ViewChange>,
     pub(super) lock: Option<Child<TokenRing>>,
     pub(super) order: Option<Child<Multicast>>,
-    pub(super) jobs: Child<Jobs>,
+    pub(super) jobs: JobProtocol,
     /// None in a [`Node`](crate::node::Node), and in the replay of an earlier version.
     pub(super) holds: Option<Child<Holds>>,
     pub(super) rivals: Rivals,
@@ -72,13 +74,14 @@ enum Leaving {
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
         let has_holds = rules::known_to(config.change.life) >= rules::HOLDS;
+        let jobs = JobProtocol::new(me, config.change.life);
 
         Self {
             bootstrap: Child::new(Bootstrap::keeping_id(config.founding)),
             change: Child::new(ViewChange::keeping_id(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
-            jobs: Child::new(Jobs::new(me)),
+            jobs,
             holds: has_holds.then(|| Child::new(Holds::new(me))),
             rivals: Rivals::default(),
             up: BTreeSet::new(),

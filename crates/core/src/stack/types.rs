@@ -5,7 +5,7 @@
 use crate::{
     bootstrap, change, detector, gossip, holders, holds,
     id::{InstanceId, Name, NodeId},
-    jobs, multicast, roles, rules,
+    jobs, multicast, roles, rules, scheduler,
     time::Time,
     tokenring, values,
     view::View,
@@ -86,6 +86,8 @@ pub enum Message {
     Roles(roles::Message),
     /// A message about values.
     Values(values::Message),
+    /// Jobs with their histories.
+    Scheduler(scheduler::Message),
 }
 
 /// The timers of a stack.
@@ -136,7 +138,7 @@ pub enum Command {
     StartWithout(Vec<Name>),
     /// Agree when another node starts the group with [`Command::StartWithout`].
     AllowAbsent,
-    /// A request about a job.
+    /// A request about a job, under earlier rules. A current stack ignores it, and takes [`Command::Scheduler`].
     Jobs(jobs::Command),
     /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
     Holders(holders::Question),
@@ -146,6 +148,8 @@ pub enum Command {
     Roles(roles::Command),
     /// A command about values.
     Values(values::Command),
+    /// A request about a job.
+    Scheduler(scheduler::Command),
 }
 
 /// An event for the application.
@@ -200,6 +204,8 @@ pub enum Event {
     Roles(roles::Event),
     /// An event of values.
     Values(values::Event),
+    /// An event of the scheduler.
+    Scheduler(scheduler::Event),
 }
 
 /// The state of a node, for status reports.
@@ -240,6 +246,7 @@ impl_from!(tokenring as Lock: Message, Timer, Event);
 impl_from!(multicast as Order: Message, Timer, Event);
 impl_from!(gossip as Gossip: Message, Timer, Event);
 impl_from!(jobs as Jobs: Message, Timer, Event);
+impl_from!(scheduler as Scheduler: Message, Event);
 impl_from!(holds as Holds: Message, Timer, Event);
 impl_from!(roles as Roles: Message, Timer, Event);
 impl_from!(values as Values: Message, Timer, Event);

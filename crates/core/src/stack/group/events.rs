@@ -7,7 +7,7 @@ use super::{Group, Leaving};
 use crate::{
     bootstrap, change,
     holds::Holds,
-    jobs, multicast,
+    multicast,
     protocol::Input,
     stack::{Cx, Event},
     tokenring,
@@ -171,7 +171,7 @@ impl Group {
         self.with_holds(cx, |holds, cx| holds.install(&view, &later, joins, cx));
         let command = tokenring::Command::Install { view: view.clone(), placement, joins };
         self.drive_lock(Input::Command(command), cx);
-        self.jobs.command(jobs::Command::Install(view.clone()), cx);
+        self.jobs.install(view.clone(), cx);
         self.drive_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
 
         // A newcomer counts as behind until it reports otherwise.
@@ -189,7 +189,7 @@ impl Group {
     fn on_out(&mut self, left: bool, slow: bool, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
         self.with_holds(cx, Holds::leave_view);
-        self.jobs.command(jobs::Command::Out, cx);
+        self.jobs.leave_view(cx);
         self.drive_order(Input::Command(multicast::Command::Out), cx);
 
         if left {

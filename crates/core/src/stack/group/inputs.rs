@@ -1,12 +1,13 @@
 //! Passes the start, commands, timers and messages to the protocols of the group.
 
-use super::Group;
+use super::{Group, JobProtocol};
 use crate::{
     bootstrap,
     change::{self, ForceError},
     id::{Name, NodeId},
     jobs, multicast,
     protocol::Input,
+    scheduler,
     stack::{Command, Cx, Event},
     tokenring,
     view::{Record, Saved, Value},
@@ -66,7 +67,16 @@ impl Group {
                 }
                 self.drive_order(Input::Command(command), cx);
             }
-            Command::Jobs(command) => self.jobs.command(command, cx),
+            Command::Jobs(command) => {
+                if let JobProtocol::Jobs(jobs) = &mut self.jobs {
+                    jobs.command(command, cx);
+                }
+            }
+            Command::Scheduler(command) => {
+                if let JobProtocol::Scheduler(scheduler) = &mut self.jobs {
+                    scheduler.command(command, cx);
+                }
+            }
             Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
             Command::Gossip(_)
             | Command::Holders(_)
@@ -233,7 +243,18 @@ impl Group {
         cx: &mut Cx<'_>,
     ) {
         if self.is_in_group(from) {
-            self.jobs.handle(Input::Message { from, message }, cx);
+            self.jobs.on_records(from, message, cx);
+        }
+    }
+
+    pub(in crate::stack) fn on_scheduler_message(
+        &mut self,
+        from: NodeId,
+        message: scheduler::Message,
+        cx: &mut Cx<'_>,
+    ) {
+        if self.is_in_group(from) {
+            self.jobs.on_jobs(from, message, cx);
         }
     }
 

@@ -1,0 +1,306 @@
+//! What the group remembers of a job, and how two members merge that.
+
+use super::request::Schedule;
+use crate::{
+    holds::Note,
+    id::Name,
+    jobs::{Record, Run, table::Entry},
+    tokenring::LockName,
+};
+use alloc::{sync::Arc, vec::Vec};
+use core::mem;
+
+/// The number of runs in the history of a job.
+pub const HISTORY_MAX: usize = 20;
+
+/// A job with its history.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Job {
+    /// The name of the job.
+    pub name: LockName,
+    /// The last [`HISTORY_MAX`] runs, oldest first. The last success comes before them if it is older.
+    pub attempts: Vec<Attempt>,
+    /// The last request to pause or resume the job.
+    pub pause: Option<Pause>,
+    /// Set if the job was known before its first run.
+    pub announcement: Option<Announcement>,
+    /// Changes up to this number were forgotten on request.
+    pub forgotten: u64,
+}
+
+/// A run, with the details that earlier versions do not record.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The caller and the outcome.
+    pub run: Run,
+    /// The lock, unless it has the name of the job.
+    pub lock: Option<LockName>,
+    /// The time that the run counts for. None for a run out of turn, and for one of an earlier version.
+    pub slot: Option<Slot>,
+    /// Whether the run has no effect on other calls (J11).
+    pub is_out_of_turn: bool,
+    /// Whether somebody has broken its lock (J12).
+    pub is_broken: bool,
+    /// A process that has kept the lock after the command had ended.
+    pub leftover: Option<Note>,
+}
+
+/// The time that a run counts for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Slot {
+    /// The time of the schedule, or that of the first call in the period. In milliseconds since 1970.
+    pub time_ms: u64,
+    /// The number of this run among those for this time, from 1.
+    pub attempt: u32,
+    /// The schedule of the caller. None for a job with a period.
+    pub schedule: Option<Schedule>,
+}
+
+/// A request to pause or resume a job (J10).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Pause {
+    /// Orders the changes of a job.
+    pub number: u64,
+    /// False if the job was resumed.
+    pub is_paused: bool,
+    /// The time of the request, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// The machine on which the request was made.
+    pub machine: Name,
+}
+
+/// The start of a job that waits for its first time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Announcement {
+    /// Orders the changes of a job.
+    pub number: u64,
+    /// The lock of the job.
+    pub lock: LockName,
+    /// The schedule of the caller.
+    pub schedule: Schedule,
+    /// The last time of the schedule before the job began, in milliseconds since 1970.
+    pub after_ms: u64,
+    /// Its first time.
+    pub first_ms: u64,
+}
+
+impl Job {
+    /// Creates a job of which nothing is known.
+    pub fn new(name: LockName) -> Self {
+        Self { name, attempts: Vec::new(), pause: None, announcement: None, forgotten: 0 }
+    }
+
+    /// Returns whether the job exists, and has not been forgotten.
+    pub fn exists(&self) -> bool {
+        !self.attempts.is_empty() || self.announcement.is_some() || self.paused().is_some()
+    }
+
+    /// Returns the last run that was started.
+    pub fn last(&self) -> Option<&Attempt> {
+        self.attempts.last()
+    }
+
+    /// Returns the last success that counts for a time of the job.
+    pub fn success(&self) -> Option<&Attempt> {
+        self.in_turn().rfind(|attempt| attempt.has_succeeded())
+    }
+
+    /// Returns the last [`HISTORY_MAX`] runs, oldest first.
+    pub fn history(&self) -> &[Attempt] {
+        &self.attempts[self.attempts.len().saturating_sub(HISTORY_MAX)..]
+    }
+
+    /// Returns the runs that count for a time of the job, oldest first.
+    pub fn in_turn(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
+        self.attempts.iter().filter(|attempt| !attempt.is_out_of_turn)
+    }
+
+    /// Returns the request that has paused the job, while it is paused.
+    pub fn paused(&self) -> Option<&Pause> {
+        self.pause.as_ref().filter(|pause| pause.is_paused)
+    }
+
+    /// Returns the lock under which the job runs.
+    pub fn lock(&self) -> &LockName {
+        let lock = match self.last() {
+            Some(last) => last.lock.as_ref(),
+            None => self.announcement.as_ref().map(|announcement| &announcement.lock),
+        };
+        lock.unwrap_or(&self.name)
+    }
+
+    /// Returns the part that earlier versions know.
+    pub fn to_record(&self) -> Record {
+        let run = |attempt: &Attempt| attempt.run.clone();
+        let last = self.last().map(run);
+        let success = self.success().map(run);
+        Record { lock: self.name.clone(), last, success, forgotten: self.forgotten }
+    }
+
+    /// Adds what another member knows. The result does not depend on the order of merges.
+    pub fn merge(&mut self, other: Self) {
+        let forgotten = self.forgotten.max(other.forgotten);
+        self.forgotten = forgotten;
+        self.pause = self.pause.take().max(other.pause).filter(|it| it.number > forgotten);
+        self.announcement =
+            self.announcement.take().max(other.announcement).filter(|it| it.number > forgotten);
+
+        self.attempts.extend(other.attempts);
+        self.attempts.retain(|attempt| attempt.run.number > forgotten);
+        self.attempts.sort_by(|one, other| one.run.cmp(&other.run));
+        self.attempts.dedup_by(|later, kept| {
+            let is_same = later.run.number == kept.run.number;
+            if is_same {
+                mem::swap(later, kept);
+                kept.add_details(later);
+            }
+            is_same
+        });
+
+        let success = self.success().map(|success| success.run.number);
+        let oldest = self.history().first().map_or(0, |attempt| attempt.run.number);
+        self.attempts.retain(|it| it.run.number >= oldest || Some(it.run.number) == success);
+    }
+
+    /// Returns the number for a change by the holder with this fence.
+    pub(super) fn next_number(&self, fence: u64) -> u64 {
+        let numbers = [
+            self.last().map(|last| last.run.number),
+            self.pause.as_ref().map(|pause| pause.number),
+            self.announcement.as_ref().map(|announcement| announcement.number),
+        ];
+        let newest = numbers.into_iter().flatten().fold(self.forgotten, u64::max);
+        fence.max(newest.saturating_add(1))
+    }
+}
+
+impl From<Record> for Job {
+    fn from(Record { lock, last, success, forgotten }: Record) -> Self {
+        // A success that the record does not name as such was a run out of turn.
+        let last = last.map(Attempt::new).map(|mut last| {
+            last.is_out_of_turn = last.has_succeeded() && success.as_ref() < Some(&last.run);
+            last
+        });
+        let attempts = success.map(Attempt::new).into_iter().chain(last).collect();
+
+        let mut job = Self::new(lock.clone());
+        job.merge(Self { attempts, forgotten, ..Self::new(lock) });
+        job
+    }
+}
+
+/// Tables share their jobs with messages and with the thread that saves them.
+impl Entry for Arc<Job> {
+    fn empty(name: LockName) -> Self {
+        Self::new(Job::new(name))
+    }
+
+    fn name(&self) -> &LockName {
+        &self.name
+    }
+
+    fn merge(&mut self, other: Self) {
+        if *self != other {
+            Self::make_mut(self).merge(Self::unwrap_or_clone(other));
+        }
+    }
+
+    fn expiry_ms(&self) -> u64 {
+        if self.paused().is_some() {
+            return u64::MAX;
+        }
+
+        let runs = self.last().into_iter().chain(self.success());
+        let first = self.announcement.as_ref().map_or(0, |announcement| announcement.first_ms);
+        runs.map(|attempt| attempt.run.call.next_due_ms()).fold(first, u64::max)
+    }
+
+    fn check_invariants(&self) {
+        let numbers = self.attempts.iter().map(|attempt| attempt.run.number);
+        let mut numbers = [self.forgotten].into_iter().chain(numbers);
+        assert!(
+            numbers.by_ref().is_sorted_by(|a, b| a < b),
+            "runs are in order, and not forgotten"
+        );
+        assert!(self.attempts.len() <= HISTORY_MAX + 1, "the history is within its limit");
+    }
+}
+
+impl Attempt {
+    /// Creates a run without details.
+    pub fn new(run: Run) -> Self {
+        Self {
+            run,
+            lock: None,
+            slot: None,
+            is_out_of_turn: false,
+            is_broken: false,
+            leftover: None,
+        }
+    }
+
+    /// Returns whether the run has ended with exit code 0 (J2).
+    pub fn has_succeeded(&self) -> bool {
+        self.run.outcome.is_some_and(|outcome| outcome.exit_code == 0)
+    }
+
+    /// Returns the time that the run counts for, in milliseconds since 1970.
+    pub fn slot_ms(&self) -> u64 {
+        self.slot.as_ref().map_or(self.run.call.time_ms, |slot| slot.time_ms)
+    }
+
+    /// Returns the schedule of the caller, if it had one.
+    pub fn schedule(&self) -> Option<&Schedule> {
+        self.slot.as_ref()?.schedule.as_ref()
+    }
+
+    /// Adds the details of another copy. Two groups may have given one number to different runs.
+    fn add_details(&mut self, other: &mut Self) {
+        if (self.run.fence, &self.run.call) != (other.run.fence, &other.run.call) {
+            return;
+        }
+
+        self.lock = self.lock.take().max(other.lock.take());
+        self.slot = self.slot.take().max(other.slot.take());
+        self.leftover = self.leftover.take().max(other.leftover.take());
+        self.is_out_of_turn |= other.is_out_of_turn;
+        self.is_broken |= other.is_broken;
+    }
+}
+
+impl Slot {
+    /// Describes this attempt for this time.
+    pub fn new(time_ms: u64, attempt: u32, schedule: Option<Schedule>) -> Self {
+        Self { time_ms, attempt, schedule }
+    }
+}
+
+impl Pause {
+    /// Describes a request to pause or to resume.
+    pub fn new(number: u64, is_paused: bool, time_ms: u64, machine: Name) -> Self {
+        Self { number, is_paused, time_ms, machine }
+    }
+}
+
+impl Announcement {
+    /// Describes a job that has begun between these two times of its schedule.
+    pub fn new(
+        number: u64,
+        lock: LockName,
+        schedule: Schedule,
+        after_ms: u64,
+        first_ms: u64,
+    ) -> Self {
+        Self { number, lock, schedule, after_ms, first_ms }
+    }
+}

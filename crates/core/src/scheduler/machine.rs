@@ -1,0 +1,282 @@
+//! Reads a job from all members, changes it, and answers when all members have the change.
+
+use super::{
+    due::Skip,
+    job::{Job, Pause},
+    request::Request,
+    types::{Answer, Command, Event, Message, Refusal, Report},
+};
+use crate::{
+    id::{Name, NodeId},
+    jobs::{
+        Timer,
+        register::{Batch, Exchange, Owner, Register},
+    },
+    mutation::Mutation,
+    protocol::{Context, Input, InputOf, Protocol},
+    rules,
+    tokenring::{LockName, Ticket},
+    view::{Member, View},
+};
+use alloc::{boxed::Box, sync::Arc, vec, vec::Vec};
+use core::time::Duration;
+
+type Cx<'a> = Context<'a, Scheduler>;
+
+/// The jobs of one member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Scheduler {
+    register: Register<Self>,
+}
+
+/// The step after an exchange.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Next {
+    Decide { lock: LockName, fence: u64, request: Box<Request> },
+    Pause { is_paused: bool, machine: Name, time_ms: u64 },
+    Forget { fence: u64 },
+    Answer(Answer),
+}
+
+/// The result of a step.
+enum Decision {
+    /// Send this change to all members, and answer when they have it (J3).
+    Write(Job, Answer),
+    Answer(Answer),
+}
+
+impl From<Refusal> for Decision {
+    fn from(refusal: Refusal) -> Self {
+        Self::Answer(Answer::Refused(refusal))
+    }
+}
+
+impl Owner for Scheduler {
+    type Entry = Arc<Job>;
+    type Next = Next;
+
+    /// So many jobs fit into one message, even with the longest names.
+    const CHUNK: usize = 50;
+
+    fn message(Batch { view, exchange, is_reply, records }: Batch<Arc<Job>>) -> Message {
+        Message::new(view, exchange, is_reply, records)
+    }
+
+    fn changed(names: Vec<LockName>) -> Event {
+        Event::Changed(names)
+    }
+}
+
+impl Protocol for Scheduler {
+    type Message = Message;
+    type Timer = Timer;
+    type Command = Command;
+    type Event = Event;
+
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
+        match input {
+            Input::Message { from, message: Message { view, exchange, is_reply, jobs } } => {
+                let batch = Batch { view, exchange, is_reply, records: jobs };
+                self.register.on_message(from, batch, cx);
+            }
+            Input::Timer(Timer::Repeat) => self.register.on_repeat(cx),
+            Input::Command(command) => self.on_command(command, cx),
+            Input::Start(_) | Input::Appended(_) | Input::LinkUp(_) | Input::LinkDown(_) => {}
+        }
+
+        while let Some(Exchange { ticket, name, next, .. }) = self.register.take_completed() {
+            let decision = self.continue_with(&self.job(&name), next);
+            self.carry_out(ticket, decision, cx);
+        }
+        self.register.settle(cx);
+    }
+}
+
+impl Scheduler {
+    /// Creates a member that is in no view yet.
+    pub fn new(me: NodeId) -> Self {
+        Self { register: Register::new(me) }
+    }
+
+    /// Returns the jobs of this member in the order of their names, including forgotten ones.
+    pub fn jobs(&self) -> impl Iterator<Item = &Arc<Job>> {
+        self.register.table().records()
+    }
+
+    /// Returns what this member knows of a job, which may be nothing.
+    pub fn job(&self, name: &LockName) -> Arc<Job> {
+        self.register.table().get(name)
+    }
+
+    /// Returns a member whose version cannot take part in this request under this lock (J7).
+    pub fn old_member<'a>(
+        view: &'a View,
+        request: &Request,
+        lock: &LockName,
+    ) -> Option<&'a Member> {
+        member_below(view, request.rules(lock))
+    }
+
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        match command {
+            Command::Install(view) => self.register.install(view, cx),
+            Command::Out => {
+                for ticket in self.register.leave() {
+                    answer(ticket, Answer::Refused(Refusal::Outside), cx);
+                }
+            }
+            Command::Restore(jobs) => self.register.restore(jobs, cx),
+            Command::Begin { ticket, lock, fence, request, waited } => {
+                if let Err(refusal) = self.check_call(&request, &lock, waited) {
+                    return answer(ticket, Answer::Refused(refusal), cx);
+                }
+                let job = request.job.clone();
+                self.exchange(ticket, job, Next::Decide { lock, fence, request }, cx);
+            }
+            Command::Report { ticket, lock, fence, report } => {
+                self.on_report(ticket, &lock, fence, report, cx);
+            }
+            Command::Pause { ticket, job, is_paused, machine, time_ms } => {
+                // An earlier version would run a paused job.
+                if is_paused && let Err(refusal) = self.check_members(rules::SCHEDULES) {
+                    return answer(ticket, Answer::Refused(refusal), cx);
+                }
+                self.exchange(ticket, job, Next::Pause { is_paused, machine, time_ms }, cx);
+            }
+            Command::Forget { ticket, job, fence } => {
+                self.exchange(ticket, job, Next::Forget { fence }, cx);
+            }
+            Command::Cancel(ticket) => self.register.cancel(ticket),
+        }
+    }
+
+    /// Checks that a call may start a run (J7, J4).
+    fn check_call(
+        &self,
+        request: &Request,
+        lock: &LockName,
+        waited: Duration,
+    ) -> Result<(), Refusal> {
+        self.check_members(request.rules(lock))?;
+
+        let is_late = request.longest_wait().is_some_and(|longest| waited > longest);
+        if is_late { Err(Refusal::TooLate) } else { Ok(()) }
+    }
+
+    fn check_members(&self, rules: u8) -> Result<(), Refusal> {
+        let old = self.register.view().and_then(|view| member_below(view, rules));
+        old.map_or(Ok(()), |old| Err(Refusal::OldMember(old.name.clone())))
+    }
+
+    fn on_report(
+        &mut self,
+        ticket: Ticket,
+        lock: &LockName,
+        fence: u64,
+        report: Report,
+        cx: &mut Cx<'_>,
+    ) {
+        let Some(change) = self.reported(lock, fence, report) else {
+            return answer(ticket, Answer::Refused(Refusal::Unknown), cx);
+        };
+
+        if cx.has(Mutation::JobRecordedEarly) {
+            self.register.merge([Arc::new(change)], cx);
+            return answer(ticket, Answer::Recorded, cx);
+        }
+
+        // A report that changes nothing here is sent again, because other members may lack it.
+        self.carry_out(ticket, Decision::Write(change, Answer::Recorded), cx);
+    }
+
+    /// Returns the change that a report makes, unless a later run has replaced its run.
+    fn reported(&self, lock: &LockName, fence: u64, report: Report) -> Option<Job> {
+        let candidates = self.jobs().filter(|job| job.lock() == lock).flat_map(|job| {
+            job.last().into_iter().chain(job.success()).map(move |attempt| (job, attempt))
+        });
+        // An earlier group may have used the same fence.
+        let (job, attempt) = candidates
+            .filter(|(_, attempt)| attempt.run.fence == fence)
+            .max_by_key(|(_, attempt)| (attempt.run.outcome.is_none(), attempt.run.number))?;
+
+        let mut attempt = attempt.clone();
+        match report {
+            Report::Ended(outcome) => _ = attempt.run.outcome.get_or_insert(outcome),
+            Report::Broken => attempt.is_broken |= attempt.run.outcome.is_none(),
+            Report::Leftover(process) => attempt.leftover = Some(process),
+        }
+        Some(Job { attempts: vec![attempt], ..Job::new(job.name.clone()) })
+    }
+
+    /// Takes the next step of a request, after the jobs of all members have been merged.
+    fn continue_with(&self, job: &Job, next: Next) -> Decision {
+        let unchanged = Job::new(job.name.clone());
+
+        match next {
+            Next::Decide { lock, fence, request } => self.decide(job, &lock, fence, &request),
+            Next::Pause { .. } if !job.exists() => Refusal::Unknown.into(),
+            // The other members may lack the earlier request.
+            Next::Pause { is_paused, .. } if is_paused == job.paused().is_some() => {
+                Decision::Write(unchanged, Answer::Recorded)
+            }
+            Next::Pause { is_paused, machine, time_ms } => {
+                let pause = Some(Pause::new(job.next_number(0), is_paused, time_ms, machine));
+                Decision::Write(Job { pause, ..unchanged }, Answer::Recorded)
+            }
+            Next::Forget { fence } => Decision::Write(
+                Job { forgotten: job.next_number(fence), ..unchanged },
+                Answer::Recorded,
+            ),
+            Next::Answer(answer) => Decision::Answer(answer),
+        }
+    }
+
+    /// Skips, announces or starts a run.
+    fn decide(&self, job: &Job, lock: &LockName, fence: u64, request: &Request) -> Decision {
+        if job.exists() && job.lock() != lock {
+            return Refusal::OtherLock(job.lock().clone()).into();
+        }
+        if let Some(skip) = job.skip_for(request) {
+            return Decision::Answer(Answer::Skipped(skip.into()));
+        }
+        if !self.register.table().has_room(&job.name, request.call.time_ms) {
+            return Refusal::TooMany.into();
+        }
+
+        let unchanged = Job::new(job.name.clone());
+        if let Some(announcement) = job.announce(request, lock, job.next_number(fence)) {
+            let answer = Answer::Skipped(Skip::New(announcement.clone()).into());
+            return Decision::Write(Job { announcement: Some(announcement), ..unchanged }, answer);
+        }
+
+        let attempt = job.next_attempt(request, lock, fence);
+        let previous = job.last().cloned().map(Box::new);
+        let answer = Answer::Started { attempt: attempt.clone().into(), previous };
+        Decision::Write(Job { attempts: vec![attempt], ..unchanged }, answer)
+    }
+
+    fn carry_out(&mut self, ticket: Ticket, decision: Decision, cx: &mut Cx<'_>) {
+        match decision {
+            Decision::Write(change, then) => {
+                let name = change.name.clone();
+                self.register.merge([Arc::new(change)], cx);
+                self.exchange(ticket, name, Next::Answer(then), cx);
+            }
+            Decision::Answer(now) => answer(ticket, now, cx),
+        }
+    }
+
+    fn exchange(&mut self, ticket: Ticket, job: LockName, next: Next, cx: &mut Cx<'_>) {
+        if !self.register.exchange(ticket, job, next, cx) {
+            answer(ticket, Answer::Refused(Refusal::Outside), cx);
+        }
+    }
+}
+
+fn member_below(view: &View, rules: u8) -> Option<&Member> {
+    view.members.iter().find(|member| rules::known_to(member.life) < rules)
+}
+
+fn answer(ticket: Ticket, answer: Answer, cx: &mut Cx<'_>) {
+    cx.emit(Event::Answered { ticket, answer });
+}

@@ -1,0 +1,316 @@
+//! Schedulers in a small network that loses and repeats messages.
+
+use super::*;
+use crate::{
+    jobs::{Call, JOBS_MAX, Outcome, Record},
+    rules,
+    testing::{Faults, Group, id, member, name, view_of},
+    tokenring::LockName,
+    view::Member,
+};
+use alloc::{boxed::Box, format, sync::Arc, vec::Vec};
+use core::{num::NonZeroU32, time::Duration};
+
+const MINUTE: u64 = 60_000;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+
+/// Nodes that take turns with jobs under one lock. The first three are in view 1. Node 4 runs version 0.1.1.
+struct Cron {
+    group: Group<Scheduler>,
+    lock: LockName,
+    /// The last ticket, which is also the fence.
+    ticket: u64,
+}
+
+impl Cron {
+    fn new() -> Self {
+        let mut group = Group::new(5, 1, |at| Scheduler::new(id(at)));
+        group.faults = Faults { loss: 10, duplication: 10 };
+
+        let mut cron = Self { group, lock: job(), ticket: 0 };
+        cron.install(1, &[0, 1, 2]);
+        cron
+    }
+
+    fn install(&mut self, number: u64, indexes: &[usize]) {
+        let mark = |at: usize| if at == 4 { rules::instance } else { rules::current };
+        let member = |&at: &usize| Member { life: mark(at)(member(at).life), ..member(at) };
+        let view = view_of(number, indexes.iter().map(member));
+        for at in indexes {
+            self.group.command(*at, Command::Install(view.clone()));
+        }
+    }
+
+    fn ask(&mut self, at: usize, command: impl FnOnce(u64, LockName) -> Command) -> Answer {
+        self.ticket += 1;
+        self.group.command(at, command(self.ticket, self.lock.clone()));
+        self.group.run(Duration::from_secs(10));
+
+        let answer = self.group.events.drain(..).find_map(|(_, event)| match event {
+            Event::Answered { answer, .. } => Some(answer),
+            Event::Changed(_) => None,
+        });
+        answer.unwrap()
+    }
+
+    fn begin(&mut self, request: Request) -> Answer {
+        let at = self.ticket as usize % 2;
+        let request = Box::new(request);
+        self.ask(at, |ticket, lock| Command::Begin {
+            ticket,
+            lock,
+            fence: ticket,
+            request,
+            waited: Duration::ZERO,
+        })
+    }
+
+    fn report(&mut self, fence: u64, report: Report) {
+        let answer = self.ask(1, |ticket, lock| Command::Report { ticket, lock, fence, report });
+        assert_eq!(answer, Answer::Recorded);
+    }
+
+    /// Makes a call whose run ends with this exit code, and says what has happened.
+    fn call(&mut self, request: Request, exit_code: u32) -> &'static str {
+        match self.begin(request) {
+            Answer::Started { attempt, .. } => {
+                self.report(
+                    attempt.run.fence,
+                    Report::Ended(Outcome { duration_ms: 1, exit_code }),
+                );
+                "ran"
+            }
+            Answer::Skipped(skip) => match *skip {
+                Skip::Done(_) => "done",
+                Skip::Paused(_) => "paused",
+                Skip::Exhausted(_) => "exhausted",
+                Skip::Broken(_) => "broken",
+                Skip::New(_) => "new",
+            },
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn pause(&mut self, is_paused: bool) -> Answer {
+        self.ask(1, |ticket, job| Command::Pause {
+            ticket,
+            job,
+            is_paused,
+            machine: name(1),
+            time_ms: 0,
+        })
+    }
+
+    fn job_at(&self, at: usize) -> Arc<Job> {
+        self.group.machines[&at].job(&job())
+    }
+}
+
+fn job() -> LockName {
+    LockName::default_lock()
+}
+
+fn every(period_ms: u64, time_ms: u64) -> Request {
+    Request::new(job(), Call { machine: name(0), time_ms, period_ms }, Timing::Period(None))
+}
+
+fn now(time_ms: u64) -> Request {
+    Request { timing: Timing::OutOfTurn, ..every(0, time_ms) }
+}
+
+/// A call of a schedule with this distance between its times.
+fn scheduled(period_ms: u64, called_ms: u64, catches_up: bool) -> Request {
+    let schedule = Schedule::new("some times".parse().unwrap(), "UTC".parse().unwrap());
+    let time_ms = called_ms - called_ms % period_ms;
+    Request {
+        timing: Timing::Schedule { schedule, time_ms, catches_up },
+        ..every(period_ms, called_ms)
+    }
+}
+
+fn daily(called_ms: u64) -> Request {
+    scheduled(DAY, called_ms, false)
+}
+
+/// J1, J8.
+#[test]
+fn repetition_does_not_move_the_next_time() {
+    for request in [daily, |time_ms| every(DAY, time_ms)] {
+        let mut cron = Cron::new();
+        let calls = [(DAY, 1), (DAY + 7 * HOUR, 0), (DAY + 8 * HOUR, 0), (2 * DAY, 0)];
+        assert_eq!(
+            calls.map(|(time, code)| cron.call(request(time), code)),
+            ["ran", "ran", "done", "ran"]
+        );
+    }
+}
+
+/// J1.
+#[test]
+fn allowance_fits_the_period() {
+    for (period_ms, due_ms) in [
+        (1000, 900),
+        (MINUTE, 40_000),
+        (HOUR, 54 * MINUTE),
+        (30 * DAY, 27 * DAY),
+        (366 * DAY, 362 * DAY),
+    ] {
+        let mut cron = Cron::new();
+        let calls =
+            [0, due_ms - 1, due_ms].map(|after| cron.call(every(period_ms, DAY + after), 0));
+        assert_eq!(calls, ["ran", "done", "ran"], "{period_ms}");
+    }
+}
+
+/// J1.
+#[test]
+fn summer_time_shortens_only_its_own_period() {
+    let jump = Timing::Period(Some(ClockChange::new(DAY + 2 * HOUR, HOUR)));
+    let mut cron = Cron::new();
+
+    let calls = [0, 5, 10, 11]
+        .map(|hour| Request { timing: jump.clone(), ..every(6 * HOUR, DAY + hour * HOUR) });
+    assert_eq!(calls.map(|request| cron.call(request, 0)), ["ran", "ran", "done", "ran"]);
+}
+
+/// J8.
+#[test]
+fn clocks_that_differ_neither_repeat_a_time_nor_stop_the_job() {
+    let mut cron = Cron::new();
+    let mut at = |minute| cron.call(scheduled(MINUTE, DAY + minute * MINUTE, false), 0);
+
+    assert_eq!([3, 0, 4, 3].map(&mut at), ["ran", "done", "ran", "done"]);
+    assert_eq!([100_000, 5, 5, 6].map(&mut at), ["ran", "ran", "done", "ran"]);
+}
+
+/// J8.
+#[test]
+fn new_job_waits_for_its_first_time_and_then_catches_up() {
+    let mut cron = Cron::new();
+    let starts = [DAY + HOUR, DAY + 2 * HOUR, 4 * DAY + HOUR, 4 * DAY + 2 * HOUR];
+    assert_eq!(
+        starts.map(|time| cron.call(scheduled(DAY, time, true), 0)),
+        ["new", "new", "ran", "done"]
+    );
+}
+
+/// J9: the count outlasts the history, and includes a run that does not report back.
+#[test]
+fn attempts_are_limited_for_each_time() {
+    let limited = |time_ms| Request { attempts: NonZeroU32::new(30), ..daily(time_ms) };
+    let mut cron = Cron::new();
+    for _ in 0..29 {
+        assert_eq!(cron.call(limited(DAY), 1), "ran");
+    }
+
+    assert!(matches!(cron.begin(limited(DAY)), Answer::Started { .. }));
+    assert_eq!(cron.job_at(2).skip_without_lock(&limited(DAY)), None, "the run may yet succeed");
+    assert_eq!([DAY, 2 * DAY].map(|time| cron.call(limited(time), 1)), ["exhausted", "ran"]);
+}
+
+/// J10, J11.
+#[test]
+fn paused_job_runs_only_out_of_turn() {
+    let mut cron = Cron::new();
+    assert_eq!(cron.pause(true), Answer::Refused(Refusal::Unknown));
+    cron.call(daily(DAY), 0);
+
+    assert_eq!(cron.pause(true), Answer::Recorded);
+    assert_eq!([daily(2 * DAY), now(2 * DAY)].map(|it| cron.call(it, 0)), ["paused", "ran"]);
+
+    assert_eq!(cron.pause(false), Answer::Recorded);
+    assert_eq!(cron.call(daily(2 * DAY), 0), "ran");
+}
+
+#[test]
+fn forgetting_ends_a_pause() {
+    let mut cron = Cron::new();
+    cron.call(daily(DAY), 0);
+    cron.pause(true);
+
+    cron.ask(0, |ticket, job| Command::Forget { ticket, job, fence: ticket });
+    assert!(!cron.job_at(2).exists());
+    assert_eq!(cron.call(daily(DAY), 0), "ran");
+}
+
+/// J12.
+#[test]
+fn broken_run_is_not_repeated() {
+    let mut cron = Cron::new();
+    cron.begin(daily(DAY));
+    cron.report(1, Report::Broken);
+
+    let calls = [daily(DAY), now(DAY), daily(2 * DAY)];
+    assert_eq!(calls.map(|request| cron.call(request, 0)), ["broken", "ran", "ran"]);
+}
+
+#[test]
+fn jobs_share_a_lock_but_a_job_has_only_one() {
+    let other = LockName::new("other").unwrap();
+    let mut cron = Cron::new();
+    cron.call(every(HOUR, DAY), 0);
+    assert_eq!(cron.call(Request { job: other.clone(), ..daily(DAY) }, 0), "ran");
+
+    cron.lock = other;
+    assert_eq!(cron.begin(daily(2 * DAY)), Answer::Refused(Refusal::OtherLock(job())));
+}
+
+/// J7.
+#[test]
+fn earlier_version_allows_only_plain_periods() {
+    let mut cron = Cron::new();
+    cron.install(2, &[0, 1, 4]);
+    assert_eq!(cron.call(every(DAY, DAY), 0), "ran");
+
+    let refused = Answer::Refused(Refusal::OldMember(name(4)));
+    let limited = Request { attempts: NonZeroU32::new(1), ..every(DAY, DAY) };
+    for request in [daily(DAY), now(DAY), limited] {
+        assert_eq!(cron.begin(request), refused);
+    }
+    assert_eq!(cron.pause(true), refused);
+}
+
+#[test]
+fn history_keeps_the_last_runs_and_the_last_success() {
+    let mut cron = Cron::new();
+    for day in 1..30 {
+        cron.call(daily(day * DAY), u32::from(day > 2));
+    }
+
+    let job = cron.job_at(2);
+    let days: Vec<u64> = job.history().iter().map(|attempt| attempt.slot_ms() / DAY).collect();
+    assert_eq!(days, (10..30).collect::<Vec<_>>());
+    assert_eq!(job.success().map(Attempt::slot_ms), Some(2 * DAY));
+}
+
+#[test]
+fn record_of_an_earlier_version_removes_no_details() {
+    let mut cron = Cron::new();
+    cron.call(daily(DAY + HOUR), 0);
+    cron.call(now(2 * DAY), 0);
+
+    let job = Job::clone(&cron.job_at(0));
+    let record: Record = job.to_record();
+    assert_eq!(Job::from(record.clone()).to_record(), record, "a run out of turn stays one");
+
+    for (mut one, other) in [(job.clone(), record.clone().into()), (record.into(), job.clone())] {
+        one.merge(other);
+        assert_eq!(one, job);
+    }
+}
+
+/// J6.
+#[test]
+fn newcomer_gets_a_full_table_in_chunks() {
+    let mut cron = Cron::new();
+    for number in 0..JOBS_MAX {
+        let job = LockName::new(&format!("job{number}")).unwrap();
+        cron.begin(Request { job, ..daily(DAY) });
+    }
+    assert_eq!(cron.begin(daily(DAY)), Answer::Refused(Refusal::TooMany));
+
+    cron.install(2, &[2, 3]);
+    cron.group.run(Duration::from_secs(20));
+    assert!(cron.group.machines[&3].jobs().eq(cron.group.machines[&0].jobs()));
+}

@@ -1,0 +1,181 @@
+//! The messages, commands and events of the scheduler.
+
+use super::{
+    due::Skip,
+    job::{Attempt, Job},
+    request::Request,
+};
+use crate::{
+    holds::Note,
+    id::Name,
+    jobs::{self, Outcome},
+    tokenring::{LockName, Ticket},
+    view::View,
+};
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use core::time::Duration;
+
+/// Jobs for another member, which merges them with its own. Earlier versions read it as a [`jobs::Message`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Message {
+    /// The view of the sender. Only members in the same view reply.
+    pub view: u64,
+    /// The number of the exchange at the member that began it.
+    pub exchange: u64,
+    /// Whether this is a reply. A reply contains only jobs that differ from those of the request.
+    pub is_reply: bool,
+    /// The jobs.
+    pub jobs: Vec<Arc<Job>>,
+}
+
+/// The commands of the application and the node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Command {
+    /// Begin a view.
+    Install(View),
+    /// Refuse all requests, because the group continues without this instance.
+    Out,
+    /// Add the jobs that an earlier instance has saved.
+    Restore(Vec<Arc<Job>>),
+    /// Start a run if the job is due, answered by [`Answer::Started`] or [`Answer::Skipped`]. The application holds
+    /// the lock exclusively until the answer.
+    Begin {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The lock of the job.
+        lock: LockName,
+        /// The fencing token of the lock.
+        fence: u64,
+        /// The call.
+        request: Box<Request>,
+        /// How long the caller has waited for the lock.
+        waited: Duration,
+    },
+    /// Add a report to a run, answered by [`Answer::Recorded`]. Any member can do that.
+    Report {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The lock of the run.
+        lock: LockName,
+        /// The fencing token of the run.
+        fence: u64,
+        /// The news.
+        report: Report,
+    },
+    /// Pause or resume a job, answered by [`Answer::Recorded`]. This needs no lock.
+    Pause {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The name of the job.
+        job: LockName,
+        /// False resumes the job.
+        is_paused: bool,
+        /// The machine on which the request was made.
+        machine: Name,
+        /// The time of the request, in milliseconds since 1970.
+        time_ms: u64,
+    },
+    /// Forget a job, answered by [`Answer::Recorded`]. The application holds its lock exclusively until the answer.
+    Forget {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The name of the job.
+        job: LockName,
+        /// The fencing token of the lock.
+        fence: u64,
+    },
+    /// Give up a request, which gets no answer.
+    Cancel(Ticket),
+}
+
+/// News about a run.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Report {
+    /// The run has ended. It keeps its first outcome.
+    Ended(Outcome),
+    /// Somebody is about to break its lock (J12).
+    Broken,
+    /// Its command has ended, but this process still keeps the lock.
+    Leftover(Note),
+}
+
+/// The events of the scheduler.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Event {
+    /// A request has ended.
+    Answered {
+        /// The number of the request.
+        ticket: Ticket,
+        /// The result.
+        answer: Answer,
+    },
+    /// These jobs have changed at this member.
+    Changed(Vec<LockName>),
+}
+
+/// The result of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Answer {
+    /// The job is due, and all members know that it runs.
+    Started {
+        /// The new run.
+        attempt: Box<Attempt>,
+        /// The run before it, if there was one.
+        previous: Option<Box<Attempt>>,
+    },
+    /// The call does not run the job.
+    Skipped(Box<Skip>),
+    /// All members have the change.
+    Recorded,
+    /// The request has failed.
+    Refused(Refusal),
+}
+
+/// Why a request has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Refusal {
+    /// This node is not a member of a view.
+    Outside,
+    /// The version of this member does not know all that the request needs (J7).
+    OldMember(Name),
+    /// The caller has waited too long for the lock (J4).
+    TooLate,
+    /// The group has too many jobs that still count (J6).
+    TooMany,
+    /// The job runs under this other lock, which would not exclude the caller.
+    OtherLock(LockName),
+    /// This member knows no such job or run.
+    Unknown,
+}
+
+impl Message {
+    /// Creates a message.
+    pub fn new(view: u64, exchange: u64, is_reply: bool, jobs: Vec<Arc<Job>>) -> Self {
+        Self { view, exchange, is_reply, jobs }
+    }
+}
+
+impl From<jobs::Message> for Message {
+    fn from(jobs::Message { view, exchange, is_reply, records }: jobs::Message) -> Self {
+        let jobs = records.into_iter().map(|record| Arc::new(record.into())).collect();
+        Self { view, exchange, is_reply, jobs }
+    }
+}
+
+impl From<&Message> for jobs::Message {
+    fn from(&Message { view, exchange, is_reply, ref jobs }: &Message) -> Self {
+        Self { view, exchange, is_reply, records: jobs.iter().map(|job| job.to_record()).collect() }
+    }
+}
