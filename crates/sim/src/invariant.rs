@@ -29,6 +29,7 @@ mod kept_clocks;
 mod kept_rumors;
 mod no_duplicate_rumors;
 mod numbers;
+mod on_schedule;
 mod once_per_period;
 mod one_chain;
 mod one_group;
@@ -335,6 +336,7 @@ table! {
     exclusion: exclusion::Exclusion,
     fences: fences::Fences,
     once_per_period: once_per_period::OncePerPeriod,
+    on_schedule: on_schedule::OnSchedule,
     recorded: recorded::Recorded,
     ring_order: ring_order::RingOrder,
     bounded_turns: bounded_turns::BoundedTurns,

@@ -5,6 +5,7 @@ mod holds;
 mod jobs;
 mod messages;
 mod roles;
+mod scheduler;
 
 use bytes::Bytes;
 use core::fmt::Debug;
@@ -74,6 +75,7 @@ impl Wording<'_> {
             }
             stack::Command::AllowAbsent => "agree to starts without absent members".into(),
             stack::Command::Jobs(command) => jobs::command(command),
+            stack::Command::Scheduler(command) => scheduler::command(command),
             stack::Command::Holds(command) => holds::command(command),
             stack::Command::Roles(command) => roles::command(command),
             stack::Command::Holders(question) => format!("ask who holds {}", question.lock),

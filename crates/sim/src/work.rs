@@ -1,10 +1,10 @@
 //! The simulated applications: their requests to the nodes, and their reactions to events.
 
-use crate::cron::Cron;
+use crate::cron::{Caller, Cron};
 use bytes::Bytes;
 use core::time::Duration;
 use roundelay_core::{
-    detector, gossip, multicast,
+    detector, gossip, multicast, rules,
     stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Wait},
@@ -23,7 +23,7 @@ pub enum Task {
     Lock(LockName, Access, Wait, Duration),
     /// Get a lock. After this long, release it, or cancel the request.
     LockUntil(LockName, Access, Duration),
-    /// Run the job for this long if it is due.
+    /// Run a job for this long if it is due, or pause it for that time. The duration also selects which.
     Job(Duration),
     /// Send a totally ordered message of this size.
     Send(usize),
@@ -82,6 +82,8 @@ pub(crate) struct Application {
     /// The tickets of requested locks, each with how long the lock will be kept.
     keeps: BTreeMap<u64, Duration>,
     cron: Cron,
+    /// Whether the node runs the scheduler, according to its last view.
+    has_scheduler: bool,
     /// The time of the last event.
     now: Time,
 }
@@ -108,10 +110,14 @@ impl Application {
     /// Returns the reaction to an event.
     pub(crate) fn on_event(&mut self, event: &Event, now: Time) -> Agenda {
         self.now = now;
-        if let Some(next) = self.cron.on_event(&self.name, event, now) {
-            return vec![next];
+        let caller = Caller { name: &self.name, has_scheduler: self.has_scheduler };
+        if let Some(agenda) = self.cron.on_event(caller, event, now) {
+            return agenda;
         }
-        if let Event::View { .. } = event {
+        if let Event::View { view, .. } = event {
+            let own = view.members.iter().find(|member| member.name.as_str() == self.name);
+            self.has_scheduler =
+                own.is_some_and(|own| rules::known_to(own.life) >= rules::SCHEDULES);
             self.member = true;
             let tasks = core::mem::take(&mut self.plan.from_install);
             return self.agenda(tasks);

@@ -34,6 +34,7 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
         stack::Message::Bootstrap(_)
         | stack::Message::Order(_)
         | stack::Message::Jobs(_)
+        | stack::Message::Scheduler(_)
         | stack::Message::Holds(_) => cannot_continue,
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
         stack::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => {

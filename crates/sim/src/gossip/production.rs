@@ -153,9 +153,9 @@ mod tests {
         assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
         assert_eq!(rules::known_to(own.life), rules::HOLDS - 1);
         assert_eq!(
-            rules::VALUES,
+            rules::SCHEDULES,
             rules::CURRENT,
-            "a stack adds holds, roles and values, which gossip ignores"
+            "a stack adds holds, roles, values and schedules, which gossip ignores"
         );
     }
 }

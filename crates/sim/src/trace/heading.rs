@@ -4,6 +4,7 @@ mod fleet;
 
 use super::{Span, Timestamp};
 use crate::{
+    cron::Errand,
     network::{Bursts, Jam, Path, Shape, Slowness},
     scenario::{
         Blackout, Habit, HoldAction, HoldTask, Kind, NodePlan, Outage, Pause, PowerCut, Protocols,
@@ -266,7 +267,16 @@ fn task_text(task: &Task) -> String {
         Task::LockUntil(lock, access, until) => {
             format!("lock {lock}{}, give up after {}", access_text(*access), Span(*until))
         }
-        Task::Job(work) => format!("run the job for {} ms if it is due", work.as_millis()),
+        Task::Job(work) => {
+            let errand = match Errand::of(*work) {
+                Errand::Period => "run the job with the period, if it is due,",
+                Errand::Schedule => "run the job with the schedule, if it is due,",
+                Errand::Break => "run the job with the schedule, if it is due, with a broken lock",
+                Errand::OutOfTurn => "run the job with the schedule out of turn",
+                Errand::Pause => "pause the job with the schedule",
+            };
+            format!("{errand} for {} ms", work.as_millis())
+        }
         Task::Send(bytes) => format!("send {bytes} B"),
         Task::Publish(bytes) => format!("publish {bytes} B"),
         Task::Leave => "leave".into(),

@@ -52,6 +52,7 @@ impl Wording<'_> {
             stack::Event::Order(event) => self.order_event(event),
             stack::Event::Gossip(event) => self.gossip_event(event),
             stack::Event::Jobs(event) => super::jobs::event(event),
+            stack::Event::Scheduler(event) => super::scheduler::event(event),
             stack::Event::Holds(event) => super::holds::event(event),
             stack::Event::Roles(event) => super::roles::event(event),
             stack::Event::Holders(_, clients) => {

@@ -17,6 +17,7 @@ pub(crate) fn protocol(message: &stack::Message) -> &'static str {
         stack::Message::Change(_) | stack::Message::Roles(_) => "change",
         stack::Message::Lock(_)
         | stack::Message::Jobs(_)
+        | stack::Message::Scheduler(_)
         | stack::Message::Holds(_)
         | stack::Message::Holders(_) => "lock",
         stack::Message::Order(_) => "order",
@@ -40,6 +41,7 @@ impl Wording<'_> {
             stack::Message::Change(message) => self.change_message(message),
             stack::Message::Lock(message) => self.lock_message(message),
             stack::Message::Jobs(message) => super::jobs::message(message),
+            stack::Message::Scheduler(message) => super::jobs::message(&message.into()),
             stack::Message::Holds(message) => super::holds::message(message),
             stack::Message::Roles(message) => super::roles::message(message),
             stack::Message::Holders(_) => "holders".into(),

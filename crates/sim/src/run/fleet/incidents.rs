@@ -4,6 +4,7 @@
 //! stopped machines return together, and all goals must be reached again.
 
 use crate::{
+    cron,
     dice::{Dice, ms},
     fault::Fault,
     goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
@@ -246,8 +247,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Returns the number of the last run of the job, at the member that knows the least.
     fn oldest_job_record(&self) -> Option<u64> {
         let last_run = |node: NodeId| {
-            let record = self.sim.machine(node)?.node().jobs()?.records().next()?;
-            Some(record.last.as_ref()?.number)
+            let stack = self.sim.machine(node)?.node();
+            let record = match stack.scheduler() {
+                Some(scheduler) => scheduler.job(&cron::lock()).to_record(),
+                None => stack.jobs()?.records().find(|record| record.lock == cron::lock())?.clone(),
+            };
+            Some(record.last?.number)
         };
         self.members().into_iter().map(last_run).min().flatten()
     }
