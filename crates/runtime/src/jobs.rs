@@ -1,4 +1,4 @@
-//! Jobs: work under a lock that one machine of the group does once per period.
+//! Jobs: work under a lock that one machine of the group does once per period, or once for each time of a schedule.
 //!
 //! Every machine calls at the planned time. The first one finds the job due, and the others skip it.
 //!
@@ -18,20 +18,33 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! For a schedule, a name or a limit of attempts, pass a [`Request`] to [`Guard::begin_request`]. A
+//! [`Calendar`](crate::calendar::Calendar) creates the request for a cron expression.
 
 use crate::{
+    calendar::Zone,
     clock::wall_ms,
     lock::Guard,
     node::Node,
-    request::{OpenQuery, Request},
+    request::{self, OpenQuery},
 };
-pub use roundelay_core::jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait};
 use roundelay_core::{
     Name,
-    jobs::{Answer, Command, Jobs, Refusal},
+    scheduler::{Answer, Command, Refusal, Scheduler},
     tokenring::{Access, LockName},
 };
-use std::time::{Duration, Instant};
+pub use roundelay_core::{
+    jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait},
+    scheduler::{
+        Announcement, Attempt, ClockChange, HISTORY_MAX, Job, Pause, Report, Request, Schedule,
+        Skip, Slot, Timing,
+    },
+};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Whether the holder of the lock has to run the job.
 #[derive(Debug)]
@@ -42,19 +55,26 @@ pub enum Turn {
     Due(Running),
     /// The job is not due, because this run has succeeded.
     Skipped(Run),
+    /// The job is not due, for this reason. [`Guard::begin_job`] reports a success as [`Turn::Skipped`] instead.
+    NotDue(Box<Skip>),
 }
 
 /// A run that all members know of. If it is dropped, the next caller runs the job again.
 #[derive(Debug)]
 pub struct Running {
-    run: Box<Run>,
-    previous: Option<Box<Run>>,
+    fence: u64,
+    previous: Option<Box<Attempt>>,
     since: Instant,
 }
 
 impl Running {
     /// Returns the run before this one. If that has no outcome, it may have left its work half done.
     pub fn previous(&self) -> Option<&Run> {
+        Some(&self.previous.as_ref()?.run)
+    }
+
+    /// Like [`Self::previous`], with all details.
+    pub fn previous_attempt(&self) -> Option<&Attempt> {
         self.previous.as_deref()
     }
 }
@@ -70,16 +90,20 @@ pub enum JobError {
     #[error("a job needs its lock exclusively")]
     NotExclusive,
     /// This member has to be upgraded first.
-    #[error("{0} runs a version that cannot remember jobs; upgrade it first")]
+    #[error("{0} runs a version that cannot remember jobs like this one; upgrade it first")]
     OldMember(Name),
-    /// The caller has waited longer than [`longest_wait`].
-    #[error(
-        "three quarters of the period have passed since the call, so the job waits for the next one"
-    )]
+    /// The caller has waited longer than [`Request::longest_wait`].
+    #[error("the call has waited until the next one is near, so the job waits for that")]
     TooLate,
     /// The group remembers [`JOBS_MAX`] other jobs, and none of them is due.
     #[error("the group has {JOBS_MAX} jobs already; forget one that is no longer needed")]
     TooMany,
+    /// The job runs under this other lock.
+    #[error("the job runs under the lock {0}; use that lock, or forget the job first")]
+    OtherLock(LockName),
+    /// The group knows no such job.
+    #[error("there is no such job")]
+    Unknown,
 }
 
 impl Node {
@@ -89,13 +113,71 @@ impl Node {
         Call { machine: self.name().clone(), time_ms: wall_ms(), period_ms: millis(period) }
     }
 
-    /// Returns the records of all jobs that this node knows, in the order of their names.
+    /// Returns the last run and the last success of all jobs that this node knows, in the order of their names.
     pub async fn jobs(&self) -> Vec<Record> {
+        let records = self.job_histories().await.into_iter().map(|job| job.to_record());
+        records.filter(|record| record.last.is_some()).collect()
+    }
+
+    /// Returns all jobs that this node knows, in the order of their names.
+    pub async fn job_histories(&self) -> Vec<Arc<Job>> {
         self.inspect(|core| {
-            let records = core.jobs().into_iter().flat_map(Jobs::records);
-            records.filter(|record| record.last.is_some()).cloned().collect()
+            let jobs = core.scheduler().into_iter().flat_map(Scheduler::jobs);
+            jobs.filter(|job| job.exists()).cloned().collect()
         })
         .await
+    }
+
+    /// Returns a job, if this node knows it.
+    pub async fn job(&self, name: LockName) -> Option<Arc<Job>> {
+        self.inspect(move |core| Some(core.scheduler()?.job(&name)).filter(|job| job.exists()))
+            .await
+    }
+
+    /// Waits until `find` returns something for a job. It is called now, and after each change of the job.
+    ///
+    /// With [`Job::skip_without_lock`], all callers that wait for the lock learn of a success together. The future
+    /// never completes if the node stops.
+    pub async fn wait_for_job<T>(&self, name: &LockName, find: impl Fn(&Job) -> Option<T>) -> T {
+        loop {
+            let changed = self.shared().job_watchers.next_change(name);
+            if let Some(found) = self.job(name.clone()).await.as_deref().and_then(&find) {
+                return found;
+            }
+            changed.await;
+        }
+    }
+
+    /// Pauses or resumes a job for the whole group. A run that has begun goes on. `machine` is where the request was made.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Unknown`], [`JobError::OldMember`], or [`JobError::Lost`] if the node is not a member.
+    pub async fn pause_job(
+        &self,
+        job: LockName,
+        is_paused: bool,
+        machine: Name,
+    ) -> Result<(), JobError> {
+        let time_ms = wall_ms();
+        self.ask_jobs(|ticket| Command::Pause { ticket, job, is_paused, machine, time_ms }).await?;
+        Ok(())
+    }
+
+    /// Adds a report to the run with this fencing token, and returns when all members have it.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Unknown`]: this member does not know the run yet, or a later run has replaced it.
+    /// [`JobError::Lost`]: the node is not a member.
+    pub async fn report_run(
+        &self,
+        lock: LockName,
+        fence: u64,
+        report: Report,
+    ) -> Result<(), JobError> {
+        self.ask_jobs(|ticket| Command::Report { ticket, lock, fence, report }).await?;
+        Ok(())
     }
 
     /// Like [`Guard::finish_job`], for a job whose lock has become a [hold](crate::holds). Any member can record the
@@ -111,17 +193,7 @@ impl Node {
         fence: u64,
         outcome: Outcome,
     ) -> Result<(), JobError> {
-        let name = lock.clone();
-        let run = self.inspect(move |core| {
-            let record = core.jobs()?.records().find(|record| record.lock == name)?;
-            record.last.iter().chain(&record.success).find(|run| run.fence == fence).cloned()
-        });
-        let mut run = Box::new(run.await.ok_or(JobError::Lost)?);
-
-        // A run that has its outcome is sent again, because other members may lack it.
-        run.outcome.get_or_insert(outcome);
-        self.ask_jobs(|ticket| Command::Finish { ticket, lock, run }).await?;
-        Ok(())
+        self.report_run(lock, fence, Report::Ended(outcome)).await.or(Err(JobError::Lost))
     }
 
     /// Sends a command to the core, and waits for its answer.
@@ -130,35 +202,57 @@ impl Node {
         let _open = OpenQuery::new(self.requests(), ticket);
         let command = Box::new(command(ticket));
 
-        match self.ask(|reply| Request::Job { ticket, command, reply }).await {
-            Ok(Answer::Refused(Refusal::Outside)) | Err(_) => Err(JobError::Lost),
-            Ok(Answer::Refused(Refusal::OldMember(name))) => Err(JobError::OldMember(name)),
-            Ok(Answer::Refused(Refusal::TooLate)) => Err(JobError::TooLate),
-            Ok(Answer::Refused(Refusal::TooMany)) => Err(JobError::TooMany),
+        match self.ask(|reply| request::Request::Job { ticket, command, reply }).await {
+            Ok(Answer::Refused(refusal)) => Err(match refusal {
+                Refusal::OldMember(name) => JobError::OldMember(name),
+                Refusal::TooLate => JobError::TooLate,
+                Refusal::TooMany => JobError::TooMany,
+                Refusal::OtherLock(lock) => JobError::OtherLock(lock),
+                Refusal::Unknown => JobError::Unknown,
+                _ => JobError::Lost,
+            }),
             Ok(answer) => Ok(answer),
+            Err(_) => Err(JobError::Lost),
         }
     }
 }
 
 impl Guard {
-    /// Checks whether the job of this lock is due: it is, unless a call within the last nine tenths
-    /// of the period has succeeded.
+    /// Checks whether the job of this lock is due: it is, unless it has succeeded within about nine tenths of the period.
     ///
     /// # Errors
     ///
     /// See [`JobError`]. Do not run the job then.
     pub async fn begin_job(&self, call: Call) -> Result<Turn, JobError> {
-        // The call may be older than the request for the lock.
-        let waited = self.waited().max(self.age_of(&call));
-        let fence = self.fence();
-        let call = Box::new(call);
+        let jump = Zone::local().ok().and_then(|zone| zone.last_jump(call.time_ms));
+        let request = Request::new(self.lock().clone(), call, Timing::Period(jump));
 
-        let begin = |ticket, lock| Command::Begin { ticket, lock, fence, call, waited };
+        let turn = self.begin_request(request).await?;
+        if let Turn::NotDue(skip) = &turn
+            && let Skip::Done(success) = &**skip
+        {
+            return Ok(Turn::Skipped(success.run.clone()));
+        }
+        Ok(turn)
+    }
+
+    /// Checks whether a job is due. The answer is [`Turn::Due`] or [`Turn::NotDue`].
+    ///
+    /// # Errors
+    ///
+    /// See [`JobError`]. Do not run the job then.
+    pub async fn begin_request(&self, request: Request) -> Result<Turn, JobError> {
+        // The call may be older than the request for the lock.
+        let waited = self.waited().max(self.age_of(&request.call));
+        let fence = self.fence();
+        let request = Box::new(request);
+
+        let begin = |ticket, lock| Command::Begin { ticket, lock, fence, request, waited };
         match self.ask(begin).await? {
-            Answer::Started { run, previous } => {
-                Ok(Turn::Due(Running { run, previous, since: Instant::now() }))
+            Answer::Started { previous, .. } => {
+                Ok(Turn::Due(Running { fence, previous, since: Instant::now() }))
             }
-            Answer::Skipped(success) => Ok(Turn::Skipped(*success)),
+            Answer::Skipped(skip) => Ok(Turn::NotDue(skip)),
             answer => unreachable!("{answer:?} does not answer the beginning of a job"),
         }
     }
@@ -169,11 +263,13 @@ impl Guard {
     ///
     /// [`JobError::Lost`]: the job may run again.
     pub async fn finish_job(&self, job: Running, exit_code: u32) -> Result<(), JobError> {
-        let Running { mut run, since, .. } = job;
-        run.outcome = Some(Outcome { duration_ms: millis(since.elapsed()), exit_code });
+        let Running { fence, since, .. } = job;
+        let report = Report::Ended(Outcome { duration_ms: millis(since.elapsed()), exit_code });
 
-        self.ask(|ticket, lock| Command::Finish { ticket, lock, run }).await?;
-        Ok(())
+        match self.ask(|ticket, lock| Command::Report { ticket, lock, fence, report }).await {
+            Err(JobError::Unknown) => Err(JobError::Lost),
+            answer => answer.map(drop),
+        }
     }
 
     /// Removes the record of this lock's job. The next call runs it.
@@ -182,8 +278,17 @@ impl Guard {
     ///
     /// [`JobError::Lost`]: the record may still be there.
     pub async fn forget_job(&self) -> Result<(), JobError> {
+        self.forget_named_job(self.lock().clone()).await
+    }
+
+    /// Like [`Self::forget_job`], for one of several jobs that share this lock.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the record may still be there.
+    pub async fn forget_named_job(&self, job: LockName) -> Result<(), JobError> {
         let fence = self.fence();
-        self.ask(|ticket, lock| Command::Forget { ticket, lock, fence }).await?;
+        self.ask(|ticket, _| Command::Forget { ticket, job, fence }).await?;
         Ok(())
     }
 

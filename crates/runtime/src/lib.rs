@@ -3,7 +3,8 @@
 //! An application embeds a [`Node`], which connects to its peers and offers up to three services:
 //!
 //! * **Locks.** [`Node::lock`] gives one client at a time exclusive access. Each grant has a fencing token, and the
-//!   [`Guard`] reports when the lock is lost. [`Node::holders`] says who has it, and [`jobs`] run once per period.
+//!   [`Guard`] reports when the lock is lost. [`Node::holders`] says who has it, and [`jobs`] run once per period,
+//!   or once for each time of a [`calendar`].
 //!   A lock can become a [hold](holds), which outlives the node that granted it.
 //! * **Gossip.** [`Node::publish`] sends a rumor to every connected node, and [`Node::subscribe`] receives rumors.
 //! * **Total order.** [`Node::multicast`] sends messages that all members deliver at the same positions
@@ -58,6 +59,7 @@ pub use roundelay_core as core;
 mod backlog;
 mod bounded_queue;
 mod builder;
+pub mod calendar;
 mod clock;
 mod delivered;
 mod driver;
@@ -68,6 +70,7 @@ pub mod file;
 mod gossip;
 mod holders;
 pub mod holds;
+mod job_watchers;
 pub mod jobs;
 mod label;
 mod lease;

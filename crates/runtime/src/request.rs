@@ -17,7 +17,7 @@ use roundelay_core::{
     holders,
     holds::{self, HoldId},
     id::MessageId,
-    jobs, roles, stack,
+    roles, scheduler, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
 };
@@ -49,7 +49,7 @@ pub(crate) enum Request {
     /// Releases a lock, or cancels the request for it.
     Unlock { lock: LockName, ticket: u64, done: Option<oneshot::Sender<()>> },
     /// Begins, finishes or forgets a job.
-    Job { ticket: u64, command: Box<jobs::Command>, reply: oneshot::Sender<jobs::Answer> },
+    Job { ticket: u64, command: Box<scheduler::Command>, reply: oneshot::Sender<scheduler::Answer> },
     /// Asks the members who holds a lock.
     Holders { question: Box<holders::Question>, replies: mpsc::Sender<(NodeId, holders::Clients)> },
     /// Ends the `Job` or `Holders` request with this ticket.

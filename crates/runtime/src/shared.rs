@@ -6,6 +6,7 @@ use crate::{
     delivered::Unread,
     error::Failure,
     event::Event,
+    job_watchers::JobWatchers,
     lease::Lease,
     limits::Limits,
     mailbox::Subscribers,
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     pub(crate) wants_fifo: AtomicBool,
     /// The number of the last change of a value.
     pub(crate) values_end: watch::Sender<u64>,
+    pub(crate) job_watchers: JobWatchers,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -109,6 +111,7 @@ impl Shared {
             fifo_rumors: Subscribers::new(),
             wants_fifo: AtomicBool::new(false),
             values_end: watch::Sender::new(0),
+            job_watchers: JobWatchers::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

@@ -94,7 +94,9 @@ impl Counters {
                 tokenring::Body::Stamp { .. } => &self.lease,
                 _ => &self.lock,
             },
-            Message::Jobs(_) | Message::Holders(_) | Message::Holds(_) => &self.lock,
+            Message::Jobs(_) | Message::Scheduler(_) | Message::Holders(_) | Message::Holds(_) => {
+                &self.lock
+            }
             Message::Order(message) => match &message.body {
                 multicast::Body::Data { .. } => &self.order_data,
                 multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => {

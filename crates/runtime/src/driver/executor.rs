@@ -15,8 +15,8 @@ use crate::{
     values::RetainError,
 };
 use roundelay_core::{
-    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, jobs, multicast,
-    roles,
+    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, multicast, roles,
+    scheduler,
     stack::{self, Command, Message, Stack, Timer},
     values,
     view::Record,
@@ -111,9 +111,9 @@ impl Executor {
             self.command(Command::Holds(holds::Command::Load(Box::new(saved))));
         }
 
-        let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
-        if !records.is_empty() {
-            self.command(Command::Jobs(jobs::Command::Restore(records)));
+        let jobs = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
+        if !jobs.is_empty() {
+            self.command(Command::Scheduler(scheduler::Command::Restore(jobs)));
         }
 
         if self.shared.services.values {
@@ -351,7 +351,8 @@ impl Executor {
                 self.note_group();
             }
             stack::Event::Lock(event) => self.application.on_lock(event),
-            stack::Event::Jobs(event) => self.on_jobs(event),
+            stack::Event::Scheduler(event) => self.on_jobs(event),
+            stack::Event::Jobs(_) => unreachable!("a current stack runs the scheduler instead"),
             stack::Event::Holds(event) => self.on_holds(event),
             stack::Event::Holders(member, clients) => {
                 self.application.replies().on_holders(member, clients);
@@ -406,19 +407,24 @@ impl Executor {
         self.shared.lease.stop();
     }
 
-    fn on_jobs(&mut self, event: jobs::Event) {
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_jobs(&mut self, event: scheduler::Event) {
         match event {
-            jobs::Event::Answered { ticket, answer } => {
+            scheduler::Event::Answered { ticket, answer } => {
                 self.application.replies().on_job_answer(ticket, answer);
             }
-            jobs::Event::Changed => self.save_jobs(),
+            scheduler::Event::Changed(names) => {
+                self.shared.job_watchers.wake(&names);
+                self.save_jobs();
+            }
+            _ => unreachable!("the core has the same version, so all its events are listed"),
         }
     }
 
     fn save_jobs(&self) {
         let Some(file) = &self.job_file else { return };
-        let records = self.stack().jobs().into_iter().flat_map(jobs::Jobs::records);
-        file.save(records.cloned().collect());
+        let jobs = self.stack().scheduler().into_iter().flat_map(scheduler::Scheduler::jobs);
+        file.save(jobs.cloned().collect());
     }
 
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]

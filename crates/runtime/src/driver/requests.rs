@@ -13,7 +13,7 @@ use crate::{
 use roundelay_core::{
     Name, Time, View, bootstrap,
     change::ForceError,
-    gossip, holds, jobs, multicast,
+    gossip, holds, multicast, scheduler,
     stack::Command,
     stray::Contact,
     tokenring::{self, Wait},
@@ -168,7 +168,7 @@ impl RequestHandler {
             }
             Request::Job { ticket, command, reply } => {
                 executor.application().replies().await_job(ticket, reply);
-                executor.command(Command::Jobs(*command));
+                executor.command(Command::Scheduler(*command));
             }
             Request::Holders { question, replies } => {
                 executor.application().replies().await_holders(question.ticket, replies);
@@ -286,7 +286,7 @@ fn find_other_group(reply: oneshot::Sender<Option<Contact>>, executor: &mut Exec
 fn end_query(ticket: u64, executor: &mut Executor) {
     let is_open_job = executor.application().replies().end_query(ticket);
     if is_open_job {
-        executor.command(Command::Jobs(jobs::Command::Cancel(ticket)));
+        executor.command(Command::Scheduler(scheduler::Command::Cancel(ticket)));
     }
 }
 

@@ -189,7 +189,7 @@ pub struct Jobs {
     #[prost(message, repeated, tag = "4")]
     pub records: ::prost::alloc::vec::Vec<JobRecord>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobRecord {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
@@ -200,6 +200,70 @@ pub struct JobRecord {
     /// Runs up to this number were forgotten on request.
     #[prost(uint64, tag = "4")]
     pub forgotten: u64,
+    /// The history, oldest first. It includes "last" and "success", which earlier versions read instead.
+    #[prost(message, repeated, tag = "5")]
+    pub attempts: ::prost::alloc::vec::Vec<JobAttempt>,
+    #[prost(message, optional, tag = "6")]
+    pub pause: ::core::option::Option<JobPause>,
+    #[prost(message, optional, tag = "7")]
+    pub announcement: ::core::option::Option<JobAnnouncement>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobAttempt {
+    #[prost(message, optional, tag = "1")]
+    pub run: ::core::option::Option<JobRun>,
+    /// Empty if the lock has the name of the job.
+    #[prost(string, tag = "2")]
+    pub lock: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub slot: ::core::option::Option<JobSlot>,
+    #[prost(bool, tag = "4")]
+    pub is_out_of_turn: bool,
+    #[prost(bool, tag = "5")]
+    pub is_broken: bool,
+    #[prost(string, tag = "6")]
+    pub leftover: ::prost::alloc::string::String,
+}
+/// The time that a run counts for.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobSlot {
+    #[prost(uint64, tag = "1")]
+    pub time_ms: u64,
+    #[prost(uint32, tag = "2")]
+    pub attempt: u32,
+    #[prost(message, optional, tag = "3")]
+    pub schedule: ::core::option::Option<JobSchedule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobSchedule {
+    #[prost(string, tag = "1")]
+    pub expression: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub zone: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobPause {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(bool, tag = "2")]
+    pub is_paused: bool,
+    #[prost(uint64, tag = "3")]
+    pub time_ms: u64,
+    #[prost(string, tag = "4")]
+    pub machine: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobAnnouncement {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(string, tag = "2")]
+    pub lock: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub schedule: ::core::option::Option<JobSchedule>,
+    #[prost(uint64, tag = "4")]
+    pub after_ms: u64,
+    #[prost(uint64, tag = "5")]
+    pub first_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobRun {

@@ -14,10 +14,11 @@ use crate::{
     },
 };
 use prost::Message as _;
-use roundelay_core::jobs::{Message, Record};
+use roundelay_core::scheduler::{Job, Message};
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 pub(super) const FILE: &str = "jobs";
@@ -39,7 +40,7 @@ impl JobFile {
     }
 
     /// Reads the records of an earlier instance.
-    pub(crate) fn load(&self) -> Vec<Record> {
+    pub(crate) fn load(&self) -> Vec<Arc<Job>> {
         let records = match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
             bytes => bytes.ok().and_then(|bytes| decode(&bytes)),
@@ -53,60 +54,36 @@ impl JobFile {
     }
 
     /// Replaces the file in the background.
-    pub(crate) fn save(&self, records: Vec<Record>) {
+    pub(crate) fn save(&self, records: Vec<Arc<Job>>) {
         self.saver.save(message(records));
     }
 }
 
 /// The file contains the same message that members use to exchange records.
-fn message(records: Vec<Record>) -> Message {
-    Message { view: 0, exchange: 0, is_reply: false, records }
+fn message(records: Vec<Arc<Job>>) -> Message {
+    Message::new(0, 0, false, records)
 }
 
 fn encode(message: &Message) -> Vec<u8> {
     seal(&from_jobs(message))
 }
 
-fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
+fn decode(bytes: &[u8]) -> Option<Vec<Arc<Job>>> {
     let jobs = v1::Jobs::decode(unseal(bytes)?).ok()?;
     let message = to_jobs(jobs).ok()?;
-    Some(message.records)
+    Some(message.jobs)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        testing::name,
-        wire::tests::random::{Random, check},
-    };
-    use roundelay_core::{
-        jobs::{Call, Outcome, Run},
-        tokenring::LockName,
-    };
-
-    fn run(random: &mut Random) -> Run {
-        let [number, fence, time_ms, period_ms, duration_ms] = random.numbers();
-        let call = Call { machine: name(&random.text(8, "web1.ü")), time_ms, period_ms };
-        let outcome =
-            random.maybe(|random| Outcome { duration_ms, exit_code: random.number() as u32 });
-        Run { number, fence, call, outcome }
-    }
-
-    fn record(random: &mut Random) -> Record {
-        let lock = LockName::new(&random.text(12, "db/ü.1")).unwrap();
-        Record {
-            lock,
-            last: random.maybe(run),
-            success: random.maybe(run),
-            forgotten: random.number(),
-        }
-    }
+    use crate::wire::tests::random::check;
+    use roundelay_core::{jobs::Record, tokenring::LockName};
 
     #[test]
     fn fuzz_damaged_file_yields_no_other_records() {
         check(1_000, |random| {
-            let records = random.list(1..=4, record);
+            let records = random.jobs().jobs;
             let bytes = encode(&message(records.clone()));
             assert_eq!(decode(&bytes).as_ref(), Some(&records));
 
@@ -119,7 +96,7 @@ mod tests {
     #[test]
     fn fuzz_accepted_records_can_be_saved_again() {
         check(1_000, |random| {
-            let bytes = encode(&message(random.list(1..=4, record)));
+            let bytes = encode(&message(random.jobs().jobs));
             let body = random.corrupt(unseal(&bytes).unwrap());
             let resealed = [&crc32fast::hash(&body).to_be_bytes()[..], &body].concat();
 
@@ -132,8 +109,8 @@ mod tests {
     #[test]
     fn last_change_is_saved_and_damage_is_noticed() {
         let dir = tempfile::tempdir().unwrap();
-        let records =
-            |forgotten| vec![Record { forgotten, ..Record::new(LockName::default_lock()) }];
+        let record = |forgotten| Record { forgotten, ..Record::new(LockName::default_lock()) };
+        let records = |forgotten| vec![Arc::new(Job::from(record(forgotten)))];
 
         let file = JobFile::open(dir.path()).unwrap();
         for number in 1..=100 {

@@ -101,7 +101,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
         Kind::Founding(message) => to_bootstrap(message)?.map(Message::Bootstrap),
         Kind::Change(message) => to_change(message)?.map(Message::Change),
         Kind::Lock(message) => to_lock(message)?.map(Message::Lock),
-        Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),
+        Kind::Jobs(message) => Some(Message::Scheduler(jobs::to_jobs(message)?)),
         Kind::WhoHolds(message) => Some(Message::Holders(jobs::to_question(message)?)),
         Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
         Kind::Holds(message) => holds::to_holds(message)?.map(Message::Holds),

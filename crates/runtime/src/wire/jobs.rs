@@ -1,17 +1,20 @@
 //! Encodes and validates records of jobs, and questions about the holders of a lock.
 
 use super::{
-    fields::{Checked, check, to_lock_name, to_name},
+    fields::{Checked, WireError, check, required, to_lock_name, to_name},
     v1,
 };
 use roundelay_core::{
     holders::{self, Clients, HOLDERS_MAX},
-    jobs::{Call, JOBS_MAX, Message, Outcome, Record, Run},
+    holds::Note,
+    jobs::{Call, JOBS_MAX, Outcome, Record, Run},
+    scheduler::{Announcement, Attempt, HISTORY_MAX, Job, Message, Pause, Schedule, Slot},
 };
+use std::sync::Arc;
 
 pub(crate) fn from_jobs(message: &Message) -> v1::Jobs {
     let Message { view, exchange, is_reply, .. } = *message;
-    let records = message.records.iter().map(from_record).collect();
+    let records = message.jobs.iter().map(|job| from_job(job)).collect();
     v1::Jobs { view, exchange, is_reply, records }
 }
 
@@ -19,26 +22,109 @@ pub(crate) fn to_jobs(jobs: v1::Jobs) -> Checked<Message> {
     let v1::Jobs { view, exchange, is_reply, records } = jobs;
     check(records.len() <= JOBS_MAX, "number of jobs")?;
 
-    let records = records.into_iter().map(to_record).collect::<Checked<_>>()?;
-    Ok(Message { view, exchange, is_reply, records })
+    let jobs = records.into_iter().map(|record| to_job(record).map(Arc::new));
+    Ok(Message::new(view, exchange, is_reply, jobs.collect::<Checked<_>>()?))
 }
 
-fn from_record(record: &Record) -> v1::JobRecord {
+fn from_job(job: &Job) -> v1::JobRecord {
     v1::JobRecord {
-        lock: record.lock.to_string(),
-        last: record.last.as_ref().map(from_run),
-        success: record.success.as_ref().map(from_run),
-        forgotten: record.forgotten,
+        lock: job.name.to_string(),
+        last: job.last().map(|last| from_run(&last.run)),
+        success: job.success().map(|success| from_run(&success.run)),
+        forgotten: job.forgotten,
+        attempts: job.attempts.iter().map(from_attempt).collect(),
+        pause: job.pause.as_ref().map(from_pause),
+        announcement: job.announcement.as_ref().map(from_announcement),
     }
 }
 
-fn to_record(record: v1::JobRecord) -> Checked<Record> {
-    Ok(Record {
-        lock: to_lock_name(&record.lock)?,
+fn to_job(record: v1::JobRecord) -> Checked<Job> {
+    check(record.attempts.len() <= HISTORY_MAX + 1, "number of runs")?;
+    let name = to_lock_name(&record.lock)?;
+
+    let mut details = Job::new(name.clone());
+    details.attempts = record.attempts.into_iter().map(to_attempt).collect::<Checked<_>>()?;
+    details.pause = record.pause.map(to_pause).transpose()?;
+    details.announcement = record.announcement.map(to_announcement).transpose()?;
+
+    // The merge also puts the history in order.
+    let mut job = Job::from(Record {
+        lock: name,
         last: record.last.map(to_run).transpose()?,
         success: record.success.map(to_run).transpose()?,
         forgotten: record.forgotten,
-    })
+    });
+    job.merge(details);
+    Ok(job)
+}
+
+fn from_attempt(attempt: &Attempt) -> v1::JobAttempt {
+    let from_slot = |slot: &Slot| v1::JobSlot {
+        time_ms: slot.time_ms,
+        attempt: slot.attempt,
+        schedule: slot.schedule.as_ref().map(from_schedule),
+    };
+
+    v1::JobAttempt {
+        run: Some(from_run(&attempt.run)),
+        lock: attempt.lock.as_ref().map(ToString::to_string).unwrap_or_default(),
+        slot: attempt.slot.as_ref().map(from_slot),
+        is_out_of_turn: attempt.is_out_of_turn,
+        is_broken: attempt.is_broken,
+        leftover: attempt.leftover.as_ref().map(ToString::to_string).unwrap_or_default(),
+    }
+}
+
+fn to_attempt(fields: v1::JobAttempt) -> Checked<Attempt> {
+    let to_slot = |v1::JobSlot { time_ms, attempt, schedule }| -> Checked<Slot> {
+        Ok(Slot::new(time_ms, attempt, schedule.map(to_schedule).transpose()?))
+    };
+
+    let mut attempt = Attempt::new(to_run(required(fields.run, "run")?)?);
+    attempt.lock = unless_empty(&fields.lock).map(to_lock_name).transpose()?;
+    attempt.slot = fields.slot.map(to_slot).transpose()?;
+    attempt.is_out_of_turn = fields.is_out_of_turn;
+    attempt.is_broken = fields.is_broken;
+    attempt.leftover = unless_empty(&fields.leftover).map(to_note).transpose()?;
+    Ok(attempt)
+}
+
+fn from_pause(pause: &Pause) -> v1::JobPause {
+    let Pause { number, is_paused, time_ms, .. } = *pause;
+    v1::JobPause { number, is_paused, time_ms, machine: pause.machine.to_string() }
+}
+
+fn to_pause(v1::JobPause { number, is_paused, time_ms, machine }: v1::JobPause) -> Checked<Pause> {
+    Ok(Pause::new(number, is_paused, time_ms, to_name(&machine)?))
+}
+
+fn from_announcement(announcement: &Announcement) -> v1::JobAnnouncement {
+    let Announcement { number, after_ms, first_ms, .. } = *announcement;
+    let lock = announcement.lock.to_string();
+    let schedule = Some(from_schedule(&announcement.schedule));
+    v1::JobAnnouncement { number, lock, schedule, after_ms, first_ms }
+}
+
+fn to_announcement(announcement: v1::JobAnnouncement) -> Checked<Announcement> {
+    let v1::JobAnnouncement { number, lock, schedule, after_ms, first_ms } = announcement;
+    let schedule = to_schedule(required(schedule, "schedule")?)?;
+    Ok(Announcement::new(number, to_lock_name(&lock)?, schedule, after_ms, first_ms))
+}
+
+fn from_schedule(schedule: &Schedule) -> v1::JobSchedule {
+    v1::JobSchedule { expression: schedule.expression.to_string(), zone: schedule.zone.to_string() }
+}
+
+fn to_schedule(schedule: v1::JobSchedule) -> Checked<Schedule> {
+    Ok(Schedule::new(to_note(&schedule.expression)?, to_note(&schedule.zone)?))
+}
+
+fn to_note(text: &str) -> Checked<Note> {
+    text.parse().map_err(|_| WireError::Field("text of a job"))
+}
+
+fn unless_empty(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
 }
 
 fn from_run(run: &Run) -> v1::JobRun {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
 
+mod calendar;
 mod data_dir;
 #[cfg(unix)]
 mod examples;

@@ -10,7 +10,7 @@ use crate::{
     values::RetainError,
 };
 use roundelay_core::{
-    NodeId, View, bootstrap, change::ForceError, holders, holds, jobs, tokenring,
+    NodeId, View, bootstrap, change::ForceError, holders, holds, scheduler, tokenring,
 };
 use std::{collections::HashMap, mem};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -22,7 +22,7 @@ pub(crate) struct Replies {
     sends: ByTicket<Result<u64, SendError>>,
     publications: ByTicket<Result<u64, PublishError>>,
     values: ByTicket<Result<u64, RetainError>>,
-    jobs: ByTicket<jobs::Answer>,
+    jobs: ByTicket<scheduler::Answer>,
     holds: ByTicket<holds::Answer>,
     holders: HashMap<u64, mpsc::Sender<(NodeId, holders::Clients)>>,
     /// The callers that track a rumor, by its sequence number.
@@ -84,7 +84,7 @@ impl Replies {
 
 // Jobs, and the holders of a lock.
 impl Replies {
-    pub(crate) fn await_job(&mut self, ticket: u64, reply: oneshot::Sender<jobs::Answer>) {
+    pub(crate) fn await_job(&mut self, ticket: u64, reply: oneshot::Sender<scheduler::Answer>) {
         self.jobs.insert(ticket, reply);
     }
 
@@ -96,7 +96,7 @@ impl Replies {
         self.holders.insert(ticket, replies);
     }
 
-    pub(crate) fn on_job_answer(&mut self, ticket: u64, result: jobs::Answer) {
+    pub(crate) fn on_job_answer(&mut self, ticket: u64, result: scheduler::Answer) {
         answer(&mut self.jobs, ticket, result);
     }
 

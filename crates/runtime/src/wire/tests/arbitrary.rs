@@ -3,7 +3,9 @@
 use super::*;
 use roundelay_core::{
     gossip::{Compared, Content, MemberState, Origin, Rumor, Topic},
-    holders, jobs,
+    holders,
+    holds::Note,
+    jobs, scheduler,
 };
 
 impl Random {
@@ -15,7 +17,7 @@ impl Random {
             2 => Message::Change(self.change()),
             3 => Message::Lock(tokenring::Message { view, body: self.lock() }),
             4 => Message::Order(multicast::Message { view, body: self.order() }),
-            5 => Message::Jobs(self.jobs()),
+            5 => Message::Scheduler(self.jobs()),
             6 => Message::Holders(self.holders()),
             7 => Message::Holds(self.holds()),
             8 => Message::Roles(self.roles()),
@@ -177,16 +179,47 @@ impl Random {
         }
     }
 
-    fn jobs(&mut self) -> jobs::Message {
-        let records = self.list(0..=4, |random| jobs::Record {
-            lock: random.lock_name(),
-            last: random.maybe(Self::job_run),
-            success: random.maybe(Self::job_run),
-            forgotten: random.number(),
+    pub(crate) fn jobs(&mut self) -> scheduler::Message {
+        let jobs = self.list(1..=4, |random| random.job().into());
+        let [view, exchange] = self.numbers();
+        scheduler::Message::new(view, exchange, self.flag(), jobs)
+    }
+
+    fn job(&mut self) -> scheduler::Job {
+        let [number, after_ms, first_ms] = self.numbers();
+        let mut job = scheduler::Job::new(self.lock_name());
+
+        let mut details = job.clone();
+        details.forgotten = self.maybe(Self::number).unwrap_or(0);
+        details.attempts = self.list(0..=4, Self::job_attempt);
+        details.pause =
+            self.maybe(|it| scheduler::Pause::new(number, it.flag(), after_ms, it.name()));
+        details.announcement = self.maybe(|it| {
+            scheduler::Announcement::new(number, it.lock_name(), it.schedule(), after_ms, first_ms)
         });
 
-        let [view, exchange] = self.numbers();
-        jobs::Message { view, exchange, is_reply: self.flag(), records }
+        job.merge(details);
+        job
+    }
+
+    fn job_attempt(&mut self) -> scheduler::Attempt {
+        let mut attempt = scheduler::Attempt::new(self.job_run());
+        attempt.lock = self.maybe(Self::lock_name);
+        attempt.slot = self.maybe(|it| {
+            scheduler::Slot::new(it.number(), it.number() as u32, it.maybe(Self::schedule))
+        });
+        attempt.is_out_of_turn = self.flag();
+        attempt.is_broken = self.flag();
+        attempt.leftover = self.maybe(Self::job_text);
+        attempt
+    }
+
+    fn schedule(&mut self) -> scheduler::Schedule {
+        scheduler::Schedule::new(self.job_text(), self.job_text())
+    }
+
+    fn job_text(&mut self) -> Note {
+        self.text(16, "0*/ ü").parse().unwrap()
     }
 
     fn job_run(&mut self) -> jobs::Run {

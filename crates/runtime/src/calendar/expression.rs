@@ -1,0 +1,81 @@
+//! Parses cron expressions as crontab(5) reads them, and says which field is wrong.
+
+use croner::{
+    Cron,
+    parser::{CronParser, FixedTimeRule, Year},
+};
+use roundelay_core::holds::{NOTE_BYTES_MAX, Note};
+
+/// The fields with their values. The first one is optional.
+const FIELDS: [(&str, &str); 6] = [
+    ("second", "0 to 59"),
+    ("minute", "0 to 59"),
+    ("hour", "0 to 23"),
+    ("day of the month", "1 to 31"),
+    ("month", "1 to 12 or jan to dec"),
+    ("day of the week", "0 to 7 or sun to sat"),
+];
+
+const DAYS: [&str; 7] =
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+/// Returns the expression with single spaces, and its meaning.
+pub(super) fn parse(expression: &str) -> Result<(Note, Cron), String> {
+    let fields: Vec<&str> = expression.split_whitespace().collect();
+    let is_name = matches!(fields[..], [name] if name.starts_with('@'));
+    if !is_name && !(5..=6).contains(&fields.len()) {
+        return Err(format!(
+            "a schedule has 5 fields (minute, hour, day of the month, month, day of the week), but this one has {}; \
+             quote it, as in '0 2 * * 1-5'",
+            fields.len()
+        ));
+    }
+
+    let text = fields.join(" ").parse().map_err(|_| {
+        format!("a schedule has at most {NOTE_BYTES_MAX} bytes, and no control characters")
+    })?;
+    match to_cron(&fields) {
+        Some(cron) => Ok((text, cron)),
+        None if is_name => {
+            Err("the names are @hourly, @daily, @weekly, @monthly and @yearly".into())
+        }
+        None => Err(explain(&fields)),
+    }
+}
+
+fn to_cron(fields: &[&str]) -> Option<Cron> {
+    let shorten = |text: String, day: &str| text.replace(day, &day[..3]);
+    let text = DAYS.into_iter().fold(fields.join(" ").to_lowercase(), shorten);
+
+    let (is_hourly, needs_both_days) = match *fields {
+        // In a crontab, a day matches either field, unless one of them begins with a star.
+        [.., hour, day, _, weekday] => {
+            (["*", "*/1", "0-23"].contains(&hour), day.starts_with('*') || weekday.starts_with('*'))
+        }
+        _ => (text == "@hourly", false),
+    };
+
+    let summer_time = if is_hourly { FixedTimeRule::SingleValue } else { FixedTimeRule::All };
+    let parser = CronParser::builder()
+        .year(Year::Disallowed)
+        .sloppy_ranges(true)
+        .dom_and_dow(needs_both_days)
+        .fixed_time_rule(summer_time);
+    parser.build().parse(&text).ok()
+}
+
+/// Finds the field that is invalid on its own.
+fn explain(fields: &[&str]) -> String {
+    let is_invalid = |at: &usize| {
+        let mut alone = vec!["*"; fields.len()];
+        alone[*at] = fields[*at];
+        to_cron(&alone).is_none()
+    };
+    let Some(at) = (0..fields.len()).find(is_invalid) else {
+        return "the fields do not fit together; see `man 5 crontab`".into();
+    };
+
+    let (name, values) = FIELDS[at + FIELDS.len() - fields.len()];
+    let field = fields[at];
+    format!("{field:?} is not a valid {name}; use {values}, or a form such as *, 1-5, 1,3 or */2")
+}

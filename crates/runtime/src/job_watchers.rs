@@ -1,0 +1,30 @@
+//! Wakes the callers that wait for a change of a job, and no others.
+
+use crate::sync::lock;
+use roundelay_core::tokenring::LockName;
+use std::{collections::BTreeMap, sync::Mutex};
+use tokio::sync::watch;
+
+/// Dropping the sender of a job wakes its watchers.
+#[derive(Default)]
+pub(crate) struct JobWatchers(Mutex<BTreeMap<LockName, watch::Sender<()>>>);
+
+impl JobWatchers {
+    /// Returns a future that completes at the first change after this call.
+    pub(crate) fn next_change(&self, job: &LockName) -> impl Future<Output = ()> + use<> {
+        let mut senders = lock(&self.0);
+        if !senders.contains_key(job) {
+            senders.retain(|_, sender| !sender.is_closed());
+        }
+
+        let mut receiver = senders.entry(job.clone()).or_default().subscribe();
+        async move { _ = receiver.changed().await }
+    }
+
+    pub(crate) fn wake(&self, jobs: &[LockName]) {
+        let mut senders = lock(&self.0);
+        for job in jobs {
+            senders.remove(job);
+        }
+    }
+}
