@@ -82,8 +82,9 @@ groups:
             They are in different groups, or some of them cannot reach the others. If this Prometheus monitors several
             groups, aggregate the expression by a label that identifies the group.
       - alert: RoundelayLocksWait
+        # Callers of a job wait for its whole run. Version 0.1.1 does not count them.
         expr: >-
-          roundelay_lock_waiters > 0
+          roundelay_lock_waiters > (roundelay_job_waiters or 0 * roundelay_lock_waiters)
           and increase(roundelay_lock_wait_seconds_count[1h]) == 0
           and increase(roundelay_lock_hold_seconds_count[1h]) == 0
         for: 1h
@@ -101,15 +102,18 @@ groups:
             A message is delivered once every member has acknowledged it. `roundelay status` names the member that is
             missing.
       - alert: RoundelayJobOverdue
+        # The second half is for groups of version 0.1.1, which know neither schedules nor pauses.
         expr: >-
-          time() - max by (lock) (roundelay_job_last_success_timestamp_seconds)
+          time() > max by (lock) (roundelay_job_overdue_timestamp_seconds)
+          or time() - max by (lock) (roundelay_job_last_success_timestamp_seconds)
           > 2 * max by (lock) (roundelay_job_period_seconds)
+          unless max by (lock) (roundelay_job_paused)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The job {{ $labels.lock }} has not succeeded for twice its period
+          summary: The job {{ $labels.lock }} is overdue
           description: >-
-            `roundelay jobs` shows its last run. If the job is no longer needed, run
+            `roundelay jobs {{ $labels.lock }}` shows its last runs. If the job is no longer needed, run
             `roundelay jobs {{ $labels.lock }} --forget`.
       - alert: RoundelayJobNeverSucceeded
         expr: >-
@@ -120,3 +124,10 @@ groups:
         annotations:
           summary: The job {{ $labels.lock }} has never succeeded
           description: "`roundelay jobs` shows whether it has failed, still runs, or did not report back."
+      - alert: RoundelayJobPaused
+        expr: max by (lock) (roundelay_job_paused) == 1
+        for: 7d
+        labels: {severity: warning}
+        annotations:
+          summary: The job {{ $labels.lock }} has been paused for a week
+          description: "`roundelay jobs {{ $labels.lock }} --resume` ends the pause."

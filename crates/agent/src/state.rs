@@ -150,11 +150,12 @@ impl AgentState {
     }
 
     fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
-        let Calls { node, grants, drain, log, messages, status, left, .. } = &*self.calls;
+        let Calls { node, grants, table, drain, log, messages, status, left, .. } = &*self.calls;
         let metrics = Metrics {
             node: node.clone(),
             status: status.clone(),
             grants: grants.clone(),
+            table: table.clone(),
             drain: drain.clone(),
             log: log.clone(),
             feed: self.feed.clone(),

@@ -12,9 +12,12 @@ mod guarded;
 mod holds;
 mod incoming;
 mod init;
+mod job_call;
+mod jobs;
 mod lock;
 mod lock_request;
 mod outgoing;
+mod repeat;
 mod reporter;
 mod resize;
 mod show;
@@ -31,6 +34,7 @@ use std::process::ExitCode;
 /// Runs a command.
 pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
     match command {
+        Client::Lock(args) if args.job.repeat => repeat::run(args).await,
         Client::Lock(args) if !args.command.is_empty() => front::run(args).await,
         _ if init::is_first_process() => init::run().await,
         Client::Lock(args) => holds::without_command(args).await,
@@ -45,7 +49,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Members(args) => admin::members(args).await,
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,
-        Client::Jobs(args) => admin::jobs(args).await,
+        Client::Jobs(args) => jobs::run(args).await,
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => admin::force(args).await,
         Client::Join(args) => admin::join(args).await,

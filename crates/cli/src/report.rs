@@ -93,7 +93,7 @@ pub(crate) enum Answer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
     pub(crate) check: Check,
-    /// The member that was checked. Empty if the check is not about one member.
+    /// The member or the job that was checked, if the check is about one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) of: String,
     pub(crate) ok: bool,
@@ -125,6 +125,8 @@ pub(crate) enum Check {
     Zones,
     /// Dead agents that the group does not miss.
     Fleet,
+    /// A job that fails, is overdue or is paused.
+    Job,
 }
 
 /// How many nodes have received a rumor.
@@ -163,7 +165,7 @@ impl Printable for Answer {
             }
             Self::Holds(holds) => holds.describe(),
             Self::HoldsRemain { count, locks } => holds::describe_remaining(*count, locks),
-            Self::Jobs { jobs } => jobs::table(jobs),
+            Self::Jobs { jobs } => jobs::describe(jobs),
             Self::Members(list) => list.describe(),
             Self::Size(size) => size.describe(),
             Self::AgentStatus(status) => group::agent_status(status),
@@ -186,14 +188,6 @@ impl From<v1::Reach> for Reach {
     fn from(v1::Reach { heard, lacking, missing, .. }: v1::Reach) -> Self {
         Self { heard, lacking, missing }
     }
-}
-
-/// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
-pub(crate) fn shell_word(word: &str) -> String {
-    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Lists the first names, and counts the others. The result is not escaped.
@@ -224,6 +218,8 @@ fn describe_finding(finding: &Finding) -> String {
         Check::Storage => "storage".into(),
         Check::Zones => "zones".into(),
         Check::Fleet => "fleet".into(),
+        Check::Job if of.is_empty() => "jobs".into(),
+        Check::Job => format!("job {}", escape(of)),
     };
     let verdict = match (ok, warning) {
         (false, _) => "WRONG",

@@ -2,6 +2,7 @@
 
 pub mod cursor;
 pub mod grace;
+pub mod jobs;
 mod topics;
 
 use prost::Message;
@@ -74,6 +75,11 @@ pub fn series_name(text: &str) -> Result<String, String> {
 /// How many of the running members may still fail without stopping the group.
 pub fn spare_members(members: usize, running: usize) -> usize {
     running.saturating_sub(members / 2 + 1)
+}
+
+/// Returns whether the reason for a lost lock says that somebody has broken it.
+pub fn is_break(reason: &str) -> bool {
+    reason.contains("was broken by ")
 }
 
 /// The error for a request that was not carried out, and will not be.

@@ -8,7 +8,7 @@ mod columns;
 mod human;
 mod report;
 
-pub use crate::text::{escape, grouped, join_with_and, lasting, to_json};
+pub use crate::text::{escape, exactly, grouped, join_with_and, lasting, shell_word, to_json};
 pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders};
 pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;

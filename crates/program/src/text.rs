@@ -59,6 +59,25 @@ pub fn lasting(ms: u64) -> String {
     }
 }
 
+/// Formats a duration in milliseconds as the value of a flag, such as `1h30m`.
+pub fn exactly(mut ms: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+    let parts = units.map(|(name, unit)| {
+        let count = ms / unit;
+        ms %= unit;
+        if count == 0 { String::new() } else { format!("{count}{name}") }
+    });
+    parts.concat()
+}
+
+/// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
+pub fn shell_word(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 /// A number with its digits in groups of three.
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();

@@ -4,7 +4,7 @@
 use super::feed::Source;
 use crate::{
     admission::Admission,
-    locks::{drain::Drain, grants::Grants, jobs},
+    locks::{drain::Drain, grants::Grants, jobs, table::LockTable},
     messages::message_log::MessageLog,
     status::{StatusSource, examine::free_bytes},
 };
@@ -36,6 +36,7 @@ pub(crate) struct Metrics {
     pub(crate) node: Node,
     pub(crate) status: Arc<StatusSource>,
     pub(crate) grants: Arc<Grants>,
+    pub(crate) table: Arc<LockTable>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) feed: Arc<Source>,
@@ -57,8 +58,9 @@ impl Metrics {
         self.lock(registry, &status);
         self.holds(registry).await;
         // The records of a former member are no longer updated.
-        let records = if self.node.observes() { Vec::new() } else { self.node.jobs().await };
-        jobs::register(registry, &records);
+        let jobs =
+            if self.node.observes() { Vec::new() } else { jobs::list::all(&self.table).await };
+        jobs::metrics::register(registry, &jobs);
         self.order(registry, &status);
         gossip(registry, &status);
         self.links(registry, self.node.links().await);
@@ -165,6 +167,8 @@ impl Metrics {
         gauge(registry, "locks_known", "Locks that this member knows", lock.locks.len());
         gauge(registry, "locks_held", "Locks held by clients of this member", held);
         gauge(registry, "lock_waiters", "Clients of this member that wait for a lock", waiters);
+        let help = "Those of the waiting clients that call a job";
+        registry.register("job_waiters", help, self.grants.job_waiters.clone());
     }
 
     /// An agent outside of its group does not know the number, nor does an observer without a member.

@@ -5,17 +5,17 @@ use super::{
     call::{FirstGrant, LockCall, NotGranted},
     grants::slot,
     holds::{self, MemberHolds, check_available, check_versions},
-    jobs,
+    jobs::{self, metrics::Waiter},
     relayed::{self, RelayedLock},
     table::{LockTable, Usage},
 };
 use crate::group::{GroupState, observer::holds_status};
 use roundelay::{
     Guard, LockError, LockName, Node,
-    jobs::{Running, Turn},
+    jobs::{Job, JobError, Request, Running, Turn},
 };
 use roundelay_client::{
-    api::{grace::STOP_GRACE, invalid, refused, unavailable, unknown, v1},
+    api::{grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1},
     boot,
 };
 use roundelay_program::output::describe_holders;
@@ -65,10 +65,11 @@ impl Grant {
     }
 
     /// The event that tells the client to run its job.
-    pub(crate) fn due(&self) -> Option<v1::Due> {
+    pub(crate) fn due(&self, call: &LockCall) -> Option<v1::Due> {
         match self {
             Self::Own(_, job) => {
-                Some(v1::Due { previous: job.as_ref()?.previous().map(jobs::to_api) })
+                let describe = |previous| jobs::call::previous(previous, call.job.as_deref());
+                Some(v1::Due { previous: job.as_ref()?.previous_attempt().map(describe) })
             }
             Self::Relayed(lock) => lock.due.clone(),
         }
@@ -206,59 +207,54 @@ impl Acquirer {
     }
 
     /// Removes the record of a job, unless its lock is held.
-    pub(crate) async fn forget_job(&self, lock: String) -> Result<(), Status> {
+    pub(crate) async fn forget_job(&self, name: &str) -> Result<(), Status> {
+        let job = self.node.job(job_name(name).map_err(invalid)?).await;
+        let job = job.ok_or_else(|| jobs::call::explain(JobError::Unknown))?;
+
+        let lock = job.lock().to_string();
         let request = v1::LockRequest { lock, wait_ms: Some(0), ..Default::default() };
         let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
-
-        if jobs::record(&call.lock, &self.node).await.is_none() {
-            let reason = "there is no such job; `roundelay jobs` lists them";
-            return Err(refused(Code::NotFound, reason));
-        }
-
-        self.lock(&call).await?.forget_job().await.map_err(unknown)
+        self.lock(&call).await?.forget_named_job(job.name.clone()).await.map_err(unknown)
     }
 
-    /// Skips a job if this agent knows of a recent success, which needs no lock to confirm it.
+    /// Skips a job if this agent knows of its success, which needs no lock to confirm it.
     pub(crate) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
-        let Some(job) = &call.request.job else { return Ok(()) };
-        let Ok(job_call) = jobs::call(job, &self.node) else { return Ok(()) };
+        let Some(request) = &call.job else { return Ok(()) };
 
         let success = match self.group.route.upstream_if_observing() {
-            Some(upstream) => Box::pin(jobs::success_at(upstream, &call.lock)).await,
-            None => jobs::record(&call.lock, &self.node)
-                .await
-                .and_then(|it| it.success)
-                .as_ref()
-                .map(jobs::to_api),
+            Some(upstream) => Box::pin(jobs::call::success_at(upstream, &call.request)).await,
+            None => jobs::call::success_here(request, &call.lock, &self.node).await,
         };
-        match success {
-            Some(success) if !job_call.is_due_after(success.called_ms) => {
-                Err(NotGranted::Skipped(jobs::skipped(success, job_call).into()))
-            }
-            _ => Ok(()),
-        }
+        success.map_or(Ok(()), |success| Err(NotGranted::Skipped(success.into())))
     }
 
     async fn acquire_own(&self, call: &LockCall) -> Result<Grant, NotGranted> {
-        match &call.request.job {
+        match &call.job {
             _ if !call.request.replaces.is_empty() => {
                 Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
             }
-            Some(job) => Box::pin(self.begin_job(call, job)).await,
+            Some(request) => Box::pin(self.begin_job(call, request)).await,
             None => Ok(Grant::Own(self.lock(call).await?.into(), None)),
         }
     }
 
-    async fn begin_job(&self, call: &LockCall, job: &v1::Job) -> Result<Grant, NotGranted> {
-        let job_call = jobs::call(job, &self.node)?;
+    /// Waits for the lock of a job, or for its result. All waiters learn that together.
+    async fn begin_job(&self, call: &LockCall, request: &Request) -> Result<Grant, NotGranted> {
+        jobs::call::check_versions(request, &call.lock, &self.node)?;
         self.check_due(call).await?;
 
-        let guard = self.lock(call).await?;
-        match guard.begin_job(job_call.clone()).await.map_err(jobs::explain)? {
+        let waiter = Waiter::new(&self.table.grants.job_waiters);
+        let skips =
+            |job: &Job| jobs::call::early_skip(job, request, &call.lock, self.holds.is_ready());
+        let guard = tokio::select! {
+            skip = self.node.wait_for_job(&request.job, skips) => return Err(NotGranted::of(skip, request)),
+            guard = self.lock(call) => guard?,
+        };
+        drop(waiter);
+
+        match guard.begin_request(request.clone()).await.map_err(jobs::call::explain)? {
             Turn::Due(job) => Ok(Grant::Own(guard.into(), Some(job))),
-            Turn::Skipped(success) => {
-                Err(NotGranted::Skipped(jobs::skipped(jobs::to_api(&success), job_call).into()))
-            }
+            Turn::NotDue(skip) => Err(NotGranted::of(*skip, request)),
             _ => Err(unavailable("the job cannot start now").into()),
         }
     }
@@ -391,7 +387,12 @@ impl Acquirer {
             _ => None,
         };
         match holders.as_ref().and_then(describe_holders) {
-            Some(holders) if *error == LockError::NotAvailable => refused(code, holders),
+            Some(holders) if *error == LockError::NotAvailable => {
+                match jobs::list::leftover_under(lock, &self.table).await {
+                    Some(leftover) => refused(code, format!("{holders}; {leftover}")),
+                    None => refused(code, holders),
+                }
+            }
             Some(holders) => refused(code, format!("{error}; it is {holders}")),
             None => refused(code, error),
         }

@@ -4,6 +4,7 @@
 
 use super::{
     holds::{MemberHolds, check_in_use, fence_of, holder},
+    jobs::steering::report_break,
     table::LockTable,
 };
 use futures_util::future::join_all;
@@ -61,6 +62,7 @@ pub(crate) async fn break_lock(
 
     // Without any holder, the exchange proves that this member is up to date.
     let before = current_holders(&table.node, &lock).await?;
+    report_break(&lock, table, holds).await?;
     let (held, ordinary): (Vec<_>, Vec<_>) =
         before.into_iter().partition(|holder| holder.hold.is_some());
     let mut broken = Vec::new();

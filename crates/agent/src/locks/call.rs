@@ -5,6 +5,7 @@ use futures_util::Stream;
 use roundelay::{
     Access, LockName, Name, Node,
     holds::{HoldError, HoldId, TTLS},
+    jobs::{Request, Skip},
 };
 use roundelay_client::api::{
     grace, invalid, lock_name, refused, unavailable,
@@ -37,6 +38,7 @@ pub(crate) struct LockCall {
     pub(crate) lock: LockName,
     pub(crate) access: Access,
     pub(crate) owner: Owner,
+    pub(crate) job: Option<Box<Request>>,
     started: Instant,
     events: mpsc::Sender<Event>,
     closed_by_agent: ClosedByAgent,
@@ -66,7 +68,7 @@ impl LockCall {
         closed_by_agent: ClosedByAgent,
     ) -> Result<(Self, LockEvents), Status> {
         let lock = lock_name(&request.lock).map_err(invalid)?;
-        jobs::complete(&mut request, node)?;
+        let job = jobs::call::complete(&mut request, &lock, node)?;
         check_hold(&request)?;
         let owner = owner(&request, node)?;
 
@@ -83,7 +85,7 @@ impl LockCall {
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         let started = Instant::now();
         Ok((
-            Self { request, lock, access, owner, started, events, closed_by_agent },
+            Self { request, lock, access, owner, job, started, events, closed_by_agent },
             LockEvents(stream),
         ))
     }
@@ -219,6 +221,13 @@ impl Stream for LockEvents {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.0.poll_recv(cx).map(|event| event.map(|event| *event))
+    }
+}
+
+impl NotGranted {
+    /// The end of a call that does not run its job.
+    pub(crate) fn of(skip: Skip, request: &Request) -> Self {
+        jobs::call::answer(skip, request).map_or_else(Self::Failed, |run| Self::Skipped(run.into()))
     }
 }
 

@@ -6,7 +6,10 @@ use super::{
     holds::{Owner, note_text},
     tenure::Form,
 };
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::{
+    gauge::Gauge,
+    histogram::{Histogram, exponential_buckets},
+};
 use roundelay::{Access, Guard, LockName};
 use roundelay_client::api::v1;
 use std::{
@@ -33,6 +36,8 @@ pub(crate) struct Grants {
     pub(crate) wait_times: Histogram,
     pub(crate) hold_times: Histogram,
     pub(crate) release_times: Histogram,
+    /// The clients that wait for the lock of a job.
+    pub(crate) job_waiters: Gauge,
 }
 
 #[derive(Default)]
@@ -95,6 +100,7 @@ impl Grants {
             hold_times: buckets(),
             // From 10 µs, one iteration of the event loop, to 40 s.
             release_times: Histogram::new(exponential_buckets(0.00001, 4.0, 12)),
+            job_waiters: Gauge::default(),
         }
     }
 

@@ -167,7 +167,7 @@ impl MemberHolds {
 
     /// Waits for the answer of the group. At first, this agent may be in another group than the hold, and
     /// would report it as ended.
-    async fn in_group<T>(
+    pub(super) async fn in_group<T>(
         &self,
         request: impl Future<Output = Result<T, HoldError>>,
     ) -> Result<T, Status> {

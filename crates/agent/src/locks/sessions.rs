@@ -256,7 +256,7 @@ impl LockSessions {
     async fn begin(&self, call: &LockCall, grant: Grant) -> Result<(), Status> {
         let granted = self.acquirer.granted(call, &grant);
         let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
-        let due = grant.due();
+        let due = grant.due(call);
         self.grants.wait_times.observe(grant.waited().as_secs_f64());
 
         let form = self.first_form(call, grant, first).await?;

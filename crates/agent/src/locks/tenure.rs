@@ -83,7 +83,8 @@ impl Tenure<'_> {
         exit_code: Option<u32>,
     ) -> Result<(), Status> {
         // The grant that has begun a job is gone once the lock has been a hold.
-        let has_first_grant = grant.as_ref().is_some_and(|grant| grant.due().is_some());
+        let has_first_grant =
+            grant.as_ref().is_some_and(|grant| grant.due(self.client.call).is_some());
         let mut recorded = match exit_code {
             Some(exit_code) if self.client.call.request.job.is_some() && !has_first_grant => {
                 self.finish_job(exit_code).await

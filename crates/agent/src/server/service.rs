@@ -104,7 +104,7 @@ impl Service {
         Ok(Response::new(renewed?.into_hold()))
     }
 
-    async fn jobs_here(&self) -> Result<v1::JobsResponse, Status> {
+    async fn jobs_here(&self, request: v1::JobsRequest) -> Result<v1::JobsResponse, Status> {
         let Calls { node, group, table, .. } = &*self.calls;
 
         if node.view().is_none() && group.stray.problem().is_none() {
@@ -112,7 +112,7 @@ impl Service {
                 "the agent is not in a group yet, so it does not know the jobs",
             ));
         }
-        Ok(jobs::list(table).await)
+        jobs::list::answer(request, table).await
     }
 
     async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
@@ -274,7 +274,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {
-        let own = |_| self.jobs_here();
+        let own = |request| self.jobs_here(request);
         let relayed = |mut member: Client, request| async move { member.jobs(request).await };
         self.route().call(Effect::Read, request.into_inner(), own, relayed).await
     }
@@ -283,12 +283,46 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::ForgetJobRequest>,
     ) -> Reply<v1::ForgetJobResponse> {
-        let own = |request: v1::ForgetJobRequest| async {
+        let own = |request: v1::ForgetJobRequest| async move {
             self.calls.group.stray.pass().await?;
-            self.calls.sessions.acquirer.forget_job(request.lock).await?;
+            self.calls.sessions.acquirer.forget_job(&request.lock).await?;
             Ok(v1::ForgetJobResponse {})
         };
         let relayed = |mut member: Client, request| async move { member.forget_job(request).await };
+        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+    }
+
+    async fn pause_job(
+        &self,
+        request: Request<v1::PauseJobRequest>,
+    ) -> Reply<v1::PauseJobResponse> {
+        let mut request = request.into_inner();
+        if request.machine.is_empty() {
+            request.machine = self.calls.node.name().to_string();
+        }
+
+        let own = |request| async {
+            jobs::steering::pause(request, self.member().await?)
+                .await
+                .map(|()| v1::PauseJobResponse {})
+        };
+        let relayed = |mut member: Client, request| async move {
+            member.pause_job(request).await.map_err(jobs::steering::explain_old_member)
+        };
+        self.route().call(Effect::Change, request, own, relayed).await
+    }
+
+    async fn report_leftover(
+        &self,
+        request: Request<v1::LeftoverRequest>,
+    ) -> Reply<v1::LeftoverResponse> {
+        let own = |request| async {
+            let reported = jobs::steering::report_leftover(request, self.member().await?).await;
+            reported.map(|()| v1::LeftoverResponse {})
+        };
+        let relayed = |mut member: Client, request| async move {
+            member.report_leftover(request).await.map_err(jobs::steering::explain_old_member)
+        };
         self.route().call(Effect::Change, request.into_inner(), own, relayed).await
     }
 

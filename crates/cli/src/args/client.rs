@@ -1,7 +1,9 @@
 //! The commands that talk to an agent.
 
+mod jobs;
 mod locks;
 
+pub(crate) use jobs::Jobs;
 pub(crate) use locks::{Holds, Lock, Switch, Unlock};
 
 use super::receive::{Handle, Receive};
@@ -79,7 +81,7 @@ pub(crate) enum Client {
     Unlock(Unlock),
     /// List locks with their holders and waiters
     Locks(Locks),
-    /// List the jobs of `lock --every` with their last runs
+    /// List, pause or resume the jobs of `lock --schedule` and `lock --every`
     Jobs(Jobs),
     /// List the members and observers of the group, and whether they respond
     #[command(after_help = MEMBERS)]
@@ -114,25 +116,6 @@ pub(crate) enum Client {
     Forget(Forget),
     /// Make the local agent leave its group and exit
     Leave(Leave),
-}
-
-#[derive(Args)]
-#[command(after_help = "\
-Examples:
-  roundelay jobs
-  roundelay jobs nightly --output json
-  roundelay jobs nightly --forget      retire the job, or let it run again now")]
-pub(crate) struct Jobs {
-    /// Job to show [default: all]
-    #[arg(value_name = "NAME", value_parser = lock_name)]
-    pub(crate) name: Option<LockName>,
-
-    /// Remove the record of this job from all members, so that the next call runs it
-    #[arg(long, requires = "name", conflicts_with = "watch")]
-    pub(crate) forget: bool,
-
-    #[command(flatten)]
-    pub(crate) display: WatchArgs,
 }
 
 #[derive(Args)]

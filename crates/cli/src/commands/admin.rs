@@ -7,10 +7,10 @@ use super::{
     show::{Scope, show},
 };
 use crate::{
-    args::client::{Call, Force, Jobs, Leave, Locks, Members, WatchArgs},
+    args::client::{Call, Force, Leave, Locks, Members, WatchArgs},
     exit,
     failure::TimedOut,
-    report::{Answer, Detail, JobLine, LockLine, MemberList, RECOVERED},
+    report::{Answer, Detail, LockLine, MemberList, RECOVERED},
 };
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
@@ -77,30 +77,6 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
             }
         }
         Ok(Answer::Locks { locks, silent: silent.into_iter().collect(), draining })
-    })
-    .await
-}
-
-pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result<ExitCode> {
-    let name = name.as_ref().map(LockName::as_str);
-    if let Some(name) = name.filter(|_| forget) {
-        return with_agent(&display.call.client, display.call.timeout, async |agent, output| {
-            let request = v1::ForgetJobRequest { lock: name.into() };
-            let reply = agent.calls.clone().forget_job(request).await;
-            response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
-            output.note(format!("{name} is forgotten; the next call runs it")).await;
-            Ok(())
-        })
-        .await;
-    }
-    show(&display, Scope::Group, async |agent| {
-        let mut jobs = ask(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?.jobs;
-        if let Some(name) = name {
-            jobs.retain(|job| job.lock == name);
-            let is_found = display.watch || !jobs.is_empty();
-            anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");
-        }
-        Ok(Answer::Jobs { jobs: jobs.into_iter().map(JobLine::from).collect() })
     })
     .await
 }

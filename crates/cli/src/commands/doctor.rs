@@ -2,6 +2,7 @@
 
 mod certificate;
 mod fleet;
+mod jobs;
 mod majority;
 mod probe;
 
@@ -9,16 +10,14 @@ use super::calls::{self, response, with_agent};
 use crate::{
     args::client::Doctor,
     failure::without_codes,
-    report::{
-        AgentStatus, Answer, Check, Finding, HoldsLine, Role, counted, first_names, shell_word,
-    },
+    report::{AgentStatus, Answer, Check, Finding, HoldsLine, Role, counted, first_names},
 };
 use certificate::certificate;
 use futures_util::future::join_all;
 use majority::Evidence;
 use probe::{Probe, probe};
 use roundelay_client::{api::v1, connection::Agent};
-use roundelay_program::output::{Output, grouped};
+use roundelay_program::output::{Output, grouped, shell_word};
 use std::{
     process::ExitCode,
     time::{Duration, SystemTime},
@@ -107,6 +106,11 @@ async fn check_all(agent: &Agent, is_brief: bool) -> anyhow::Result<Vec<Finding>
     ]);
     let holds = shown.holds.as_ref().and_then(HoldsLine::problem);
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
+
+    // Without a majority, the records may be old, and the first finding explains why jobs do not run.
+    if shown.quorum {
+        findings.extend(jobs::check(agent, is_brief.then_some(LINES_MAX)).await);
+    }
     Ok(findings)
 }
 

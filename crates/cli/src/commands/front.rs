@@ -71,8 +71,19 @@ pub(crate) fn is_keeper() -> bool {
     env::args_os().next().is_some_and(|name| name.as_bytes() == KEEPER.to_bytes())
 }
 
-/// Starts the keeper and serves it until it exits.
+/// The end of one call.
+pub(super) struct Ended {
+    pub(super) code: u8,
+    /// Whether the keeper has had the lock, so that the code may be that of the command.
+    pub(super) has_held: bool,
+}
+
 pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
+    Ok(call(&args, &crate::args::command_line()?).await?.code.into())
+}
+
+/// Starts a keeper with this command line, and serves it until it exits.
+pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended> {
     // Children from before an `exec` have nothing to do with the lock.
     let unrelated = guarded::descendant_ids();
     guarded::adopt_orphans();
@@ -81,15 +92,17 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     let signals = catch(&FORWARDED_SIGNALS)?;
     // A reader that is slow or absent must not delay anything.
     let output = Output::start(args.format, None, Shutdown::new());
-    let line = crate::args::command_line()?;
     let (link, keeper_end) = Pipe::pair()?;
     let keeper = spawn_keeper(keeper_end).context("cannot start a process")?;
     // An error means that the keeper has exited, which is handled below.
-    let _ = send_arguments(&link, &line);
+    let _ = send_arguments(&link, line);
     link.set_nonblocking(true)?;
     let link = UnixStream::from_std(link)?;
-    let (connection, status) =
-        tokio::try_join!(serve_keeper(&link, signals, &output), wait_for_exit(keeper, changes))?;
+
+    let mut has_held = false;
+    let served = serve_keeper(&link, signals, &output, &mut has_held);
+    let (connection, status) = tokio::try_join!(served, wait_for_exit(keeper, changes))?;
+
     let print_error = |text: String| {
         let line = Reporter { format: args.format, is_terminal: false }.format_error(&text);
         writeln!(output.log_writers()(), "{line}")
@@ -119,7 +132,7 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
         exit::by_signal(killer);
     }
-    Ok(ExitCode::from(code))
+    Ok(Ended { code, has_held })
 }
 
 /// Starts the keeper. One end of the link also serves as its output, since the terminal may soon
@@ -155,6 +168,7 @@ async fn serve_keeper(
     link: &UnixStream,
     mut signals: BoxStream<'static, Signal>,
     output: &Output,
+    has_held: &mut bool,
 ) -> anyhow::Result<Option<Vec<OwnedFd>>> {
     let mut connection = None;
     let mut messages = output.log_writers()();
@@ -183,6 +197,7 @@ async fn serve_keeper(
         messages.write_all(&text)?;
         if !files.is_empty() {
             connection = Some(files);
+            *has_held = true;
             // Everything printed so far should appear before the output of the command.
             let _ = timeout(REPLY_TIMEOUT / 2, output.flush()).await;
             let _ = link.try_write(&[READY]);

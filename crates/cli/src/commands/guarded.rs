@@ -138,6 +138,13 @@ pub(super) fn descendant_ids() -> Vec<Pid> {
     descendants(&[]).into_iter().map(|process| process.id).collect()
 }
 
+/// Names a descendant of this process for people, such as `gpg-agent (process 4711)`.
+pub(super) fn name_descendant() -> Option<String> {
+    let id = *descendant_ids().first()?;
+    let name = fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
+    Some(format!("{} (process {id})", name.replace(char::is_control, "")))
+}
+
 /// The process group of this process, or 0 if it is unknown or belongs to another namespace.
 pub(super) fn own_group() -> i32 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();

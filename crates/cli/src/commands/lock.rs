@@ -6,15 +6,19 @@
 
 mod call;
 mod held;
+mod leftover;
+mod time_limit;
 
 use super::{
     front::{Front, FrontEvent, Streams},
     guarded,
+    job_call::report_previous,
     lock_request::{LOCK, LOCKS, Request, conclude},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
 use held::HeldLock;
+use roundelay_client::api::is_break;
 use roundelay_program::{args::Format, log};
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
@@ -63,7 +67,7 @@ async fn run_locked(
                 let status = held.supervise(&mut child, front).await?;
                 let killer = status.signal();
                 is_interrupted = held.lost.is_none() && killer == Some(Signal::INT.as_raw());
-                shell_code(status)
+                held.time_limit.exit_code(reporter).unwrap_or(shell_code(status))
             }
             Err(error) => {
                 // The same exit codes as in a shell.
@@ -76,7 +80,7 @@ async fn run_locked(
         });
     }
     // J2: a command that was stopped has not succeeded, whatever its exit code is.
-    if args.every.is_some()
+    if args.job.is_job()
         && held.lost.is_none()
         && ended == Some(0)
         && let Some(signal) = front.stop_signal(&held.call.descriptors()).await
@@ -84,7 +88,7 @@ async fn run_locked(
         reporter.error("the command was asked to stop, so this run does not count as a success");
         ended = Some(shell_code(ExitStatus::from_raw(signal.as_raw())));
     }
-    let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
+    let result = ended.filter(|_| args.job.is_job() && held.lost.is_none());
     front.confirm_release();
     let unrecorded = held.release(result, front.stopped()).await.filter(|_| result == Some(0));
     let (code, report) = match (held.lost.take().or(unrecorded), ended) {
@@ -95,8 +99,9 @@ async fn run_locked(
                 (None, Some(_)) => "command was stopped",
                 (None, None) => "command was not run",
             };
-            let again = if args.every.is_some() { "; it may run again elsewhere" } else { "" };
-            let reason = reason.unwrap_or_default() + again;
+            let reason = reason.unwrap_or_default();
+            let may_repeat = args.job.is_job() && !args.job.now && !is_break(&reason);
+            let reason = reason + if may_repeat { "; it may run again elsewhere" } else { "" };
             if reporter.format == Format::Human {
                 reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
             }
@@ -120,7 +125,7 @@ async fn acquire(
     let request = Request::new(args, reporter)?;
     loop {
         let (agent, mut grant) = tokio::select! {
-            granted = Box::pin(request.until_granted()) => granted?,
+            granted = request.until_granted() => granted?,
             _ = front.next() => return Ok(None),
         };
         let due = grant.due.take();
@@ -130,8 +135,8 @@ async fn acquire(
         let fence = held.granted.fence;
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
         reporter.report(&LockReport::Acquired { lock: lock.clone(), fence, waited_ms });
-        if let Some(run) = due.and_then(|due| due.previous).filter(|run| run.exit_code.is_none()) {
-            reporter.announce(&LockReport::Unfinished { lock: lock.clone(), run: run.into() });
+        if let Some(run) = due.and_then(|due| due.previous) {
+            report_previous(run, args, reporter);
         }
         match front.prepare(&held.call.descriptors()).await {
             Some(FrontEvent::Ready) => return Ok(Some(held)),

@@ -4,17 +4,18 @@ use super::{
     calls::{CHECK_DELAY, ask, long_call, status},
     deadline::Deadline,
     holds::lacks_holds,
+    job_call::{JobCall, NotRun},
     reporter::Reporter,
 };
 use crate::{
     args::client::Lock,
     failure::{error_text, exit_code},
-    report::LockReport,
 };
-use roundelay::jobs::{JobError, longest_wait};
+use roundelay::jobs::JobError;
 use roundelay_client::{
     api::{
         OUTCOME,
+        jobs::{BAD_PERIOD, Withheld},
         v1::{self, lock_event::Kind},
     },
     boot,
@@ -44,15 +45,13 @@ pub(super) const LOCKS: &str = "ROUNDELAY_LOCKS";
 /// Printed if a nested command requests the same lock again.
 const SELF_DEADLOCK: &str = "the command that started this one holds the same lock";
 
+/// Printed if an agent refuses a job because it finds no period in the request.
+const OLD_JOBS: &str = "the agent or its member runs a version that knows only jobs with plain --every; upgrade it first";
+
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refused(String);
-
-/// The job is not due, because this earlier run has succeeded.
-#[derive(Debug, thiserror::Error)]
-#[error("the job is not due")]
-struct Skipped(v1::Run);
 
 /// A temporary failure: the agent does not know who holds the lock, or has exited.
 #[derive(Debug, thiserror::Error)]
@@ -73,9 +72,9 @@ pub(super) struct Grant {
 pub(super) struct Request<'a> {
     args: &'a Lock,
     reporter: Reporter,
-    /// The time of the call, on the boot clock and in milliseconds since 1970.
+    /// The time of the call, on the boot clock.
     called: Duration,
-    called_ms: u64,
+    job: Option<JobCall>,
     /// The longest wait.
     limit: Option<Duration>,
     patience: Patience,
@@ -83,20 +82,17 @@ pub(super) struct Request<'a> {
 
 impl<'a> Request<'a> {
     pub(super) fn new(args: &'a Lock, reporter: Reporter) -> Result<Self, Usage> {
-        if args.every.is_some() && (args.try_only || args.timeout == Some(Duration::ZERO)) {
-            let text = "--every cannot be used with --try or --timeout 0: a job waits, so that it can take over \
-                        if the run before it fails";
-            return Err(Usage(text.into()));
-        }
-        let try_limit = args.try_only.then_some(Duration::ZERO);
-        let limit =
-            [try_limit, args.timeout, args.every.map(longest_wait)].into_iter().flatten().min();
         let called_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let job = JobCall::new(args, called_ms)?;
 
-        // A job also has a limit without `--timeout`, but does not wait that long for its agent.
-        let has_timeout = args.timeout.is_some_and(|timeout| !timeout.is_zero());
-        let patience = if has_timeout { Patience::within(limit) } else { Patience::Brief };
-        Ok(Self { args, reporter, called: boot::now(), called_ms, limit, patience })
+        let try_limit = args.try_only.then_some(Duration::ZERO);
+        let job_limit = job.as_ref().and_then(|job| job.longest_wait);
+        let limit = [try_limit, args.timeout, job_limit].into_iter().flatten().min();
+
+        // A job also has a limit without `--timeout`, but waits that long for its agent only if it repeats itself.
+        let is_patient = args.job.repeat || args.timeout.is_some_and(|timeout| !timeout.is_zero());
+        let patience = if is_patient { Patience::within(limit) } else { Patience::Brief };
+        Ok(Self { args, reporter, called: boot::now(), job, limit, patience })
     }
 
     pub(super) fn waited(&self) -> Duration {
@@ -105,7 +101,7 @@ impl<'a> Request<'a> {
 
     /// Requests the lock until the agent grants it, also across a restart of the agent.
     pub(super) async fn until_granted(&self) -> anyhow::Result<(Agent, Grant)> {
-        self.repeat(async |agent| self.attempt(agent).await).await
+        Box::pin(self.repeat(async |agent| self.attempt(agent).await)).await
     }
 
     /// Requests a detached hold until the agent grants it, also across a restart of the agent.
@@ -206,7 +202,7 @@ impl<'a> Request<'a> {
                 }
                 Some(Kind::Held(held)) => resume.resume = held.hold,
                 Some(Kind::Due(job)) => due = Some(job),
-                Some(Kind::Skipped(success)) => return Err(Skipped(success).into()),
+                Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
                 // The command has not started, so the request can be repeated.
                 Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
                 Some(Kind::Waiting(_)) | None => {}
@@ -215,9 +211,9 @@ impl<'a> Request<'a> {
             let leaves_time = |granted: &mut _| boot::now() < self.deadline(granted).term_at();
             let Some(granted) = granted.take_if(leaves_time) else { continue };
 
-            return match self.args.every {
+            return match &self.job {
                 Some(_) if due.is_none() => Err(self.too_old(agent, "cannot remember jobs").await),
-                Some(period) if self.waited() > longest_wait(period) => {
+                Some(job) if job.longest_wait.is_some_and(|longest| self.waited() > longest) => {
                     Err(Refused(JobError::TooLate.to_string()).into())
                 }
                 _ => Ok(Grant { deadline: self.deadline(&granted), granted, due, events, resume }),
@@ -227,16 +223,13 @@ impl<'a> Request<'a> {
     }
 
     fn message(&self) -> v1::LockRequest {
-        let Self { args, called_ms, .. } = *self;
-        let job = args.every.map(|period| v1::Job {
-            period_ms: period.as_millis() as u64,
-            called_ms: Some(called_ms),
-            machine: String::new(),
-        });
+        let args = self.args;
+        let job = self.job.as_ref().map(|job| job.message.clone());
+        let must_wait = job.as_ref().is_some_and(|job| !job.now);
+
         v1::LockRequest {
             lock: args.name.to_string(),
-            // A job always waits.
-            wait_ms: self.wait_ms().map(|wait| wait.max(job.is_some().into())),
+            wait_ms: self.wait_ms().map(|wait| wait.max(must_wait.into())),
             shared: args.shared,
             permits: args.permits.unwrap_or(0).into(),
             nested: env::var_os(LOCK).is_some(),
@@ -274,7 +267,14 @@ impl<'a> Request<'a> {
 
     fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {
         let reason = status.message();
+        if let Some(withheld) = Withheld::of(status) {
+            return NotRun::Withheld(withheld, reason.into()).into();
+        }
+
         match (status.metadata().get(OUTCOME), status.code()) {
+            (Some(_), Code::InvalidArgument) if reason == BAD_PERIOD => {
+                Usage(self.failure(OLD_JOBS)).into()
+            }
             // Waiting would not help.
             (Some(_), Code::FailedPrecondition) => Usage(self.failure(reason)).into(),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
@@ -349,13 +349,8 @@ pub(super) fn conclude(
             reporter.error(&format!("cannot acquire the lock {}: {error}", args.name));
             Ok(ExitCode::from(args.conflict_exit_code))
         }
-        Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
-            if !args.quiet {
-                let lock = args.name.to_string();
-                let success = success.clone().into();
-                reporter.announce(&LockReport::Skipped { lock, success });
-            }
-            Ok(ExitCode::from(args.skipped_exit_code))
+        Err(ref error) if let Some(not_run) = error.downcast_ref::<NotRun>() => {
+            Ok(not_run.conclude(args, reporter).into())
         }
         Err(error) if reporter.format == Format::Json => {
             reporter.error(&error_text(&error));

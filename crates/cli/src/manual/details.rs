@@ -24,8 +24,9 @@ Shared locks: a caller without --shared waits for the readers that hold the lock
 Permits: $ROUNDELAY_SLOT is the number of the permit, starting at 0. Compare a fencing token only with tokens of the same \
 slot.
 
-Jobs: with --every, COMMAND is due nine tenths of the period after the last call that succeeded. A call waits for at most \
-three quarters of the period. Exit code 0 means that all members have recorded the success, or that COMMAND was not due.
+Jobs: with --schedule, a call belongs to the latest time of the schedule, and waits until the next one. With --every, COMMAND \
+is due about nine tenths of the period after the last success, and a call waits for three quarters of the period. Exit code 0 \
+means that all members have recorded the success, or that the job was not due or is paused.
 
 Holds: a moment after the grant, all members store the lock. COMMAND then survives a restart of its agent, and the \
 failure of any other machine. It is stopped if nobody has renewed the lock for almost --ttl. A --ttl above twice the lease, \
@@ -45,6 +46,9 @@ Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr a
   {\"event\":\"lost\",\"lock\":\"nightly\",\"fence\":4,\"reason\":\"…\"}
   {\"event\":\"skipped\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
   {\"event\":\"unfinished\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
+  {\"event\":\"withheld\",\"lock\":\"nightly\",\"reason\":\"paused\",\"message\":\"…\"}
+  {\"event\":\"mismatch\",\"lock\":\"nightly\",\"message\":\"…\"}
+  {\"event\":\"leftover\",\"lock\":\"nightly\",\"process\":\"…\"}
   {\"event\":\"error\",\"message\":\"…\"}
 
 Exit code: if a signal ended COMMAND, the exit code is 128 plus the number of the signal. After SIGINT, roundelay ends by \

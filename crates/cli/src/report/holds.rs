@@ -1,8 +1,8 @@
 //! The reports about holds: detached ones, their end, and whether the group stores any.
 
-use super::{names, shell_word};
+use super::names;
 use roundelay_client::api::v1;
-use roundelay_program::output::{HolderLine, Printable, escape, lasting};
+use roundelay_program::output::{HolderLine, Printable, escape, lasting, shell_word};
 use serde::Serialize;
 
 /// A hold that the caller has acquired or renewed.

@@ -1,107 +1,225 @@
 //! The reports about jobs.
 
+use roundelay::calendar::Zone;
 use roundelay_client::api::v1;
-use roundelay_program::output::{align, escape, lasting};
+use roundelay_program::output::{align, escape, exactly, lasting};
 use serde::Serialize;
 use std::time::UNIX_EPOCH;
 
-/// A job with its last run.
+/// A job with its last run. Points in time are milliseconds of Unix time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct JobLine {
     pub(crate) lock: String,
     pub(crate) running: bool,
-    pub(crate) last: RunLine,
+    /// None while a new job waits for its first time.
+    pub(crate) last: Option<RunLine>,
     pub(crate) success: Option<RunLine>,
+    pub(crate) name: String,
+    pub(crate) schedule: Option<String>,
+    pub(crate) timezone: Option<String>,
+    /// The period of a job without a schedule.
+    pub(crate) every_ms: Option<u64>,
+    pub(crate) next_ms: Option<u64>,
+    pub(crate) overdue_ms: Option<u64>,
+    pub(crate) paused_ms: Option<u64>,
+    pub(crate) findings: Vec<JobFinding>,
+    /// The last runs, oldest first, if the user has asked for this job.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) history: Vec<RunLine>,
 }
 
-/// One run of a job. Points in time are milliseconds of Unix time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct JobFinding {
+    pub(crate) text: String,
+    pub(crate) warning: bool,
+}
+
+/// One run of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RunLine {
-    pub(crate) machine: String,
-    pub(crate) called_ms: u64,
-    pub(crate) period_ms: u64,
-    pub(crate) fence: u64,
-    pub(crate) duration_ms: Option<u64>,
-    pub(crate) exit_code: Option<u32>,
-    pub(crate) next_due_ms: Option<u64>,
+    machine: String,
+    called_ms: u64,
+    period_ms: u64,
+    fence: u64,
+    duration_ms: Option<u64>,
+    exit_code: Option<u32>,
+    next_due_ms: Option<u64>,
+    scheduled_ms: Option<u64>,
+    attempt: Option<u32>,
+    out_of_turn: bool,
+    broken: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leftover: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mismatch: Option<String>,
 }
 
 impl RunLine {
     /// Says why a call was skipped after this success.
-    pub(super) fn skipped(&self, lock: &str) -> String {
-        let Self { machine, called_ms, duration_ms, next_due_ms, .. } = self;
-        let lock = escape(lock);
-        let machine = escape(machine);
+    pub(super) fn skipped(&self, job: &str) -> String {
+        let Self { machine, called_ms, duration_ms, next_due_ms, mismatch, .. } = self;
         let when = ago(*called_ms);
         let took = took(*duration_ms);
         let due = due(*next_due_ms);
-        format!(
-            "skipped {lock}: {machine} ran it {when} (exit code 0 after {took}); it is due again {due}"
-        )
+
+        let advice = "If this is another job, give it its own name with --job; otherwise call it the same way everywhere";
+        let mismatch =
+            mismatch.as_ref().map(|text| format!(". But {text}. {advice}")).unwrap_or_default();
+        escape(&format!(
+            "skipped {job}: {machine} ran it {when} (exit code 0 after {took}); it is due again {due}{mismatch}"
+        ))
     }
 
     /// Says why a job runs again after this run.
-    pub(super) fn unfinished(&self, lock: &str) -> String {
-        let lock = escape(lock);
-        let machine = escape(&self.machine);
+    pub(super) fn unfinished(&self, job: &str) -> String {
         let when = ago(self.called_ms);
-        format!("running {lock} again: the run on {machine} {when} did not report back")
+        escape(&format!(
+            "running {job} again: the run on {} {when} did not report back",
+            self.machine
+        ))
+    }
+
+    fn result(&self, is_running: bool) -> String {
+        match self.exit_code {
+            Some(code) => format!("exit code {code}"),
+            None if is_running && self.leftover.is_some() => "held by a leftover process".into(),
+            None if is_running => "running".into(),
+            None if self.broken => "stopped by unlock --break".into(),
+            None => "did not report back".into(),
+        }
     }
 }
 
 impl From<v1::JobInfo> for JobLine {
-    fn from(v1::JobInfo { lock, last, success, running }: v1::JobInfo) -> Self {
-        let last = last.unwrap_or_default().into();
-        let success = success.map(RunLine::from);
-        Self { lock, running, last, success }
+    fn from(job: v1::JobInfo) -> Self {
+        let job = if job.name.is_empty() { complete(job) } else { job };
+        let finding = |v1::JobFinding { text, warning }| JobFinding { text, warning };
+
+        Self {
+            lock: job.lock,
+            running: job.running,
+            last: job.last.map(RunLine::from),
+            success: job.success.map(RunLine::from),
+            name: job.name,
+            every_ms: Some(job.period_ms).filter(|ms| *ms > 0 && job.schedule.is_empty()),
+            schedule: unless_empty(job.schedule),
+            timezone: unless_empty(job.timezone),
+            next_ms: job.next_ms,
+            overdue_ms: job.overdue_ms,
+            paused_ms: job.paused_ms,
+            findings: job.findings.into_iter().map(finding).collect(),
+            history: job.history.into_iter().map(RunLine::from).collect(),
+        }
     }
+}
+
+/// Fills in the fields that an agent of version 0.1.1 does not know.
+fn complete(job: v1::JobInfo) -> v1::JobInfo {
+    let period_ms = job.last.as_ref().map_or(0, |last| last.period_ms);
+    let success = job.success.as_ref();
+    let next_ms = success.and_then(|success| success.next_due_ms);
+    let overdue_ms = success.map(|it| it.called_ms.saturating_add(period_ms.saturating_mul(2)));
+    v1::JobInfo { name: job.lock.clone(), period_ms, next_ms, overdue_ms, ..job }
 }
 
 impl From<v1::Run> for RunLine {
     fn from(run: v1::Run) -> Self {
-        let v1::Run { machine, called_ms, period_ms, fence, duration_ms, exit_code, next_due_ms } =
-            run;
-        Self { machine, called_ms, period_ms, fence, duration_ms, exit_code, next_due_ms }
-    }
-}
-
-/// Formats the jobs as a table.
-pub(super) fn table(jobs: &[JobLine]) -> String {
-    if jobs.is_empty() {
-        return "no jobs; `roundelay lock NAME --every 24h -- COMMAND` creates one".into();
-    }
-    let titles = ["JOB", "EVERY", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
-    align(&[titles].into_iter().chain(jobs.iter().map(row)).collect::<Vec<_>>())
-}
-
-fn row(JobLine { lock, running, last, success }: &JobLine) -> [String; 7] {
-    let result = match last.exit_code {
-        Some(code) => format!("exit code {code}"),
-        None if *running => "running".into(),
-        None => "did not report back".into(),
-    };
-    let due = match success {
-        _ if *running => "-".into(),
-        Some(run) if now_ms().saturating_sub(run.called_ms) / 2 > last.period_ms => {
-            format!("overdue: last success {}", ago(run.called_ms))
+        Self {
+            machine: run.machine,
+            called_ms: run.called_ms,
+            period_ms: run.period_ms,
+            fence: run.fence,
+            duration_ms: run.duration_ms,
+            exit_code: run.exit_code,
+            next_due_ms: run.next_due_ms,
+            scheduled_ms: run.scheduled_ms,
+            attempt: Some(run.attempt).filter(|attempt| *attempt > 0),
+            out_of_turn: run.out_of_turn,
+            broken: run.broken,
+            leftover: unless_empty(run.leftover),
+            mismatch: unless_empty(run.mismatch),
         }
-        _ => due(success.as_ref().and_then(|run| run.next_due_ms)),
-    };
-
-    let every = as_flag_value(last.period_ms);
-    let when = ago(last.called_ms);
-    [escape(lock), every, when, escape(&last.machine), took(last.duration_ms), result, due]
+    }
 }
 
-/// Formats a time exactly, such as `1h30m`.
-fn as_flag_value(mut ms: u64) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
-    let parts = units.map(|(name, unit)| {
-        let count = ms / unit;
-        ms %= unit;
-        if count == 0 { String::new() } else { format!("{count}{name}") }
+/// Formats the jobs as a table, followed by their histories and findings.
+pub(super) fn describe(jobs: &[JobLine]) -> String {
+    if jobs.is_empty() {
+        return "no jobs; `roundelay lock NAME --schedule @daily -- COMMAND` creates one".into();
+    }
+
+    let titles =
+        ["JOB", "SCHEDULE", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
+    let mut parts =
+        vec![align(&[titles].into_iter().chain(jobs.iter().map(row)).collect::<Vec<_>>())];
+    parts.extend(jobs.iter().filter(|job| !job.history.is_empty()).map(history));
+
+    let findings = jobs.iter().flat_map(|job| {
+        job.findings.iter().map(|finding| escape(&format!("{}: {}", job.name, finding.text)))
     });
-    parts.concat()
+    parts.extend(unless_empty(findings.collect::<Vec<_>>().join("\n")));
+    parts.join("\n\n")
+}
+
+fn row(job: &JobLine) -> [String; 7] {
+    let name = if job.name == job.lock {
+        job.name.clone()
+    } else {
+        format!("{} (lock {})", job.name, job.lock)
+    };
+    let schedule = match (&job.schedule, &job.timezone, job.every_ms) {
+        (Some(schedule), Some(zone), _) => format!("{schedule} {zone}"),
+        (.., Some(every_ms)) => format!("every {}", exactly(every_ms)),
+        _ => "-".into(),
+    };
+
+    let [when, machine, took, result] = match &job.last {
+        Some(last) => [
+            ago(last.called_ms),
+            escape(&last.machine),
+            took(last.duration_ms),
+            last.result(job.running),
+        ],
+        None => ["never", "-", "-", "-"].map(String::from),
+    };
+    [escape(&name), escape(&schedule), when, machine, took, result, next(job)]
+}
+
+fn next(job: &JobLine) -> String {
+    let is_overdue = job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < now_ms());
+
+    match &job.success {
+        _ if job.paused_ms.is_some() => "paused".into(),
+        Some(success) if is_overdue => format!("overdue: last success {}", ago(success.called_ms)),
+        None if is_overdue => "overdue".into(),
+        _ if job.schedule.is_none() && (job.running || job.every_ms.is_none()) => "-".into(),
+        _ => due(job.next_ms),
+    }
+}
+
+/// Lists the runs of a job, the newest first. The times are in the zone of its schedule.
+fn history(job: &JobLine) -> String {
+    let zone = job.timezone.as_deref().map_or_else(Zone::local, Zone::new);
+    let zone = zone.unwrap_or_else(|_| Zone::utc());
+
+    let row = |(age, run): (usize, &RunLine)| {
+        let purpose = match (run.scheduled_ms, run.attempt) {
+            _ if run.out_of_turn => "out of turn".into(),
+            (Some(time_ms), Some(attempt @ 2..)) => {
+                format!("{}, attempt {attempt}", zone.format(time_ms))
+            }
+            (Some(time_ms), _) if time_ms / 60_000 != run.called_ms / 60_000 => {
+                zone.format(time_ms)
+            }
+            _ => String::new(),
+        };
+        let result = run.result(job.running && age == 0);
+        [zone.format(run.called_ms), escape(&run.machine), took(run.duration_ms), result, purpose]
+    };
+
+    let titles = ["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from);
+    let rows = job.history.iter().rev().enumerate().map(row);
+    align(&[titles].into_iter().chain(rows).collect::<Vec<_>>())
 }
 
 fn took(ms: Option<u64>) -> String {
@@ -122,6 +240,10 @@ pub(super) fn ago(time_ms: u64) -> String {
         ..1000 => "just now".into(),
         ms => format!("{} ago", lasting(ms)),
     }
+}
+
+fn unless_empty(text: String) -> Option<String> {
+    (!text.is_empty()).then_some(text)
 }
 
 fn now_ms() -> u64 {

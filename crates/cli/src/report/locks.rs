@@ -29,15 +29,23 @@ pub(crate) enum LockReport {
     /// The job is not due, because this run has succeeded.
     Skipped {
         lock: String,
+        job: String,
         #[serde(flatten)]
         success: RunLine,
     },
     /// The job runs again, because this run did not report back.
     Unfinished {
         lock: String,
+        job: String,
         #[serde(flatten)]
         run: RunLine,
     },
+    /// The job does not run, although it has not succeeded.
+    Withheld { lock: String, job: String, reason: &'static str, message: String },
+    /// The job runs, and the run before it had another schedule.
+    Mismatch { lock: String, job: String, message: String },
+    /// The command of a job has ended, but this process keeps the lock.
+    Leftover { lock: String, process: String },
 }
 
 /// The state of a lock, combined from the members that have answered.
@@ -75,8 +83,17 @@ impl Printable for LockReport {
             Self::Lost { fence, reason, .. } => {
                 format!("you have lost the lock (fence {fence}): {}", escape(reason))
             }
-            Self::Skipped { lock, success } => success.skipped(lock),
-            Self::Unfinished { lock, run } => run.unfinished(lock),
+            Self::Skipped { job, success, .. } => success.skipped(job),
+            Self::Unfinished { job, run, .. } => run.unfinished(job),
+            Self::Withheld { job, message, .. } => escape(&format!("skipped {job}: {message}")),
+            Self::Mismatch { job, message, .. } => escape(&format!(
+                "running {job}, but {message}; unless you have just changed that, give all machines the same \
+                 --schedule and --timezone"
+            )),
+            Self::Leftover { lock, process } => escape(&format!(
+                "the command has ended, but {process} still holds the lock {lock}; end that process, or add --close \
+                 if it is no part of the job"
+            )),
         }
     }
 }

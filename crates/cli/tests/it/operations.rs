@@ -27,6 +27,7 @@ mod recovery;
 mod release;
 mod reports;
 mod rotation;
+mod schedules;
 mod settings;
 mod split;
 mod starting;

@@ -19,8 +19,10 @@ pub struct LockRequest {
     /// last deadline, because the client may still be running.
     #[prost(bool, tag = "5")]
     pub relayed: bool,
-    /// Grant the lock only if its job is due; otherwise the last event is "skipped". The wait ends after three quarters of
-    /// the period at the latest. Report the result with Unlock. Not with shared, permits, or a wait_ms of 0.
+    /// Grant the lock only if its job is due. After a success, the last event is "skipped". For any other reason, the call fails
+    /// with ABORTED, and the metadata "roundelay-job" is "paused", "new", "exhausted" or "broken". The wait ends at the next time
+    /// of the schedule, or after three quarters of the period. Report the result with Unlock. Not with shared or permits, and
+    /// only a job with "now" may have a wait_ms of 0.
     #[prost(message, optional, tag = "6")]
     pub job: ::core::option::Option<Job>,
     /// Set if the caller already holds another lock through this agent. An agent that drains still serves it.
@@ -195,10 +197,11 @@ pub struct FinishJobRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishJobResponse {}
-/// A call of a job that one machine runs once per period.
+/// A call of a job. Set one of period_ms, every_ms, schedule and now. Version 0.1.1 knows only the first, and fails with
+/// INVALID_ARGUMENT for the others.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
-    /// The period in milliseconds, at least 1000. The job is due nine tenths of it after the last call that succeeded.
+    /// The period in milliseconds, at least 1000. The job is due about nine tenths of it after the last success.
     #[prost(uint64, tag = "1")]
     pub period_ms: u64,
     /// Time of this call in milliseconds since 1970. Not set: now.
@@ -207,6 +210,27 @@ pub struct Job {
     /// Set by an observer to its own name.
     #[prost(string, tag = "3")]
     pub machine: ::prost::alloc::string::String,
+    /// Like period_ms. Use it with name and attempts, which version 0.1.1 would ignore.
+    #[prost(uint64, tag = "4")]
+    pub every_ms: u64,
+    /// A cron expression, such as "0 2 * * 1-5". The call belongs to its latest time, which has one success in the group.
+    #[prost(string, tag = "5")]
+    pub schedule: ::prost::alloc::string::String,
+    /// Run the job out of turn, without an effect on other calls.
+    #[prost(bool, tag = "6")]
+    pub now: bool,
+    /// The time zone of the caller, such as "Europe/Berlin". Empty: that of the agent.
+    #[prost(string, tag = "7")]
+    pub timezone: ::prost::alloc::string::String,
+    /// Name of the job, so that several jobs can share a lock. Empty: that of the lock.
+    #[prost(string, tag = "8")]
+    pub name: ::prost::alloc::string::String,
+    /// The most runs for one time, on all machines together. 0: no limit.
+    #[prost(uint32, tag = "9")]
+    pub attempts: u32,
+    /// With schedule: the caller has just started, and only makes up for a missed time. A new job is announced, and not run.
+    #[prost(bool, tag = "10")]
+    pub catch_up: bool,
 }
 /// One run of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -229,6 +253,27 @@ pub struct Run {
     /// When the job is due again, in milliseconds since 1970, if this run has succeeded.
     #[prost(uint64, optional, tag = "7")]
     pub next_due_ms: ::core::option::Option<u64>,
+    /// The time that the run counts for, in milliseconds since 1970, and its number among the runs for that time.
+    #[prost(uint64, optional, tag = "8")]
+    pub scheduled_ms: ::core::option::Option<u64>,
+    #[prost(uint32, tag = "9")]
+    pub attempt: u32,
+    /// See Job. With a schedule, period_ms is the distance to its next time.
+    #[prost(string, tag = "10")]
+    pub schedule: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub timezone: ::prost::alloc::string::String,
+    #[prost(bool, tag = "12")]
+    pub out_of_turn: bool,
+    /// Whether somebody has broken its lock.
+    #[prost(bool, tag = "13")]
+    pub broken: bool,
+    /// A process that has kept the lock after the command had ended.
+    #[prost(string, tag = "14")]
+    pub leftover: ::prost::alloc::string::String,
+    /// Only in the events of a call: says so if this run had another period, schedule or time zone than the call.
+    #[prost(string, tag = "15")]
+    pub mismatch: ::prost::alloc::string::String,
 }
 /// The job is due. An agent that does not know jobs grants the lock without this event: do not run the job then.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -237,31 +282,102 @@ pub struct Due {
     #[prost(message, optional, tag = "1")]
     pub previous: ::core::option::Option<Run>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JobsRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobsRequest {
+    /// Lists only this job, with its history. Empty: all jobs, without their histories.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Set by an observer that drains: lists nothing, and answers whether this call would be skipped.
+    #[prost(message, optional, tag = "2")]
+    pub call: ::core::option::Option<LockRequest>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobsResponse {
     /// Sorted by name.
     #[prost(message, repeated, tag = "1")]
     pub jobs: ::prost::alloc::vec::Vec<JobInfo>,
+    /// See JobsRequest.call.
+    #[prost(message, optional, tag = "2")]
+    pub skipped: ::core::option::Option<Run>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobInfo {
     /// Name of its lock.
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
-    /// The last run that was started.
+    /// The last run that was started. Not set while a new job waits for its first time.
     #[prost(message, optional, tag = "2")]
     pub last: ::core::option::Option<Run>,
-    /// The last run that succeeded, if any has.
+    /// The last run that succeeded and was not out of turn, if there is one.
     #[prost(message, optional, tag = "3")]
     pub success: ::core::option::Option<Run>,
     /// Whether the last run still holds the lock.
     #[prost(bool, tag = "4")]
     pub running: bool,
+    /// Name of the job. Version 0.1.1 leaves it empty, and knows none of the following.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    /// The last 20 runs, oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub history: ::prost::alloc::vec::Vec<Run>,
+    /// The schedule, or else the period, of the last call that was not out of turn.
+    #[prost(string, tag = "7")]
+    pub schedule: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub timezone: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "9")]
+    pub period_ms: u64,
+    /// The next time of the schedule, or when the period ends. In milliseconds since 1970.
+    #[prost(uint64, optional, tag = "10")]
+    pub next_ms: ::core::option::Option<u64>,
+    /// When the job counts as overdue unless it succeeds before. Not set while it is paused.
+    #[prost(uint64, optional, tag = "11")]
+    pub overdue_ms: ::core::option::Option<u64>,
+    /// Set while the job is paused: the time of that request.
+    #[prost(uint64, optional, tag = "12")]
+    pub paused_ms: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "13")]
+    pub findings: ::prost::alloc::vec::Vec<JobFinding>,
+}
+/// Something that is wrong with a job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobFinding {
+    /// The cause and the remedy, for people.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// Whether this may be intended.
+    #[prost(bool, tag = "2")]
+    pub warning: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseJobRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// False resumes the job.
+    #[prost(bool, tag = "2")]
+    pub paused: bool,
+    /// Set by an observer to its own name.
+    #[prost(string, tag = "3")]
+    pub machine: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseJobResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeftoverRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// Fencing token of the run.
+    #[prost(uint64, tag = "2")]
+    pub fence: u64,
+    /// Names the process for people: one line of at most 200 bytes.
+    #[prost(string, tag = "3")]
+    pub process: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeftoverResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetJobRequest {
+    /// Name of the job.
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
 }
@@ -1645,6 +1761,56 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
+        pub async fn pause_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/PauseJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records that the command of a run has ended, but that a process that it has started still keeps the lock.
+        pub async fn report_leftover(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LeftoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LeftoverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportLeftover",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportLeftover"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
         /// unless the group is short of members.
         pub async fn members(
@@ -2333,6 +2499,22 @@ pub mod agent_server {
             request: tonic::Request<super::ForgetJobRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ForgetJobResponse>,
+            tonic::Status,
+        >;
+        /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
+        async fn pause_job(
+            &self,
+            request: tonic::Request<super::PauseJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseJobResponse>,
+            tonic::Status,
+        >;
+        /// Records that the command of a run has ended, but that a process that it has started still keeps the lock.
+        async fn report_leftover(
+            &self,
+            request: tonic::Request<super::LeftoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LeftoverResponse>,
             tonic::Status,
         >;
         /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
@@ -3067,6 +3249,92 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForgetJobSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/PauseJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseJobSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::PauseJobRequest>
+                    for PauseJobSvc<T> {
+                        type Response = super::PauseJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::pause_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseJobSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ReportLeftover" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportLeftoverSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::LeftoverRequest>
+                    for ReportLeftoverSvc<T> {
+                        type Response = super::LeftoverResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LeftoverRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::report_leftover(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportLeftoverSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

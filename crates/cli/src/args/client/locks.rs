@@ -1,6 +1,6 @@
 //! The commands that acquire and release locks.
 
-use super::{AgentTarget, Call};
+use super::{AgentTarget, Call, jobs::JobFlags};
 use clap::{Args, Command, FromArgMatches as _, ValueEnum};
 use roundelay::{
     LockName,
@@ -14,8 +14,8 @@ use std::{ffi::OsString, time::Duration};
 const PERMITS: i64 = PERMITS_MAX as i64;
 
 /// The flags of `lock` that make sense only with a command.
-const FOR_COMMANDS: [&str; 6] =
-    ["command", "every", "quiet", "skipped_exit_code", "grace", "close"];
+const FOR_COMMANDS: [&str; 7] =
+    ["command", "is_job", "quiet", "skipped_exit_code", "grace", "close", "time_limit"];
 /// The other flags of `lock` that make sense only when it acquires the lock.
 const FOR_ACQUIRING: [&str; 7] =
     ["detach", "ttl", "note", "try_only", "timeout", "shared", "permits"];
@@ -26,15 +26,16 @@ const FOR_ACQUIRING: [&str; 7] =
 Examples:
   roundelay lock nightly -- ./backup.sh            wait for the lock, then run
   roundelay lock nightly --try -- ./backup.sh      run only if nobody holds it
-  roundelay lock db --every 24h -- ./backup.sh     run once a day in the group
+  roundelay lock db --schedule @daily -- ./db.sh   run once a day in the group
   roundelay lock catalog --shared -- ./search.sh   run along with other readers
   roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
   id=$(roundelay lock deploy --ttl 30m --detach)   hold it without a command
   roundelay lock deploy --renew \"$id\"              for another 30 minutes
   roundelay unlock deploy \"$id\"                    release it, on any machine
 
-With --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
-searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it.
+With --schedule or --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
+searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it. \
+With --repeat, no cron is needed.
 
 COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
 token grows with every grant, so storage can reject writes from a previous holder.
@@ -43,7 +44,7 @@ The lock is released when COMMAND and all processes that it started have exited.
 before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock. COMMAND keeps the lock \
 while other machines fail, and while its own agent restarts within a few seconds.
 
-Exit codes: that of COMMAND; 75 lock not available; 76 lock lost; 2 invalid usage; 3 no agent, or the \
+Exit codes: that of COMMAND; 75 lock not available, or the job was given up; 76 lock lost; 124 time limit; 2 invalid usage; 3 no agent, or the \
 agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
 #[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Lock {
@@ -59,10 +60,6 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
-    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["shared", "permits"])]
-    pub(crate) every: Option<Duration>,
-
     /// Share the lock with other --shared holders, such as readers
     #[arg(long, conflicts_with = "permits")]
     pub(crate) shared: bool,
@@ -75,7 +72,11 @@ pub(crate) struct Lock {
     #[arg(long)]
     pub(crate) close: bool,
 
-    /// Time between SIGTERM and SIGKILL if the lock is lost; at most half of the lease minus 1s
+    /// Stop COMMAND if it runs for longer than this, and exit with 124
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) time_limit: Option<Duration>,
+
+    /// Time between SIGTERM and SIGKILL if COMMAND is stopped; at most half of the lease minus 1s
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) grace: Option<Duration>,
 
@@ -104,14 +105,6 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "CODE", default_value_t = 76)]
     pub(crate) lost_exit_code: u8,
 
-    /// Exit code if --every skips COMMAND
-    #[arg(long, value_name = "CODE", default_value_t = 0, requires = "every")]
-    pub(crate) skipped_exit_code: u8,
-
-    /// Print nothing if --every skips COMMAND, so that cron sends no mail
-    #[arg(long, requires = "every")]
-    pub(crate) quiet: bool,
-
     /// Print events on stderr as text for people, or as one JSON object per line; the result of --detach
     /// and --renew goes to stdout
     #[arg(long = "output", value_enum, default_value_t = Format::Human)]
@@ -123,6 +116,9 @@ pub(crate) struct Lock {
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", last = true, required_unless_present_any = ["detach", "renew"])]
     pub(crate) command: Vec<OsString>,
+
+    #[command(flatten)]
+    pub(crate) job: JobFlags,
 }
 
 impl Lock {

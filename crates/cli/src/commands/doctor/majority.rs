@@ -1,8 +1,9 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
 use super::{Verdict, probe::Probe};
-use crate::report::{AgentStatus, Role, first_names, shell_word};
+use crate::report::{AgentStatus, Role, first_names};
 use roundelay_client::api::{spare_members, v1};
+use roundelay_program::output::shell_word;
 
 const NO_MAJORITY: &str =
     "cannot reach a majority of the group; locks and messages wait until it can";

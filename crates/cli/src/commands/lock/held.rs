@@ -1,6 +1,10 @@
 //! A lock that the keeper holds: its deadline, the command that runs under it, and its release.
 
-use super::call::{CallEvent, LockCall, is_temporary};
+use super::{
+    call::{CallEvent, LockCall, is_temporary},
+    leftover::Leftover,
+    time_limit::TimeLimit,
+};
 use crate::{
     args::client::Lock,
     commands::{
@@ -49,6 +53,9 @@ pub(super) struct HeldLock {
     pub(super) granted: v1::Granted,
     /// The reason if the lock was lost. It never changes back (H7).
     pub(super) lost: Option<String>,
+    pub(super) time_limit: TimeLimit,
+    /// None unless the command is a job.
+    leftover: Option<Leftover>,
     name: String,
     deadline: Deadline,
     /// Whether to release the lock when the command exits, even if its descendants still run.
@@ -70,6 +77,8 @@ impl HeldLock {
             call: LockCall::new(agent, args.target.clone(), resume, granted.ticket, events)?,
             granted,
             lost: None,
+            time_limit: TimeLimit::start(args),
+            leftover: args.job.is_job().then(Leftover::default),
             name: args.name.to_string(),
             deadline,
             ends_with_command: args.close,
@@ -102,13 +111,19 @@ impl HeldLock {
                 self.reporter.error(CANNOT_STOP);
             }
             if let Some(status) = ended
-                && (self.lost.is_none() && self.ends_with_command || guarded::is_childless())
+                && (!self.must_stop() && self.ends_with_command || guarded::is_childless())
             {
                 return Ok(status);
             }
 
             let is_stopping = stop_until.is_some_and(|until| Instant::now() < until);
             self.check_deadline().await;
+            if ended.is_some()
+                && term_sent.is_none()
+                && let Some(leftover) = &mut self.leftover
+            {
+                leftover.check(&self.name, self.granted.fence, &self.call.agent, self.reporter);
+            }
             let pause =
                 self.send_due_signals(child, ended.is_some() && is_stopping, &mut term_sent);
 
@@ -219,13 +234,14 @@ impl HeldLock {
         term_sent: &mut Option<Instant>,
     ) -> Duration {
         let now = boot::now();
-        let kill_at = self.lost.is_some().then(|| self.deadline.kill_at(now));
+        let by_loss = self.lost.is_some().then(|| self.deadline.kill_at(now));
+        let kill_at = by_loss.into_iter().chain(self.time_limit.kill_at(now)).min();
 
         if kill_at.is_some_and(|kill_at| kill_at <= now) {
             // Listing the descendants takes a moment.
             guarded::signal_one(child, Signal::KILL);
             signal_all(child, Signal::KILL);
-        } else if term_sent.is_none() && (self.lost.is_some() || has_leftovers) {
+        } else if term_sent.is_none() && (self.must_stop() || has_leftovers) {
             *term_sent = Some(Instant::now());
             signal_all(child, Signal::TERM);
             // A stopped process must continue to handle SIGTERM.
@@ -234,11 +250,19 @@ impl HeldLock {
 
         let (next, shortest) = match kill_at {
             None => (self.deadline.term_at(), Duration::from_millis(1)),
+            // The lock may be lost during the grace period of the time limit.
+            Some(kill_at) if now < kill_at && by_loss.is_none() => {
+                (kill_at.min(self.deadline.term_at()), Duration::from_millis(1))
+            }
             Some(kill_at) if now < kill_at => (kill_at, Duration::ZERO),
             Some(_) if guarded::has_foreign_process() => return boot::POLL,
             Some(_) => return SCAN_INTERVAL,
         };
         next.saturating_sub(boot::now()).clamp(shortest, boot::POLL)
+    }
+
+    fn must_stop(&self) -> bool {
+        self.lost.is_some() || self.time_limit.has_passed()
     }
 
     /// The front was killed, so the command must end. If it had received SIGTERM before, its

@@ -74,3 +74,30 @@ tests:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 14m, exp_samples: []}
       - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="RoundelayTooFewMembers"}', value: 1}]}
       - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  - name: only a waiter that calls no job is stuck
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x300}
+      - {series: 'roundelay_lock_waiters{instance="web1"}', values: 1x180 2x120}
+      - {series: 'roundelay_job_waiters{instance="web1"}', values: 1x300}
+      - {series: 'roundelay_lock_wait_seconds_count{instance="web1"}', values: 5x300}
+      - {series: 'roundelay_lock_hold_seconds_count{instance="web1"}', values: 5x300}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 170m, exp_samples: []}
+      - {expr: *firing, eval_time: 270m, exp_samples: [{labels: '{alertname="RoundelayLocksWait"}', value: 1}]}
+
+  - name: a schedule is overdue by its own time, and a job of version 0.1.1 after two periods
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x30}
+      - {series: 'roundelay_job_period_seconds{lock="new"}', values: 60x30}
+      - {series: 'roundelay_job_last_success_timestamp_seconds{lock="new"}', values: 0x30}
+      - {series: 'roundelay_job_overdue_timestamp_seconds{lock="new"}', values: 600x30}
+      - {series: 'roundelay_job_paused{lock="new"}', values: 0x30}
+      - {series: 'roundelay_job_period_seconds{lock="old"}', values: 600x30}
+      - {series: 'roundelay_job_last_success_timestamp_seconds{lock="old"}', values: 0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="RoundelayJobOverdue"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="RoundelayJobOverdue"}', value: 2}]}

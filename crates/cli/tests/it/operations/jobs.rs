@@ -95,20 +95,19 @@ async fn call(port: u16, called_ms: u64) -> bool {
 /// The lines for cron and systemd are the same job, and an agent remembers it in its directory.
 #[test]
 fn examples_run_once_across_a_restart() {
+    let line = |example: &str| {
+        let line = example.rsplit_once("roundelay ").unwrap().1.lines().next().unwrap();
+        line.replace("/usr/local/bin/backup.sh", "echo done")
+    };
     let mut group = Group::new(1);
-    let examples = [
-        include_str!("../../../../../deploy/nightly.service"),
-        include_str!("../../../../../deploy/nightly.cron"),
-    ];
-    let outputs = examples.map(|example| {
-        group.join(0, "--data-dir $NAME --lease 2s");
-        let line = example.rsplit_once("roundelay ").unwrap().1;
-        let ended = group.run(0, &line.replace("/usr/local/bin/backup.sh", "echo done"));
-        group.stop();
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        ended.stdout + &ended.stderr
-    });
-    assert_eq!(outputs, ["done\n", ""]);
+
+    group.join(0, "--data-dir $NAME --lease 2s");
+    assert_eq!(group.ok(0, &line(include_str!("../../../../../deploy/nightly.cron"))), "done\n");
+    group.stop();
+
+    group.join(0, "--data-dir $NAME --lease 2s");
+    let service = line(include_str!("../../../../../deploy/nightly.service"));
+    group.spawn(0, &service.replace("--quiet", "")).wait_stderr("skipped nightly: web1 ran it");
 }
 
 #[test]

@@ -24,6 +24,10 @@ use tokio::time::timeout;
 /// The size of a message that is sent in chunks, in bytes.
 const LARGE: usize = 5 << 20;
 
+/// The kinds of jobs that version 0.1.1 has to refuse, instead of taking them for a plain one.
+const NEW_JOBS: [&str; 4] =
+    ["--schedule @daily", "--now", "--every 1h --job a", "--every 1h --attempts 1"];
+
 /// Whether a program is of version 0.1.0, which has no jobs, named subscriptions, patterns or streams.
 fn is_first_release(program: &str) -> bool {
     Dir::new().start_other(program, "--version").pipe("").ok().trim() == "roundelay 0.1.0"
@@ -181,6 +185,10 @@ fn upgrade_and_downgrade(released: String) {
     restart(&mut group, 2, PROGRAM, "TERM");
     if has_jobs {
         assert_eq!([2, 0].map(|agent| job(agent).ok()), ["done\n", ""]);
+        for (agent, flags) in [0, 2].into_iter().flat_map(|agent| NEW_JOBS.map(|it| (agent, it))) {
+            let line = format!("lock other {flags} -- echo done");
+            assert_eq!(clients.run(PROGRAM, agent, &line).reports(2, "upgrade it").stdout, "");
+        }
     } else {
         assert_eq!(
             [2, 0].map(|agent| job(agent).reports(2, "web1 runs a version").stdout),
@@ -195,6 +203,8 @@ fn upgrade_and_downgrade(released: String) {
     restart(&mut group, 0, PROGRAM, "TERM");
     restart(&mut group, 1, PROGRAM, "TERM");
     assert_eq!([1, 2].map(|agent| job(agent).ok()), [if has_jobs { "" } else { "done\n" }, ""]);
+
+    clients.run(PROGRAM, 1, "lock other --schedule @daily --job named -- true").ok();
 
     // Back to the release, with data written by this version.
     clients.run(PROGRAM, 0, "holds off").ok();

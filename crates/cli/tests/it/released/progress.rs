@@ -220,6 +220,7 @@ async fn is_skipped(port: u16, job: &Value) -> bool {
         called_ms: Some(number("called_ms") + 1000),
         // Only an observer may name another machine. An agent refuses its own calls if they are that old.
         machine: "observer".into(),
+        ..v1::Job::default()
     };
     let lock = job["lock"].as_str().unwrap().into();
     let request = v1::LockRequest { lock, job: Some(call), relayed: true, ..<_>::default() };

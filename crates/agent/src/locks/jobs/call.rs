@@ -1,0 +1,160 @@
+//! The call of a job: its validation, and the answers for a caller that does not run it.
+
+use super::{format_time, health::agree, jobs_command, list::to_api, timing_of};
+use crate::group::observer::{ANSWER_TIMEOUT, Upstream};
+use roundelay::{
+    LockName, Node,
+    calendar::Zone,
+    core::scheduler::Scheduler,
+    jobs::{Attempt, Job, JobError, Request, Skip, Timing},
+};
+use roundelay_client::api::{
+    invalid,
+    jobs::{self, Withheld},
+    refused, v1,
+};
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+/// Checks the job of a request, fills in its machine, time and zone, and limits its wait (J4).
+pub(crate) fn complete(
+    call: &mut v1::LockRequest,
+    lock: &LockName,
+    node: &Node,
+) -> Result<Option<Box<Request>>, Status> {
+    let Some(job) = &mut call.job else { return Ok(None) };
+
+    job.called_ms.get_or_insert(node.job_call(Duration::ZERO).time_ms);
+    if !call.relayed {
+        job.machine = node.name().to_string();
+    }
+    if job.timezone.is_empty() {
+        job.timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
+    }
+    let request = jobs::request(job, lock).map_err(invalid)?;
+
+    let is_try = call.wait_ms == Some(0) && !call.relayed && call.resume.is_empty() && !job.now;
+    if call.shared || call.permits > 0 || is_try {
+        return Err(invalid("a job has to wait for its lock, and hold it exclusively"));
+    }
+
+    let longest = request.longest_wait().map(|longest| longest.as_millis() as u64);
+    call.wait_ms = call.wait_ms.into_iter().chain(longest).min();
+    Ok(Some(request.into()))
+}
+
+/// Refuses a call before it waits, if a member has to be upgraded first (J7).
+pub(crate) fn check_versions(
+    request: &Request,
+    lock: &LockName,
+    node: &Node,
+) -> Result<(), Status> {
+    let view = node.view();
+    match view.as_ref().and_then(|view| Scheduler::old_member(view, request, lock)) {
+        Some(old) => Err(explain(JobError::OldMember(old.name.clone()))),
+        None => Ok(()),
+    }
+}
+
+/// Returns why a caller need not wait for the lock. Only a success stays true while an agent is out of touch.
+pub(crate) fn early_skip(
+    job: &Job,
+    request: &Request,
+    lock: &LockName,
+    is_current: bool,
+) -> Option<Skip> {
+    let skip = job.skip_without_lock(request).filter(|_| job.lock() == lock)?;
+    (is_current || matches!(skip, Skip::Done(_))).then_some(skip)
+}
+
+/// Returns the success that makes a call unnecessary, if this member knows one.
+pub(crate) async fn success_here(
+    request: &Request,
+    lock: &LockName,
+    node: &Node,
+) -> Option<v1::Run> {
+    let job = node.job(request.job.clone()).await?;
+    answer(early_skip(&job, request, lock, false)?, request).ok()
+}
+
+/// Like [`success_here`], at the member of an observer.
+pub(crate) async fn success_at(upstream: &Upstream, call: &v1::LockRequest) -> Option<v1::Run> {
+    let call = Some(v1::LockRequest { relayed: true, ..call.clone() });
+    let mut calls = upstream.current()?.calls;
+
+    let asked = calls.jobs(v1::JobsRequest { call, ..Default::default() });
+    timeout(ANSWER_TIMEOUT, asked).await.ok()?.ok()?.into_inner().skipped
+}
+
+/// The error for a client whose job has not started.
+pub(crate) fn explain(error: JobError) -> Status {
+    let code = match error {
+        JobError::Lost => Code::Unavailable,
+        JobError::TooLate => Code::DeadlineExceeded,
+        JobError::Unknown => {
+            return refused(Code::NotFound, format!("{error}; `roundelay jobs` lists them"));
+        }
+        _ => Code::FailedPrecondition,
+    };
+    refused(code, error)
+}
+
+/// Returns the last event of a skipped call, which is the success, or else its error.
+pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
+    let command = |flag| jobs_command(request.job.as_str(), flag);
+    let time = |time_ms| format_time(time_ms, request.schedule());
+
+    Err(match skip {
+        Skip::Done(success) => return Ok(skipped(&success, request)),
+        Skip::Paused(pause) => Withheld::Paused.error(format!(
+            "it was paused on {} at {}; {} ends that",
+            pause.machine,
+            time(pause.time_ms),
+            command("--resume")
+        )),
+        Skip::New(announcement) => Withheld::New
+            .error(format!("it is new, and runs for the first time at {}", time(announcement.first_ms))),
+        Skip::Exhausted(last) => Withheld::Exhausted.error(format!(
+            "all attempts for {} have failed, the last one on {}; {} lists them, and --now runs it once more",
+            time(last.slot_ms()),
+            last.run.call.machine,
+            command("")
+        )),
+        Skip::Broken(broken) => Withheld::Broken.error(format!(
+            "the run for {} on {} was stopped with `unlock --break`; --now runs it once more",
+            time(broken.slot_ms()),
+            broken.run.call.machine
+        )),
+        other => refused(Code::Aborted, format!("the job is not due: {other:?}")),
+    })
+}
+
+/// Describes the run before the one that a call starts. Only another schedule is worth a warning then.
+pub(crate) fn previous(attempt: &Attempt, request: Option<&Request>) -> v1::Run {
+    let request = request.filter(|it| it.schedule().is_some() || attempt.schedule().is_some());
+    let mismatch = request.and_then(|request| mismatch(attempt, request)).unwrap_or_default();
+    v1::Run { mismatch, ..to_api(attempt) }
+}
+
+/// Describes a success to a skipped call. The due time uses the period of that call, which may be new.
+fn skipped(success: &Attempt, request: &Request) -> v1::Run {
+    v1::Run {
+        period_ms: request.call.period_ms,
+        next_due_ms: Some(request.next_due_ms(success.slot_ms())),
+        mismatch: mismatch(success, request).unwrap_or_default(),
+        ..to_api(success)
+    }
+}
+
+/// Says so if a run had another period, schedule or time zone than a call.
+fn mismatch(attempt: &Attempt, request: &Request) -> Option<String> {
+    let is_same = match (attempt.schedule(), request.schedule()) {
+        _ if attempt.is_out_of_turn || request.timing == Timing::OutOfTurn => true,
+        (Some(its), Some(own)) => agree(its, own, request.call.time_ms),
+        (None, None) => attempt.run.call.period_ms == request.call.period_ms,
+        _ => false,
+    };
+    (!is_same)
+        .then(|| format!("the run on {} had {}", attempt.run.call.machine, timing_of(attempt)))
+}

@@ -1,0 +1,114 @@
+//! Describes jobs and their runs for clients.
+
+use super::{
+    call,
+    health::{self, Health, next_due_ms, schedule_of},
+    now_ms,
+};
+use crate::locks::{holds::note_text, table::LockTable};
+use futures_util::future::join_all;
+use roundelay::{
+    LockName,
+    jobs::{Attempt, Job, Run},
+};
+use roundelay_client::api::{
+    invalid,
+    jobs::job_name,
+    lock_name,
+    v1::{self, JobsRequest, JobsResponse},
+};
+use tonic::Status;
+
+/// Answers a request at a member.
+pub(crate) async fn answer(
+    request: JobsRequest,
+    table: &LockTable,
+) -> Result<JobsResponse, Status> {
+    let node = &table.node;
+    let mut answer = JobsResponse::default();
+
+    if let Some(mut call) = request.call {
+        let lock = lock_name(&call.lock).map_err(invalid)?;
+        if let Some(request) = call::complete(&mut call, &lock, node)? {
+            answer.skipped = call::success_here(&request, &lock, node).await;
+        }
+    } else if request.name.is_empty() {
+        answer.jobs = all(table).await;
+    } else if let Some(job) = node.job(job_name(&request.name).map_err(invalid)?).await {
+        let history = job.history().iter().map(to_api).collect();
+        answer.jobs.push(v1::JobInfo { history, ..describe(&job, table).await });
+    }
+    Ok(answer)
+}
+
+/// Describes all jobs, without their histories.
+pub(crate) async fn all(table: &LockTable) -> Vec<v1::JobInfo> {
+    let jobs = table.node.job_histories().await;
+    join_all(jobs.iter().map(|job| describe(job, table))).await
+}
+
+/// Says which process keeps a lock although the command of its job has ended.
+pub(crate) async fn leftover_under(lock: &LockName, table: &LockTable) -> Option<String> {
+    for job in table.node.job_histories().await.iter().filter(|job| job.lock() == lock) {
+        if let Some(text) = health::leftover(job)
+            && is_running(job, table).await
+        {
+            return Some(text);
+        }
+    }
+    None
+}
+
+async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
+    let running = is_running(job, table).await;
+    let health = Health::new(job, running, now_ms());
+    let schedule = schedule_of(job);
+
+    v1::JobInfo {
+        name: job.name.to_string(),
+        lock: job.lock().to_string(),
+        last: job.last().map(to_api),
+        success: job.success().map(to_api),
+        running,
+        history: Vec::new(),
+        schedule: note_text(schedule.map(|schedule| &schedule.expression)),
+        timezone: note_text(schedule.map(|schedule| &schedule.zone)),
+        period_ms: job.in_turn().next_back().map_or(0, |last| last.run.call.period_ms),
+        next_ms: health.next_ms(),
+        overdue_ms: health.overdue_ms(),
+        paused_ms: job.paused().map(|pause| pause.time_ms),
+        findings: health.findings(),
+    }
+}
+
+/// Returns whether the last run of a job still holds the lock.
+async fn is_running(job: &Job, table: &LockTable) -> bool {
+    let Some(last) = job.last().filter(|last| last.run.outcome.is_none()) else { return false };
+
+    let holders = table.holders(job.lock()).await.unwrap_or_default().holders;
+    holders.iter().any(|holder| holder.fence == last.run.fence)
+}
+
+/// Converts a run for a client.
+pub(super) fn to_api(attempt: &Attempt) -> v1::Run {
+    let Run { fence, call, outcome, .. } = &attempt.run;
+    let schedule = attempt.schedule();
+
+    v1::Run {
+        machine: call.machine.to_string(),
+        called_ms: call.time_ms,
+        period_ms: call.period_ms,
+        fence: *fence,
+        duration_ms: outcome.map(|outcome| outcome.duration_ms),
+        exit_code: outcome.map(|outcome| outcome.exit_code),
+        next_due_ms: next_due_ms(attempt),
+        scheduled_ms: attempt.slot.as_ref().map(|slot| slot.time_ms),
+        attempt: attempt.slot.as_ref().map_or(0, |slot| slot.attempt),
+        schedule: note_text(schedule.map(|schedule| &schedule.expression)),
+        timezone: note_text(schedule.map(|schedule| &schedule.zone)),
+        out_of_turn: attempt.is_out_of_turn,
+        broken: attempt.is_broken,
+        leftover: note_text(attempt.leftover.as_ref()),
+        mismatch: String::new(),
+    }
+}

@@ -1,0 +1,73 @@
+//! The changes of a job that need no lock: pauses, and reports about a run. A member makes them.
+
+use super::call::explain;
+use crate::locks::{holds::MemberHolds, table::LockTable};
+use roundelay::{
+    LockName, Name,
+    jobs::{JobError, Report},
+};
+use roundelay_client::api::{invalid, jobs::job_name, lock_name, refused, unknown, v1};
+use tonic::{Code, Status};
+
+pub(crate) async fn pause(
+    request: v1::PauseJobRequest,
+    member: &MemberHolds,
+) -> Result<(), Status> {
+    let job = job_name(&request.name).map_err(invalid)?;
+    let machine = Name::new(&request.machine).map_err(invalid)?;
+
+    change(member, member.node.pause_job(job, request.paused, machine)).await
+}
+
+pub(crate) async fn report_leftover(
+    request: v1::LeftoverRequest,
+    member: &MemberHolds,
+) -> Result<(), Status> {
+    let lock = lock_name(&request.lock).map_err(invalid)?;
+    let report = Report::Leftover(request.process.parse().map_err(invalid)?);
+
+    change(member, member.node.report_run(lock, request.fence, report)).await
+}
+
+/// Records that the run under a lock is about to be stopped, so that no other machine repeats it (J12).
+pub(crate) async fn report_break(
+    lock: &LockName,
+    table: &LockTable,
+    member: &MemberHolds,
+) -> Result<(), Status> {
+    let jobs = member.node.job_histories().await;
+    let runs = jobs.iter().filter(|job| job.lock() == lock).filter_map(|job| job.last());
+    let open: Vec<u64> =
+        runs.filter(|it| it.run.outcome.is_none()).map(|it| it.run.fence).collect();
+    if open.is_empty() {
+        return Ok(());
+    }
+
+    let holders = table.holders(lock).await.unwrap_or_default().holders;
+    for holder in holders.iter().filter(|holder| open.contains(&holder.fence)) {
+        change(member, member.node.report_run(lock.clone(), holder.fence, Report::Broken)).await?;
+    }
+    Ok(())
+}
+
+/// Words the error of a member that does not know a call of this module.
+pub(crate) fn explain_old_member(error: Status) -> Status {
+    if error.code() != Code::Unimplemented {
+        return error;
+    }
+    refused(
+        Code::FailedPrecondition,
+        "a member runs a version that cannot do this; upgrade it first",
+    )
+}
+
+/// Waits until all members have a change.
+async fn change(
+    member: &MemberHolds,
+    change: impl Future<Output = Result<(), JobError>>,
+) -> Result<(), Status> {
+    match member.in_group(async { Ok(change.await) }).await? {
+        Err(JobError::Lost) => Err(unknown("the agent has lost its group meanwhile")),
+        changed => changed.map_err(explain),
+    }
+}

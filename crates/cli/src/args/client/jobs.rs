@@ -1,0 +1,106 @@
+//! The flags that make a job of `roundelay lock`, and the command that lists and steers jobs.
+
+use super::WatchArgs;
+use clap::{ArgGroup, Args};
+use roundelay::{
+    LockName,
+    calendar::{Calendar, CalendarError, Zone},
+};
+use roundelay_client::api::jobs::job_name;
+use roundelay_program::args::period;
+use std::{num::NonZeroU32, time::Duration};
+
+#[derive(Args)]
+#[command(next_help_heading = "Jobs")]
+#[command(group = ArgGroup::new("is_job").multiple(true).args(["schedule", "every", "now"]).conflicts_with_all(["shared", "permits"]))]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
+pub(crate) struct JobFlags {
+    /// Run COMMAND once in the group for each time of this cron expression ('0 2 * * 1-5', @daily)
+    #[arg(long, value_name = "CRON", value_parser = schedule, conflicts_with = "every")]
+    pub(crate) schedule: Option<String>,
+
+    /// Time zone of the schedule, such as Europe/Berlin [default: that of this machine]
+    #[arg(long, value_name = "ZONE", value_parser = Zone::named, requires = "is_job")]
+    pub(crate) timezone: Option<Zone>,
+
+    /// Keep running, and call the job at each time of --schedule, so that no cron is needed
+    #[arg(long, requires = "schedule", conflicts_with_all = ["now", "every"])]
+    pub(crate) repeat: bool,
+
+    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
+    #[arg(long, value_name = "PERIOD", value_parser = period)]
+    pub(crate) every: Option<Duration>,
+
+    /// Run the job out of turn and record that, without an effect on its schedule
+    #[arg(long)]
+    pub(crate) now: bool,
+
+    /// Name of the job, so that several jobs can share one lock [default: NAME]
+    #[arg(long = "job", id = "job", value_name = "JOB", value_parser = job_name, requires = "is_job")]
+    pub(crate) name: Option<LockName>,
+
+    /// Give up a time after N failed runs, on all machines together [default: each caller tries once]
+    #[arg(long, value_name = "N", value_parser = attempts, requires = "is_job")]
+    pub(crate) attempts: Option<NonZeroU32>,
+
+    /// Exit code if the job is not due, or paused
+    #[arg(long, value_name = "CODE", default_value_t = 0, requires = "is_job")]
+    pub(crate) skipped_exit_code: u8,
+
+    /// Print nothing if the job is not due, or paused, so that cron sends no mail
+    #[arg(long, requires = "is_job")]
+    pub(crate) quiet: bool,
+
+    /// Marks the first call of --repeat.
+    #[arg(long, hide = true, requires = "repeat")]
+    pub(crate) catch_up: bool,
+}
+
+impl JobFlags {
+    pub(crate) fn is_job(&self) -> bool {
+        self.schedule.is_some() || self.every.is_some() || self.now
+    }
+
+    pub(crate) fn zone(&self) -> Result<Zone, CalendarError> {
+        self.timezone.clone().map_or_else(Zone::local, Ok)
+    }
+}
+
+#[derive(Args)]
+#[command(after_help = "\
+Examples:
+  roundelay jobs
+  roundelay jobs nightly               its last twenty runs
+  roundelay jobs nightly --pause       skip all calls until --resume
+  roundelay jobs nightly --forget      retire the job
+
+To run a job out of turn, add --now to its `roundelay lock` command.")]
+#[command(group = ArgGroup::new("change").args(["pause", "resume", "forget"]).requires("name").conflicts_with("watch"))]
+pub(crate) struct Jobs {
+    /// Job to show with its history [default: list all]
+    #[arg(value_name = "NAME", value_parser = job_name)]
+    pub(crate) name: Option<LockName>,
+
+    /// Skip the calls of this job on all machines; a run that has begun goes on
+    #[arg(long)]
+    pub(crate) pause: bool,
+
+    /// End the pause of this job
+    #[arg(long)]
+    pub(crate) resume: bool,
+
+    /// Remove this job and its history; the next call runs it, and starts the period of --every anew
+    #[arg(long)]
+    pub(crate) forget: bool,
+
+    #[command(flatten)]
+    pub(crate) display: WatchArgs,
+}
+
+fn schedule(text: &str) -> Result<String, CalendarError> {
+    Ok(Calendar::new(text, Zone::utc())?.schedule().expression.to_string())
+}
+
+fn attempts(text: &str) -> Result<NonZeroU32, &'static str> {
+    text.parse().or(Err("use a whole number from 1"))
+}

@@ -1,0 +1,79 @@
+//! `roundelay jobs`: lists, pauses and forgets jobs.
+
+use super::{
+    calls::{ask, response, with_agent},
+    show::{Scope, show},
+};
+use crate::{
+    args::client::Jobs,
+    report::{Answer, JobLine},
+};
+use anyhow::Context as _;
+use roundelay_client::{api::v1, connection::Agent};
+use roundelay_program::output::escape;
+use std::process::ExitCode;
+
+pub(super) async fn run(
+    Jobs { name, pause, resume, forget, display }: Jobs,
+) -> anyhow::Result<ExitCode> {
+    let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
+
+    if pause || resume || forget {
+        return with_agent(&display.call.client, display.call.timeout, async |agent, output| {
+            let effect = if forget {
+                forget_job(agent, &name).await?
+            } else {
+                pause_job(agent, &name, pause).await?
+            };
+            output.note(format!("{} {effect}", escape(&name))).await;
+            Ok(())
+        })
+        .await;
+    }
+
+    show(&display, Scope::Group, async |agent| {
+        let jobs = list(agent, &name).await?;
+        let is_found = name.is_empty() || display.watch || !jobs.is_empty();
+        anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");
+        Ok(Answer::Jobs { jobs })
+    })
+    .await
+}
+
+/// Returns the job with this name, or with an empty name all jobs.
+pub(super) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLine>> {
+    let request = v1::JobsRequest { name: name.into(), call: None };
+    let jobs = ask(agent, agent.calls.clone().jobs(request)).await?.jobs;
+
+    // Earlier versions list all jobs in any case.
+    Ok(jobs
+        .into_iter()
+        .map(JobLine::from)
+        .filter(|job| name.is_empty() || job.name == name)
+        .collect())
+}
+
+/// Pauses or resumes a job, and returns the effect in words.
+async fn pause_job(agent: &Agent, name: &str, paused: bool) -> anyhow::Result<&'static str> {
+    let request = v1::PauseJobRequest { name: name.into(), paused, machine: String::new() };
+    let reply = agent.calls.clone().pause_job(request).await;
+
+    let verb = if paused { "pause" } else { "resume" };
+    response(agent, reply).with_context(|| format!("cannot {verb} {name}"))?;
+    Ok(if paused {
+        "is paused: all machines skip it until --resume, and a run that has begun goes on"
+    } else {
+        "is resumed: the next call runs it, if it is due"
+    })
+}
+
+/// Forgets a job, and returns the effect in words.
+async fn forget_job(agent: &Agent, name: &str) -> anyhow::Result<&'static str> {
+    let reply = agent.calls.clone().forget_job(v1::ForgetJobRequest { lock: name.into() }).await;
+
+    response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
+    Ok(
+        "is forgotten; the next call runs it. With --every, that call moves the schedule: calls within one period \
+        after it are skipped. To run a job out of turn, use `roundelay lock --now` instead",
+    )
+}

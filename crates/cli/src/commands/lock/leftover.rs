@@ -1,0 +1,36 @@
+//! Reports a process that keeps the lock of a job after its command has ended, as gpg-agent does.
+
+use crate::{
+    commands::{guarded, reporter::Reporter},
+    report::LockReport,
+};
+use roundelay_client::{api::v1, connection::Agent};
+use std::time::{Duration, Instant};
+
+/// Processes that end within this time after the command are not reported.
+const DELAY: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Leftover {
+    /// When the command was first seen to have ended.
+    since: Option<Instant>,
+    is_reported: bool,
+}
+
+impl Leftover {
+    /// Call this regularly while only descendants of the command remain. Tells the caller and the group once.
+    pub(super) fn check(&mut self, lock: &str, fence: u64, agent: &Agent, reporter: Reporter) {
+        if self.is_reported || self.since.get_or_insert_with(Instant::now).elapsed() < DELAY {
+            return;
+        }
+        self.is_reported = true;
+
+        let process = guarded::name_descendant().unwrap_or_else(|| "one of its processes".into());
+        reporter.announce(&LockReport::Leftover { lock: lock.into(), process: process.clone() });
+
+        // The run does not depend on this report.
+        let request = v1::LeftoverRequest { lock: lock.into(), fence, process };
+        let mut calls = agent.calls.clone();
+        tokio::spawn(async move { drop(calls.report_leftover(request).await) });
+    }
+}

@@ -1,0 +1,77 @@
+//! `roundelay lock --repeat`: stays, and calls its job at each time of the schedule.
+
+use super::{
+    front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
+    guarded,
+    job_call::unknown_zone,
+};
+use crate::{
+    args::{client::Lock, command_line},
+    exit,
+};
+use anyhow::Context as _;
+use futures_util::{FutureExt as _, StreamExt as _};
+use roundelay::calendar::Calendar;
+use std::{
+    process::ExitCode,
+    time::{Duration, UNIX_EPOCH},
+};
+use tokio::time::sleep;
+
+/// The longest sleep. The clock may be set, or the machine suspended, meanwhile.
+const POLL: Duration = Duration::from_secs(1);
+/// The exit code for invalid usage.
+const USAGE: u8 = 2;
+
+pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
+    let schedule = args.job.schedule.as_deref().unwrap_or_default();
+    let calendar = Calendar::new(schedule, args.job.zone().map_err(unknown_zone)?)?;
+
+    let stop_signals = FORWARDED_SIGNALS.into_iter().filter(|it| !USER_SIGNALS.contains(it));
+    let mut stops = catch(&stop_signals.collect::<Vec<_>>())?;
+
+    let line = command_line()?;
+    let mut first_line = line.clone();
+    first_line.insert(2, "--catch-up".into());
+
+    let mut called_ms = now_ms();
+    let mut ended = front::call(&args, &first_line).await?;
+    if ended.code == USAGE && !ended.has_held {
+        return Ok(USAGE.into());
+    }
+
+    loop {
+        // The signal has gone to the command, which has ended by now.
+        if stops.next().now_or_never().flatten().is_some() {
+            return Ok(ended.code.into());
+        }
+
+        called_ms = tokio::select! {
+            Some(signal) = stops.next() => exit::by_signal(signal),
+            next_ms = next_time(&calendar, called_ms) => next_ms?,
+        };
+        ended = front::call(&args, &line).await?;
+    }
+}
+
+/// Waits for the first time of the schedule after a call, and returns the time on the clock.
+async fn next_time(calendar: &Calendar, mut called_ms: u64) -> anyhow::Result<u64> {
+    loop {
+        // With `--close`, this process adopts the processes that a command leaves behind.
+        guarded::is_childless();
+
+        // The clock may have been set back.
+        let now_ms = now_ms();
+        called_ms = called_ms.min(now_ms);
+
+        let next_ms = calendar.next_after(called_ms).context("the schedule has no further time")?;
+        match next_ms.saturating_sub(now_ms) {
+            0 => return Ok(now_ms),
+            left_ms => sleep(POLL.min(Duration::from_millis(left_ms))).await,
+        }
+    }
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}

@@ -1,0 +1,252 @@
+//! Jobs with schedules, and how an operator steers them.
+
+use super::{UNTIL_GO, runs, start_command, trio};
+use crate::harness::{
+    Group, assert_contains,
+    calls::{connect, v1},
+    is_alive, signal, wait_until,
+};
+use std::{collections::BTreeSet, time::UNIX_EPOCH};
+use v1::lock_event::Kind;
+
+/// Its next time does not come during a test.
+const YEARLY: &str = "lock report --schedule '0 0 29 2 *' --timezone UTC";
+const HOUR: u64 = 3_600_000;
+
+/// Three members, and an observer with the index 3.
+fn with_observer() -> Group {
+    let mut group = trio();
+    group.observe(3);
+    group
+}
+
+/// Makes a call with this clock, and ends its run with this exit code. Returns whether it was due.
+#[tokio::main(flavor = "current_thread")]
+async fn call(port: u16, job: &v1::Job, called_ms: u64, exit_code: u32) -> bool {
+    // An agent refuses its own calls if they are old, but cannot tell the age of those of an observer.
+    let job =
+        Some(v1::Job { called_ms: Some(called_ms), machine: "observer".into(), ..job.clone() });
+    let mut calls = connect(port).await;
+    let request = v1::LockRequest { lock: "nightly".into(), job, relayed: true, ..<_>::default() };
+
+    let mut events = calls.lock(request).await.unwrap().into_inner();
+    loop {
+        match events.message().await.unwrap().unwrap().kind.unwrap() {
+            Kind::Skipped(_) => return false,
+            Kind::Granted(v1::Granted { ticket, .. }) => {
+                calls
+                    .unlock(v1::UnlockRequest { ticket, exit_code: Some(exit_code) })
+                    .await
+                    .unwrap();
+                return true;
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn repetition_and_summer_time_drop_no_run() {
+    /// Sunday, 28 March 2027, 00:00 in Berlin. Summer time begins two hours later.
+    const MIDNIGHT: u64 = 1_806_188_400_000;
+    let group = Group::joined(1, "");
+    let berlin = v1::Job { timezone: "Europe/Berlin".into(), ..<_>::default() };
+
+    for job in [
+        v1::Job { period_ms: 6 * HOUR, ..berlin.clone() },
+        v1::Job { schedule: "0 */6 * * *".into(), ..berlin },
+    ] {
+        let calls = [(0, 1), (3, 0), (4, 0), (5, 0), (10, 0), (11, 0)];
+        let due =
+            calls.map(|(hours, code)| call(group.ports[0], &job, MIDNIGHT + hours * HOUR, code));
+        assert_eq!(due, [true, true, false, true, false, true], "{job:?}");
+        group.run(0, "jobs nightly --forget").prints(0, "moves the schedule");
+    }
+}
+
+#[test]
+fn missed_time_is_overdue() {
+    let group = Group::joined(1, "");
+    let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let job = v1::Job { schedule: "@daily".into(), ..<_>::default() };
+
+    assert!(call(group.ports[0], &job, now_ms - 72 * HOUR, 0));
+    group.run(0, "jobs").prints(0, "overdue: last success 3 days ago");
+    group.run(0, "doctor").prints(1, "overdue: no run for");
+
+    assert!(call(group.ports[0], &job, now_ms, 0));
+    group.ok(0, "doctor");
+    let listed = &group.json(0, "jobs")["jobs"][0];
+    assert_eq!(listed["overdue_ms"], listed["next_ms"].as_u64().unwrap() + HOUR);
+}
+
+#[test]
+fn repeating_callers_run_each_time_once() {
+    let group = with_observer();
+    let line = "lock tick --schedule '*/2 * * * * *' --repeat --quiet -- sh -c echo started >> ran";
+    let mut callers = [0, 1, 3].map(|index| group.spawn(index, line));
+    wait_until("four runs", || runs(&group) >= 4);
+
+    for caller in &mut callers {
+        caller.signal("TERM");
+        caller.exit_code();
+    }
+    let listed = group.json(2, "jobs tick");
+    let history = listed["jobs"][0]["history"].as_array().unwrap().iter();
+    let times: Vec<u64> = history
+        .filter(|run| run["exit_code"] == 0)
+        .map(|run| run["scheduled_ms"].as_u64().unwrap())
+        .collect();
+    assert!(times.len() >= 3 && times.iter().all(|time| time % 2000 == 0), "{listed}");
+    assert_eq!(BTreeSet::from_iter(&times).len(), times.len(), "{listed}");
+}
+
+#[test]
+fn repeating_caller_waits_for_its_agent_and_for_the_first_time() {
+    let mut group = Group::new(1);
+    let mut caller = group.spawn(0, &format!("{YEARLY} --repeat -- sh -c echo started >> ran"));
+    caller.wait_stderr("trying again");
+
+    group.join(0, "--data-dir $NAME");
+    caller.wait_stderr("it is new, and runs for the first time at");
+    group.run(0, "jobs").prints(0, "never");
+    assert!(caller.is_running() && runs(&group) == 0);
+}
+
+#[test]
+fn attempts_count_on_all_machines_and_failures_stay_visible() {
+    let group = with_observer();
+    let failing = format!("{YEARLY} --attempts 2 --quiet -- sh -c echo started >> ran; exit 7");
+    let mut callers = [0, 1, 2, 3].map(|index| group.spawn(index, &failing));
+    let mut codes = callers.each_mut().map(|caller| caller.exit_code().unwrap());
+    codes.sort_unstable();
+    assert_eq!((codes, runs(&group)), ([7, 7, 75, 75], 2));
+
+    group.run(3, &failing).reports(75, "all attempts for");
+    group.run(3, "doctor").prints(1, "failed on 2 machines");
+
+    group.ok(3, "lock report --now -- true");
+    group.ok(3, "doctor");
+    group
+        .run(3, "jobs report")
+        .prints(0, "out of turn")
+        .prints(0, "exit code 7")
+        .prints(0, "attempt 2");
+}
+
+#[test]
+fn paused_job_is_skipped_also_after_a_restart() {
+    let mut group = Group::joined(1, "");
+    group.run(0, "jobs report --pause").reports(1, "no such job");
+    group.run(0, &format!("{YEARLY} -- false")).reports(1, "");
+    group.run(0, "jobs report --pause").prints(0, "is paused");
+
+    group.stop();
+    group.join(0, "--data-dir $NAME");
+    group.observe(1);
+    let job = format!("{YEARLY} --skipped-exit-code 9 -- echo done");
+    group.run(1, &job).reports(9, "it was paused on web1");
+    group.run(1, "doctor").prints(0, "`roundelay jobs report --resume`");
+    assert_contains(&group.get(0, "/metrics"), r#"roundelay_job_paused{lock="report"} 1"#);
+
+    group.ok(1, "jobs report --resume");
+    assert_eq!(group.ok(1, &job), "done\n");
+}
+
+#[test]
+fn broken_run_is_not_started_elsewhere() {
+    let group = with_observer();
+    let job = format!("{YEARLY} -- sh -c {UNTIL_GO}");
+    let mut running = start_command(&group, 3, &job);
+    let mut waiting = group.spawn(1, &job);
+    group.wait_output(0, "locks report", "1 waiting");
+    assert_contains(&group.get(1, "/metrics"), "roundelay_job_waiters 1");
+
+    group.ok(2, "unlock report --break");
+    assert!(!running.finish().reports(76, "was broken by").stderr.contains("may run again"));
+    waiting.finish().reports(75, "was stopped with `unlock --break`");
+    assert_eq!(runs(&group), 1);
+}
+
+#[test]
+fn waiters_learn_the_result_without_the_lock() {
+    let group = with_observer();
+    let job = format!("{YEARLY} -- sh -c {UNTIL_GO}");
+    let mut running = start_command(&group, 0, &job);
+
+    // This caller is first in the queue, and keeps the lock.
+    let _next = group.spawn(1, "lock report -- sh -c read line");
+    group.wait_output(0, "locks report", "1 waiting");
+    let mut waiting = [1, 2, 3].map(|index| group.spawn(index, &job));
+    group.wait_output(0, "locks report", "4 waiting");
+
+    group.dir.write("go", "");
+    running.expect_exit(0);
+    for caller in &mut waiting {
+        caller.finish().reports(0, "web1 ran it");
+    }
+}
+
+#[test]
+fn time_limit_stops_a_run_that_hangs() {
+    let group = Group::joined(1, "");
+    let stubborn =
+        "--time-limit 300ms --grace 200ms -- sh -c trap '' TERM; sleep 600 & echo $! > child; wait";
+    group.run(0, &format!("{YEARLY} {stubborn}")).reports(124, "longer than --time-limit 300ms");
+    assert!(!is_alive(group.dir.read("child").trim()));
+    group.run(0, "jobs").prints(0, "exit code 124");
+
+    group.ok(0, "lock other --time-limit 1h -- true");
+}
+
+#[test]
+fn leftover_process_is_named_with_the_remedy() {
+    let group = Group::joined(1, "");
+    let mut job = group.spawn(0, &format!("{YEARLY} -- sh -c sleep 600 & echo $! > child"));
+    job.wait_stderr("add --close");
+
+    let child = group.dir.read("child");
+    let named = format!("sleep (process {}) still holds the lock", child.trim());
+    group.wait_output(0, "jobs", &named);
+    group.run(0, &format!("{YEARLY} --timeout 100ms -- true")).reports(75, &named);
+
+    signal(child.trim(), "TERM");
+    job.expect_exit(0);
+    assert!(!group.ok(0, "jobs").contains("still holds"));
+}
+
+#[test]
+fn jobs_that_differ_say_so_even_if_quiet() {
+    let group = Group::joined(1, "");
+    group.ok(0, "lock repo --every 1h -- true");
+    group.run(0, "lock repo --every 24h --quiet -- false").reports(0, "had a period of 1h");
+    assert_eq!(group.ok(0, "lock repo --every 24h --job daily -- echo done"), "done\n");
+    group
+        .run(0, "lock other --every 24h --job daily -- true")
+        .reports(2, "runs under the lock repo");
+
+    let failing = |zone| {
+        group.run(0, &format!("lock sync --schedule @yearly --timezone {zone} --quiet -- false"))
+    };
+    failing("UTC");
+    failing("Asia/Tokyo").reports(1, "had the schedule '@yearly' (UTC)");
+    failing("UTC");
+    group.run(0, "doctor").prints(1, "machines disagree");
+}
+
+#[test]
+fn bad_flags_are_explained() {
+    let cases = [
+        ("--schedule '0 25 * * *'", "not a valid hour"),
+        ("--schedule @daily --timezone Berlin", "not a time zone"),
+        ("--schedule @daily --every 1h", "cannot be used with"),
+        ("--schedule @daily --try", "cannot be used with"),
+        ("--schedule @daily --attempts 0", "from 1"),
+        ("--every 1h --repeat", "--repeat"),
+        ("--job a", "--schedule"),
+    ];
+
+    for (flags, words) in cases {
+        Group::new(1).run(0, &format!("lock x {flags} -- true")).reports(2, words);
+    }
+}

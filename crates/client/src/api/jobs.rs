@@ -1,0 +1,96 @@
+//! The call of a job, as clients and agents both read it.
+
+use super::{PERIODS, refused, v1};
+use roundelay::{
+    LockName, Name,
+    calendar::{Calendar, Zone},
+    jobs::{Call, Request, Timing},
+};
+use std::{fmt::Display, num::NonZeroU32, time::Duration};
+use tonic::{Code, Status, metadata::MetadataValue};
+
+/// The metadata key under which an error says why a job does not run.
+const WITHHELD: &str = "roundelay-job";
+
+/// The error for a period out of range. Version 0.1.1 gives it for every call that has no `period_ms`.
+pub const BAD_PERIOD: &str = "a period must be between 1 second and 366 days";
+
+/// Why a call does not run its job, although that has not succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Withheld {
+    /// Somebody has paused the job.
+    Paused,
+    /// The first time of the job has not come.
+    New,
+    /// All attempts for this time have failed.
+    Exhausted,
+    /// Somebody has stopped the run for this time.
+    Broken,
+}
+
+impl Withheld {
+    /// Returns the reason in the error of a `Lock` call, if it has one.
+    pub fn of(error: &Status) -> Option<Self> {
+        let word = error.metadata().get(WITHHELD)?;
+        [Self::Paused, Self::New, Self::Exhausted, Self::Broken]
+            .into_iter()
+            .find(|it| word == it.word())
+    }
+
+    /// Returns the error that ends a call for this reason.
+    pub fn error(self, text: impl Display) -> Status {
+        let mut error = refused(Code::Aborted, text);
+        error.metadata_mut().insert(WITHHELD, MetadataValue::from_static(self.word()));
+        error
+    }
+
+    /// Returns the word for programs.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Paused => "paused",
+            Self::New => "new",
+            Self::Exhausted => "exhausted",
+            Self::Broken => "broken",
+        }
+    }
+}
+
+/// Parses the name of a job.
+pub fn job_name(text: &str) -> Result<LockName, String> {
+    LockName::new(text)
+        .ok_or_else(|| "a job name must have 1 to 255 bytes and no control characters".into())
+}
+
+/// Validates a call that has its machine, time and time zone.
+pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
+    let name = if job.name.is_empty() { lock.clone() } else { job_name(&job.name)? };
+    let machine = Name::new(&job.machine).map_err(|error| error.to_string())?;
+    let time_ms = job.called_ms();
+
+    let kinds = [job.period_ms > 0, job.every_ms > 0, !job.schedule.is_empty(), job.now];
+    if kinds.into_iter().filter(|is_set| *is_set).count() > 1 {
+        return Err("a job has only one of period_ms, every_ms, schedule and now".into());
+    }
+    if job.period_ms > 0 && (name != *lock || job.attempts > 0) {
+        return Err("name and attempts need every_ms instead of period_ms".into());
+    }
+
+    let mut request = if job.now {
+        Request::new(name, Call { machine, time_ms, period_ms: 0 }, Timing::OutOfTurn)
+    } else if job.schedule.is_empty() {
+        let period_ms = job.period_ms.max(job.every_ms);
+        if !PERIODS.contains(&Duration::from_millis(period_ms)) {
+            return Err(BAD_PERIOD.into());
+        }
+        let jump = Zone::new(&job.timezone).ok().and_then(|zone| zone.last_jump(time_ms));
+        Request::new(name, Call { machine, time_ms, period_ms }, Timing::Period(jump))
+    } else {
+        let calendar = Zone::new(&job.timezone).and_then(|zone| Calendar::new(&job.schedule, zone));
+        let calendar = calendar.map_err(|error| format!("the schedule is not valid: {error}"))?;
+        let request = calendar.request(name, machine, time_ms, job.catch_up);
+        request.ok_or("the schedule has no time near that of the call; check the clock")?
+    };
+
+    request.attempts = NonZeroU32::new(job.attempts);
+    Ok(request)
+}
