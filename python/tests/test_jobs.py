@@ -1,7 +1,7 @@
 """Jobs, and the list of members."""
 
 import asyncio
-from contextlib import ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
 
 import pytest
 
@@ -31,6 +31,27 @@ def test_job_runs_until_it_has_succeeded(local: Machine, remote: str, topic: str
         pass
     assert skipped.value.success == success
     assert run(PROGRAM, "lock", topic, "--every=1h", "--quiet", "--", "echo", "ran") == ""
+
+
+def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
+    def call(name: str) -> AbstractContextManager[roundelay.Lock]:
+        return roundelay.lock(topic, schedule="@yearly", timezone="Asia/Tokyo", job=name, attempts=1)
+
+    good, bad = f"{topic}-good", f"{topic}-bad"
+    with call(good):
+        pass
+    with suppress(KeyError), call(bad):
+        raise KeyError
+
+    with pytest.raises(roundelay.NotDue, match=good), call(good):
+        pass
+    with pytest.raises(roundelay.JobWithheld, match="all attempts") as withheld, call(bad):
+        pass
+    assert withheld.value.reason == "exhausted"
+
+    listed = job(good, remote)
+    assert (listed.schedule, listed.timezone) == ("@yearly", "Asia/Tokyo")
+    assert listed.success.scheduled.strftime("%m-%d %H") == "12-31 15"
 
 
 def test_only_one_task_runs_a_job(other: str, topic: str) -> None:

@@ -27,6 +27,7 @@ from ._blocking import (
 )
 from ._errors import (
     Error,
+    JobWithheld,
     LockBroken,
     LockBusy,
     LockLost,
@@ -50,6 +51,7 @@ __all__ = [
     "Hold",
     "Holder",
     "Job",
+    "JobWithheld",
     "Lock",
     "LockBroken",
     "LockBusy",

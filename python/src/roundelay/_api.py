@@ -20,7 +20,7 @@ from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
 from . import _gevent
-from ._errors import Error, LockBusy, NoAgent, NotSent, OutcomeUnknown, Refused, Unavailable
+from ._errors import Error, JobWithheld, LockBusy, NoAgent, NotSent, OutcomeUnknown, Refused, Unavailable
 
 #: A message of client.proto.
 Proto: TypeAlias = Any
@@ -127,6 +127,8 @@ def explain(failed: Call, address: str) -> Error:
     is_late = failed.code() == grpc.StatusCode.DEADLINE_EXCEEDED
     if outcome == "refused" and failed.code() == grpc.StatusCode.UNAVAILABLE:
         return Unavailable(failed.details())
+    if reason := _metadata(failed).get("roundelay-job"):
+        return JobWithheld(failed.details(), str(reason))
     if outcome == "refused":
         return (LockBusy if is_late else Refused)(failed.details())
     if outcome is not None:
@@ -148,4 +150,8 @@ def explain(failed: Call, address: str) -> Error:
 
 
 def _outcome(failed: Call) -> object:
-    return dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")
+    return _metadata(failed).get("roundelay-outcome")
+
+
+def _metadata(failed: Call) -> dict[str, object]:
+    return dict(tuple(failed.trailing_metadata() or ()))

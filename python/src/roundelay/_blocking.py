@@ -33,6 +33,10 @@ def lock(
     ttl: float | None = None,
     note: str | None = None,
     every: float | None = None,
+    schedule: str | None = None,
+    timezone: str | None = None,
+    job: str | None = None,
+    attempts: int | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractContextManager[Lock]:
@@ -50,9 +54,14 @@ def lock(
         note: One line for others who want the lock.
         every: Makes the block a job, which one machine runs once per this many seconds. The others get
             `NotDue`. The run has succeeded if the block ends without an exception.
+        schedule: Like `every`, but once for each time of a cron expression, such as `"0 2 * * 1-5"`.
+        timezone: The time zone of the schedule, such as `"Europe/Berlin"`. The default is that of the agent.
+        job: The name of the job, so that several jobs can share a lock. The default is that of the lock.
+        attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
+            they do while the job is paused.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
-    options = LockOptions(name, timeout, shared, permits, ttl, note, every)
+    options = LockOptions(name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts)
     return _LockContextManager(Session(options, agent), on_lost)
 
 

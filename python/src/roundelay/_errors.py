@@ -9,6 +9,14 @@ class Refused(Error):
     """The request did not take effect, and never will."""
 
 
+class JobWithheld(Refused):
+    """The job does not run, although it has not succeeded. `reason` is "paused", "exhausted" or "broken"."""
+
+    def __init__(self, message: str, reason: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
+
+
 class LockBusy(Refused):
     """Another client held the lock until the timeout."""
 

@@ -1,4 +1,4 @@
-"""The records of jobs, which one machine runs once per period."""
+"""The records of jobs, which one machine runs once per period or for each time of a schedule."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -15,7 +15,7 @@ class Run:
     called: datetime
     """When the lock was requested, on the clock of that machine."""
     every: float
-    """The period in seconds."""
+    """The period in seconds, or the distance to the next time of the schedule."""
     fence: int
     duration: float | None
     """Seconds that the run took. None until it has reported back."""
@@ -23,6 +23,8 @@ class Run:
     """0 for a success. None until the run has reported back."""
     next_due: datetime | None
     """When the job is due again, if this run has succeeded."""
+    scheduled: datetime | None = None
+    """The time that the run counts for."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,11 @@ class Job:
     """The last run that succeeded."""
     running: bool
     """Whether the last run still holds the lock."""
+    schedule: str | None = None
+    timezone: str | None = None
+    paused: bool = False
+    overdue: datetime | None = None
+    """When the job counts as overdue, unless it succeeds before."""
 
 
 class NotDue(Refused):
@@ -53,7 +60,16 @@ class NotDue(Refused):
 
 
 def to_job(job: Proto) -> Job:
-    return Job(job.lock, run_in(job, "last"), run_in(job, "success"), job.running)
+    return Job(
+        name=job.name or job.lock,
+        last=run_in(job, "last"),
+        success=run_in(job, "success"),
+        running=job.running,
+        schedule=job.schedule or None,
+        timezone=job.timezone or None,
+        paused=job.HasField("paused_ms"),
+        overdue=_time_in(job, "overdue_ms"),
+    )
 
 
 def run_in(message: Proto, field: str) -> Run | None:
@@ -68,8 +84,13 @@ def to_run(run: Proto) -> Run:
         fence=run.fence,
         duration=run.duration_ms / 1e3 if run.HasField("duration_ms") else None,
         exit_code=run.exit_code if run.HasField("exit_code") else None,
-        next_due=_to_time(run.next_due_ms) if run.HasField("next_due_ms") else None,
+        next_due=_time_in(run, "next_due_ms"),
+        scheduled=_time_in(run, "scheduled_ms"),
     )
+
+
+def _time_in(message: Proto, field: str) -> datetime | None:
+    return _to_time(getattr(message, field)) if message.HasField(field) else None
 
 
 def _to_time(milliseconds: int) -> datetime:

@@ -197,7 +197,7 @@ class Session:
         Returns an error if this is a job whose success may not be recorded.
         """
         lock = self._granted.result()
-        exit_code = (0 if has_succeeded else 1) if self._options.every else None
+        exit_code = (0 if has_succeeded else 1) if self._options.is_job else None
         limit = _now() + PATIENCE
         try:
             # After a loss the agent may hang. Closing the connection releases the lock, too.
@@ -347,14 +347,16 @@ class Session:
                 case "granted" if self._lock:
                     self._lock._deadline = event.granted.deadline_ns / 1e9
                     self._lock._ticket = event.granted.ticket
-                case "granted" if self._options.every and self._due is None:
+                case "granted" if self._options.is_job and self._due is None:
                     return "the agent or its member runs a version without jobs; upgrade it"
                 case "granted":
                     self._lock = Lock(self._name, event.granted, self._due and run_in(self._due, "previous"))
                 case "due":
                     self._due = event.due
+                    self._warn_of_mismatch(event.due.previous)
                 case "skipped":
-                    raise NotDue(self._name, to_run(event.skipped))
+                    self._warn_of_mismatch(event.skipped)
+                    raise NotDue(self._options.job or self._name, to_run(event.skipped))
                 case "renewed" if self._lock:
                     self._lock._deadline = event.renewed.deadline_ns / 1e9
                 case "lost":
@@ -364,6 +366,11 @@ class Session:
             if self._lock and not self._granted.done() and self._lock._time_left() > 0:
                 self._granted.set_result(self._lock)
         return None
+
+    def _warn_of_mismatch(self, run: _api.Proto) -> None:
+        if run.mismatch:
+            name = self._options.job or self._name
+            _log.warning("the job %s is not called the same way everywhere: %s", name, run.mismatch)
 
 
 def log_loss(error: LockLost) -> None:

@@ -23,6 +23,14 @@ class LockOptions:
     ttl: float | None
     note: str | None
     every: float | None = None
+    schedule: str | None = None
+    timezone: str | None = None
+    job: str | None = None
+    attempts: int | None = None
+
+    @property
+    def is_job(self) -> bool:
+        return self.every is not None or self.schedule is not None
 
     def __post_init__(self) -> None:
         check_seconds("timeout", self.timeout)
@@ -33,10 +41,21 @@ class LockOptions:
             raise ValueError(f"permits is {self.permits}, but must be at least 1")
         if not isinstance(self.note, str | None):
             raise TypeError(f"a note must be str, not {type(self.note).__name__}")
-        if self.every and (self.shared or self.permits or self.timeout == 0):
+        self._check_job()
+
+    def _check_job(self) -> None:
+        if not self.is_job and (self.timezone, self.job, self.attempts) != (None, None, None):
+            raise ValueError("timezone, job and attempts need schedule or every")
+        if self.every and self.schedule is not None:
+            raise ValueError("a job has either schedule or every")
+        if self.schedule == "":
+            raise ValueError("schedule is empty; use a cron expression such as '0 2 * * 1-5'")
+        if self.attempts is not None and self.attempts < 1:
+            raise ValueError(f"attempts is {self.attempts}, but must be at least 1")
+        if self.is_job and (self.shared or self.permits or self.timeout == 0):
             raise ValueError(
-                "a job has to wait for its lock and hold it alone; use every without shared, permits and "
-                "timeout=0"
+                "a job has to wait for its lock and hold it alone; use schedule or every without shared, "
+                "permits and timeout=0"
             )
 
 
@@ -66,8 +85,6 @@ class LockRequest:
     def fields(self) -> dict[str, object]:
         """Returns the request for the next attempt."""
         options = self._options
-        job = {"period_ms": _to_ms(options.every), "called_ms": self._called_ms} if options.every else None
-
         wait_ms = _to_ms(self.deadline.left())
         if options.timeout:
             # With 0, the request would turn into a try.
@@ -78,11 +95,24 @@ class LockRequest:
             "wait_ms": wait_ms,
             "shared": options.shared,
             "permits": options.permits,
-            "job": job,
+            "job": self._job() if options.is_job else None,
             "nested": self._is_nested,
             "hold": True,
             "ttl_ms": _to_ms(options.ttl),
             "note": options.note,
+        }
+
+    def _job(self) -> dict[str, object]:
+        options = self._options
+        # Version 0.1.1 knows only `period_ms`, and has to refuse a call whose other fields it would ignore.
+        period = "every_ms" if options.job or options.attempts else "period_ms"
+        return {
+            period: _to_ms(options.every),
+            "called_ms": self._called_ms,
+            "schedule": options.schedule,
+            "timezone": options.timezone,
+            "name": options.job,
+            "attempts": options.attempts,
         }
 
 

@@ -55,6 +55,10 @@ def lock(
     ttl: float | None = None,
     note: str | None = None,
     every: float | None = None,
+    schedule: str | None = None,
+    timezone: str | None = None,
+    job: str | None = None,
+    attempts: int | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
@@ -67,7 +71,7 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
-    options = LockOptions(name, timeout, shared, permits, ttl, note, every)
+    options = LockOptions(name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts)
     return _LockContextManager(Session(options, agent), on_lost)
 
 
