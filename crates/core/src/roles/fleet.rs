@@ -64,9 +64,10 @@ impl<'a> Fleet<'a> {
             .map(|member| member.name.id())
     }
 
-    /// Whether a peer may need this plan: it understands plans, and is not in the view.
+    /// Whether a peer may need this plan: it understands plans, and cannot read all of it from its own view.
     pub(super) fn may_need(self, peer: NodeId, plan: &Plan) -> bool {
-        let needs = |it: &Member| knows_roles(it.life) && !plan.lists(&it.name, it.life);
+        let lacks = |it: &Member| plan.size_age > 0 || !plan.lists(&it.name, it.life);
+        let needs = |it: &Member| knows_roles(it.life) && lacks(it);
         self.0.member(peer).filter(|member| member.is_announced()).is_none_or(needs)
     }
 

@@ -247,10 +247,13 @@ impl Roles {
         if let Some((from, plan)) = self.received.take() {
             if !matches!(standing, Standing::Member { .. }) {
                 self.spreading.consider(&plan, fleet, cx);
+            } else if let Some(resized) = self.spreading.with_newer_size(&plan) {
+                self.on_view(resized, gossip, cx);
             }
             self.spreading.correct(from, &plan, cx);
         }
         self.places.last_size = self.plan().and_then(|plan| plan.size);
+        self.places.sized_in = self.plan().map_or(0, |it| it.view.saturating_sub(it.size_age));
 
         match standing {
             Standing::Member { is_settled } => {

@@ -23,6 +23,8 @@ const PLAN_MARK: &[u8] = b"plan";
 pub(crate) struct Places {
     /// The size in the last plan. It applies if a proposer of an earlier version has dropped the size.
     pub(super) last_size: Option<usize>,
+    /// The last view whose value had that size.
+    pub(super) sized_in: u64,
     /// The size that an operator has asked this member for.
     pub(super) wanted_size: Option<usize>,
     /// The zones of this node and of its peers.
@@ -48,7 +50,11 @@ impl Places {
 
         let size = size.or_else(|| is_created_automatically(view).then_some(SIZE_DEFAULT));
         let origin = Branch::of(group_id, value).origin;
-        Plan::new(group_id, origin, view.number, size.or(self.last_size), voters)
+        let plan = Plan::new(group_id, origin, view.number, size.or(self.last_size), voters);
+
+        let is_remembered = size.is_none() && self.last_size.is_some();
+        let size_age = if is_remembered { view.number.saturating_sub(self.sized_in) } else { 0 };
+        Plan { size_age, ..plan }
     }
 
     /// Returns the joiners that the next view admits beside the members that stay, the best first.

@@ -30,6 +30,8 @@ pub struct Plan {
     pub size: Option<usize>,
     /// The members, in the order of the view.
     pub voters: Vec<Voter>,
+    /// For how many views the members have only remembered the size, because proposers of an earlier version dropped it.
+    pub size_age: u64,
 }
 
 /// A member of a view, or a node that may become one.
@@ -76,7 +78,7 @@ impl Plan {
         size: Option<usize>,
         voters: Vec<Voter>,
     ) -> Self {
-        Self { group_id, origin, view, size, voters }
+        Self { group_id, origin, view, size, voters, size_age: 0 }
     }
 
     /// Returns the number of members in a full view. Fixed members never take all places,

@@ -3,6 +3,7 @@
 use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan};
 use crate::id::NodeId;
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
+use core::cmp::Reverse;
 
 /// A node forwards a new plan to this many peers. That reaches about 98 % of a fleet, and the repetitions
 /// reach the rest.
@@ -57,6 +58,19 @@ impl Spreading {
         self.send(fanout, fleet, cx);
     }
 
+    /// Returns the own plan with the size of another member, if that remembers a later resize (R2).
+    pub(super) fn with_newer_size(&self, theirs: &Plan) -> Option<Plan> {
+        let own = self.plan.as_deref()?;
+        let is_same_view = (own.group_id, own.view) == (theirs.group_id, theirs.view);
+
+        let Plan { size, size_age, .. } = *theirs;
+        (is_same_view && recency(theirs) > recency(own)).then(|| Plan {
+            size,
+            size_age,
+            ..own.clone()
+        })
+    }
+
     /// Answers a peer whose plan is older.
     pub(super) fn correct(&self, peer: NodeId, theirs: &Plan, cx: &mut Cx<'_>) {
         if let Some(own) = &self.plan
@@ -102,7 +116,27 @@ fn are_related(a: &Plan, b: &Plan) -> bool {
     a.origin == b.origin || a.group_id == b.group_id
 }
 
-/// Orders the plans of a group. Members of one view differ if only some remember a size that its value lacks.
-fn recency(plan: &Plan) -> (u64, bool) {
-    (plan.view, plan.size.is_some())
+/// Orders the plans of a group. Members of one view differ only if its value lacks the size.
+fn recency(plan: &Plan) -> (u64, Option<Reverse<u64>>) {
+    (plan.view, plan.size.map(|_| Reverse(plan.size_age)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn member_takes_the_size_that_was_stored_last() {
+        let plan =
+            |view, size, size_age| Plan { size_age, ..Plan::new(1, 1, view, size, Vec::new()) };
+        let taken = |own: Plan, theirs: Plan| {
+            let spreading = Spreading { plan: Some(own.into()), ..Spreading::default() };
+            spreading.with_newer_size(&theirs).and_then(|plan| plan.size)
+        };
+
+        assert_eq!(taken(plan(9, Some(5), 4), plan(9, Some(4), 1)), Some(4));
+        assert_eq!(taken(plan(9, None, 0), plan(9, Some(4), 1)), Some(4));
+        assert_eq!(taken(plan(9, Some(4), 1), plan(9, Some(5), 4)), None);
+        assert_eq!(taken(plan(9, Some(5), 4), plan(10, Some(4), 0)), None);
+    }
 }

@@ -342,6 +342,9 @@ pub struct Plan {
     pub size: u32,
     #[prost(message, repeated, tag = "5")]
     pub voters: ::prost::alloc::vec::Vec<Voter>,
+    /// For how many views the size has only been remembered, because proposers of an earlier version dropped it.
+    #[prost(uint64, tag = "6")]
+    pub size_age: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Voter {

@@ -38,6 +38,7 @@ fn from_plan(plan: &Plan) -> v1::Plan {
         view: plan.view,
         size: plan.size.map_or(0, |size| size as u32),
         voters: plan.voters.iter().map(from_voter).collect(),
+        size_age: plan.size_age,
     }
 }
 
@@ -50,7 +51,9 @@ fn to_plan(plan: &v1::Plan) -> Checked<Plan> {
     let ids: BTreeSet<NodeId> = voters.iter().map(|voter| voter.name.id()).collect();
     check(ids.len() == voters.len(), "list of members")?;
 
-    Ok(Plan::new(plan.group_id, plan.origin, plan.view, size, voters))
+    let mut decoded = Plan::new(plan.group_id, plan.origin, plan.view, size, voters);
+    decoded.size_age = plan.size_age;
+    Ok(decoded)
 }
 
 fn from_voter(voter: &Voter) -> v1::Voter {

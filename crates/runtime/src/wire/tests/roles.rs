@@ -16,7 +16,9 @@ impl Random {
             |member: &Member| Voter::new(member.name.clone(), member.life, self.maybe(Self::name));
 
         let voters = view.members.iter().map(voter).collect();
-        roles::Message::Plan(Plan::new(group_id, origin, view.number, size, voters).into())
+        let mut plan = Plan::new(group_id, origin, view.number, size, voters);
+        plan.size_age = self.number();
+        roles::Message::Plan(plan.into())
     }
 }
 
@@ -25,7 +27,7 @@ fn voter(name: &str, zone: &str) -> v1::Voter {
 }
 
 fn decode_plan(size: u32, voters: Vec<v1::Voter>) -> Result<Option<Message>, WireError> {
-    let plan = v1::Plan { group_id: 1, origin: 1, view: 1, size, voters };
+    let plan = v1::Plan { group_id: 1, origin: 1, view: 1, size, voters, size_age: 0 };
     decode_kind(v1::message::Kind::Roles(v1::Roles { body: Some(v1::roles::Body::Plan(plan)) }))
 }
 
