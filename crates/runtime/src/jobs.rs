@@ -62,6 +62,7 @@ pub enum Turn {
 /// A run that all members know of. If it is dropped, the next caller runs the job again.
 #[derive(Debug)]
 pub struct Running {
+    job: LockName,
     fence: u64,
     previous: Option<Box<Attempt>>,
     since: Instant,
@@ -93,7 +94,7 @@ pub enum JobError {
     #[error("{0} runs a version that cannot remember jobs like this one; upgrade it first")]
     OldMember(Name),
     /// The caller has waited longer than [`Request::longest_wait`].
-    #[error("the call has waited until the next one is near, so the job waits for that")]
+    #[error("the call has waited too long for the lock, so the job is left to the next call")]
     TooLate,
     /// The group remembers [`JOBS_MAX`] other jobs, and none of them is due.
     #[error("the group has {JOBS_MAX} jobs already; forget one that is no longer needed")]
@@ -132,6 +133,16 @@ impl Node {
     pub async fn job(&self, name: LockName) -> Option<Arc<Job>> {
         self.inspect(move |core| Some(core.scheduler()?.job(&name)).filter(|job| job.exists()))
             .await
+    }
+
+    /// Like [`Self::job`], but first asks all members. A node that has just joined may know only an old state.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the node is not a member.
+    pub async fn read_job(&self, name: LockName) -> Result<Option<Arc<Job>>, JobError> {
+        self.ask_jobs(|ticket| Command::Read { ticket, job: name.clone() }).await?;
+        Ok(self.job(name).await)
     }
 
     /// Waits until `find` returns something for a job. It is called now, and after each change of the job.
@@ -176,7 +187,7 @@ impl Node {
         fence: u64,
         report: Report,
     ) -> Result<(), JobError> {
-        self.ask_jobs(|ticket| Command::Report { ticket, lock, fence, report }).await?;
+        self.ask_jobs(|ticket| Command::Report { ticket, job: None, lock, fence, report }).await?;
         Ok(())
     }
 
@@ -245,12 +256,13 @@ impl Guard {
         // The call may be older than the request for the lock.
         let waited = self.waited().max(self.age_of(&request.call));
         let fence = self.fence();
+        let job = request.job.clone();
         let request = Box::new(request);
 
         let begin = |ticket, lock| Command::Begin { ticket, lock, fence, request, waited };
         match self.ask(begin).await? {
             Answer::Started { previous, .. } => {
-                Ok(Turn::Due(Running { fence, previous, since: Instant::now() }))
+                Ok(Turn::Due(Running { job, fence, previous, since: Instant::now() }))
             }
             Answer::Skipped(skip) => Ok(Turn::NotDue(skip)),
             answer => unreachable!("{answer:?} does not answer the beginning of a job"),
@@ -263,10 +275,13 @@ impl Guard {
     ///
     /// [`JobError::Lost`]: the job may run again.
     pub async fn finish_job(&self, job: Running, exit_code: u32) -> Result<(), JobError> {
-        let Running { fence, since, .. } = job;
+        let Running { job, fence, since, .. } = job;
         let report = Report::Ended(Outcome { duration_ms: millis(since.elapsed()), exit_code });
 
-        match self.ask(|ticket, lock| Command::Report { ticket, lock, fence, report }).await {
+        match self
+            .ask(|ticket, lock| Command::Report { ticket, job: Some(job), lock, fence, report })
+            .await
+        {
             Err(JobError::Unknown) => Err(JobError::Lost),
             answer => answer.map(drop),
         }

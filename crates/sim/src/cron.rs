@@ -172,7 +172,8 @@ pub(crate) struct Caller<'a> {
 impl Open {
     /// Returns the next command of a run that has started.
     fn run(&mut self, ticket: Ticket, fence: u64) -> (Duration, Command) {
-        let report = |report| scheduler::Command::Report { ticket, lock: lock(), fence, report };
+        let report =
+            |report| scheduler::Command::Report { ticket, job: None, lock: lock(), fence, report };
         let ended = report(Report::Ended(self.outcome()));
 
         if Errand::of(self.work) == Errand::Break {

@@ -1,12 +1,12 @@
 //! Decides whether a call runs its job.
 
 use super::{
-    job::{Announcement, Attempt, Job, Pause, Slot},
+    job::{Announcement, Attempt, HISTORY_MAX, Job, Pause, Slot},
     request::{Request, Timing},
 };
 use crate::{jobs::Run, tokenring::LockName};
 
-/// A success that was called more than this after the present comes from a wrong clock.
+/// A run for a time that is more than this ahead comes from a wrong clock.
 const SKEW_MAX_MS: u64 = 3_600_000;
 
 /// The reason why a call does not run its job.
@@ -103,11 +103,17 @@ impl Job {
             return self.success().filter(|success| request.shares(success.slot_ms()));
         };
 
-        // J8: machines whose clocks differ may run the times of a schedule in another order.
-        let next_ms = request.next_due_ms(time_ms);
-        let plausible_ms = next_ms.max(request.call.time_ms.saturating_add(SKEW_MAX_MS));
-        let covers = |attempt: &&Attempt| (time_ms..=plausible_ms).contains(&attempt.slot_ms());
-        self.in_turn().filter(|attempt| attempt.has_succeeded()).rfind(covers)
+        let successes = || self.in_turn().filter(|attempt| attempt.has_succeeded());
+        let next_ms = time_ms.saturating_add(request.call.period_ms);
+        if let Some(own) = successes().rfind(|it| (time_ms..next_ms).contains(&it.slot_ms())) {
+            return Some(own);
+        }
+
+        // J8: a machine whose clock is ahead may have run this time so long ago that the history has lost it.
+        let later = next_ms..=request.call.time_ms.saturating_add(SKEW_MAX_MS);
+        let is_later = |attempt: &&Attempt| later.contains(&attempt.slot_ms());
+        let is_overtaken = self.in_turn().filter(is_later).count() >= HISTORY_MAX / 2;
+        successes().rfind(is_later).filter(|_| is_overtaken)
     }
 
     /// Returns the announcement of a new job, if a call only catches up with a time before it.

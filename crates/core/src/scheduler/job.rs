@@ -12,6 +12,8 @@ use core::mem;
 
 /// The number of runs in the history of a job.
 pub const HISTORY_MAX: usize = 20;
+/// A run out of turn has no period. It keeps its job in a full table for a day.
+const OUT_OF_TURN_MS: u64 = 86_400_000;
 
 /// A job with its history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -95,7 +97,7 @@ pub struct Announcement {
 }
 
 impl Job {
-    /// Creates a job of which nothing is known.
+    /// Creates a job that has never run.
     pub fn new(name: LockName) -> Self {
         Self { name, attempts: Vec::new(), pause: None, announcement: None, forgotten: 0 }
     }
@@ -137,6 +139,13 @@ impl Job {
             None => self.announcement.as_ref().map(|announcement| &announcement.lock),
         };
         lock.unwrap_or(&self.name)
+    }
+
+    /// Returns whether a call may use this lock. A record that an earlier version has written does not name the lock.
+    pub fn allows(&self, lock: &LockName) -> bool {
+        let has_details = |attempt: &Attempt| attempt.slot.is_some() || attempt.lock.is_some();
+        let is_known = self.announcement.is_some() || self.attempts.iter().any(has_details);
+        !is_known || self.lock() == lock
     }
 
     /// Returns the part that earlier versions know.
@@ -222,7 +231,7 @@ impl Entry for Arc<Job> {
 
         let runs = self.last().into_iter().chain(self.success());
         let first = self.announcement.as_ref().map_or(0, |announcement| announcement.first_ms);
-        runs.map(|attempt| attempt.run.call.next_due_ms()).fold(first, u64::max)
+        runs.map(Attempt::expiry_ms).fold(first, u64::max)
     }
 
     fn check_invariants(&self) {
@@ -262,6 +271,12 @@ impl Attempt {
     /// Returns the schedule of the caller, if it had one.
     pub fn schedule(&self) -> Option<&Schedule> {
         self.slot.as_ref()?.schedule.as_ref()
+    }
+
+    /// Returns when the run no longer keeps its job in a full table (J6).
+    fn expiry_ms(&self) -> u64 {
+        let lasts_ms = if self.is_out_of_turn { OUT_OF_TURN_MS } else { self.run.call.period_ms };
+        self.slot_ms().saturating_add(lasts_ms)
     }
 
     /// Adds the details of another copy. Two groups may have given one number to different runs.

@@ -133,8 +133,14 @@ impl Scheduler {
                 let job = request.job.clone();
                 self.exchange(ticket, job, Next::Decide { lock, fence, request }, cx);
             }
-            Command::Report { ticket, lock, fence, report } => {
-                self.on_report(ticket, &lock, fence, report, cx);
+            Command::Report { ticket, job, lock, fence, report } => {
+                match self.reported(job.as_ref(), &lock, fence, report) {
+                    Some(change) => self.on_report(ticket, change, cx),
+                    None => answer(ticket, Answer::Refused(Refusal::Unknown), cx),
+                }
+            }
+            Command::Read { ticket, job } => {
+                self.exchange(ticket, job, Next::Answer(Answer::Recorded), cx);
             }
             Command::Pause { ticket, job, is_paused, machine, time_ms } => {
                 // An earlier version would run a paused job.
@@ -168,18 +174,7 @@ impl Scheduler {
         old.map_or(Ok(()), |old| Err(Refusal::OldMember(old.name.clone())))
     }
 
-    fn on_report(
-        &mut self,
-        ticket: Ticket,
-        lock: &LockName,
-        fence: u64,
-        report: Report,
-        cx: &mut Cx<'_>,
-    ) {
-        let Some(change) = self.reported(lock, fence, report) else {
-            return answer(ticket, Answer::Refused(Refusal::Unknown), cx);
-        };
-
+    fn on_report(&mut self, ticket: Ticket, change: Job, cx: &mut Cx<'_>) {
         if cx.has(Mutation::JobRecordedEarly) {
             self.register.merge([Arc::new(change)], cx);
             return answer(ticket, Answer::Recorded, cx);
@@ -190,8 +185,16 @@ impl Scheduler {
     }
 
     /// Returns the change that a report makes, unless a later run has replaced its run.
-    fn reported(&self, lock: &LockName, fence: u64, report: Report) -> Option<Job> {
-        let candidates = self.jobs().filter(|job| job.lock() == lock).flat_map(|job| {
+    fn reported(
+        &self,
+        name: Option<&LockName>,
+        lock: &LockName,
+        fence: u64,
+        report: Report,
+    ) -> Option<Job> {
+        let is_meant =
+            |job: &&Arc<Job>| name.map_or_else(|| job.lock() == lock, |it| job.name == *it);
+        let candidates = self.jobs().filter(is_meant).flat_map(|job| {
             job.last().into_iter().chain(job.success()).map(move |attempt| (job, attempt))
         });
         // An earlier group may have used the same fence.
@@ -233,7 +236,7 @@ impl Scheduler {
 
     /// Skips, announces or starts a run.
     fn decide(&self, job: &Job, lock: &LockName, fence: u64, request: &Request) -> Decision {
-        if job.exists() && job.lock() != lock {
+        if !job.allows(lock) {
             return Refusal::OtherLock(job.lock().clone()).into();
         }
         if let Some(skip) = job.skip_for(request) {

@@ -128,7 +128,14 @@ impl Request {
     /// Returns when the job is due again for such a call, after a success for this time.
     pub fn next_due_ms(&self, success_ms: u64) -> u64 {
         match self.timing {
-            Timing::Schedule { time_ms, .. } => time_ms.saturating_add(self.call.period_ms),
+            Timing::Schedule { time_ms, .. } => {
+                let next_ms = time_ms.saturating_add(self.call.period_ms);
+                if success_ms < next_ms {
+                    next_ms
+                } else {
+                    success_ms.saturating_add(self.call.period_ms)
+                }
+            }
             Timing::Period(_) | Timing::OutOfTurn => {
                 success_ms.saturating_add(self.pause_after(success_ms))
             }

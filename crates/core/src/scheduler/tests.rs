@@ -67,7 +67,8 @@ impl Cron {
     }
 
     fn report(&mut self, fence: u64, report: Report) {
-        let answer = self.ask(1, |ticket, lock| Command::Report { ticket, lock, fence, report });
+        let answer =
+            self.ask(1, |ticket, lock| Command::Report { ticket, job: None, lock, fence, report });
         assert_eq!(answer, Answer::Recorded);
     }
 
@@ -180,8 +181,15 @@ fn clocks_that_differ_neither_repeat_a_time_nor_stop_the_job() {
     let mut cron = Cron::new();
     let mut at = |minute| cron.call(scheduled(MINUTE, DAY + minute * MINUTE, false), 0);
 
-    assert_eq!([3, 0, 4, 3].map(&mut at), ["ran", "done", "ran", "done"]);
-    assert_eq!([100_000, 5, 5, 6].map(&mut at), ["ran", "ran", "done", "ran"]);
+    // One call from a clock that is ahead takes only its own time.
+    assert_eq!([3, 0, 1, 3].map(&mut at), ["ran", "ran", "ran", "done"]);
+
+    // The history loses the time 3 while a clock stays ahead.
+    assert!((4..40).all(|minute| at(minute) == "ran"));
+    assert_eq!([3, 40].map(&mut at), ["done", "ran"]);
+
+    assert!((1000..1030).all(|minute| at(minute) == "ran"));
+    assert_eq!([41, 41].map(&mut at), ["ran", "done"]);
 }
 
 /// J8.
@@ -269,6 +277,60 @@ fn earlier_version_allows_only_plain_periods() {
         assert_eq!(cron.begin(request), refused);
     }
     assert_eq!(cron.pause(true), refused);
+}
+
+#[test]
+fn job_finds_its_lock_again_after_a_downgrade() {
+    let named = |time_ms| Request { job: LockName::new("named").unwrap(), ..daily(time_ms) };
+    let mut before = Cron::new();
+    before.call(named(DAY), 0);
+    let record = before.group.machines[&0].job(&named(0).job).to_record();
+
+    let mut cron = Cron::new();
+    cron.group.command(0, Command::Restore([Arc::new(record.into())].into()));
+    assert_eq!([DAY, 2 * DAY].map(|time| cron.call(named(time), 0)), ["done", "ran"]);
+}
+
+#[test]
+fn report_goes_to_the_named_one_of_two_runs_with_one_fence() {
+    let names = ["a", "b"].map(|name| LockName::new(name).unwrap());
+    let mut cron = Cron::new();
+    for job in names.clone() {
+        let request = Request { job, ..daily(DAY) }.into();
+        cron.ask(0, |ticket, lock| Command::Begin {
+            ticket,
+            lock,
+            fence: 9,
+            request,
+            waited: Duration::ZERO,
+        });
+    }
+
+    let report = Report::Ended(Outcome { duration_ms: 1, exit_code: 0 });
+    let job = Some(names[0].clone());
+    cron.ask(0, |ticket, lock| Command::Report { ticket, job, lock, fence: 9, report });
+    assert_eq!(
+        names.map(|name| cron.group.machines[&1].job(&name).success().is_some()),
+        [true, false]
+    );
+}
+
+/// J10: a member that was away may still know a pause that has ended.
+#[test]
+fn read_ends_an_old_pause() {
+    let mut cron = Cron::new();
+    cron.call(daily(DAY), 0);
+    cron.pause(true);
+    cron.install(2, &[0, 1]);
+    cron.pause(false);
+
+    // The hand-off is lost, and the read is answered before the hand-off is repeated.
+    cron.group.faults = Faults { loss: 100, duplication: 0 };
+    cron.install(3, &[0, 1, 2]);
+    cron.group.faults = Faults::NONE;
+    cron.group.command(2, Command::Read { ticket: 99, job: job() });
+    cron.group.run_until(|group| group.events_at(2).any(|it| matches!(it, Event::Answered { .. })));
+    assert_eq!(cron.job_at(2).paused(), None);
 }
 
 #[test]

@@ -59,12 +59,21 @@ pub enum Command {
     Report {
         /// The number of this request.
         ticket: Ticket,
+        /// The job, if the caller knows it. Otherwise it is the one that has a run with this lock and fence.
+        job: Option<LockName>,
         /// The lock of the run.
         lock: LockName,
         /// The fencing token of the run.
         fence: u64,
         /// The news.
         report: Report,
+    },
+    /// Bring a job up to date with all members, answered by [`Answer::Recorded`].
+    Read {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The name of the job.
+        job: LockName,
     },
     /// Pause or resume a job, answered by [`Answer::Recorded`]. This needs no lock.
     Pause {

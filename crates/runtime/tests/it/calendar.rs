@@ -131,7 +131,7 @@ impl Group {
         if exit_code != DIED {
             let report = Report::Ended(Outcome { duration_ms: 1, exit_code });
             assert_eq!(
-                self.ask(Command::Report { ticket: 1, lock, fence, report }),
+                self.ask(Command::Report { ticket: 1, job: None, lock, fence, report }),
                 Some(Answer::Recorded)
             );
         }
@@ -203,6 +203,47 @@ fn each_time_of_two_years_has_one_success_or_a_reason() {
         let times = times(meaning, zone);
         check(1, |random| live_through(&calendar, &times, random));
     }
+}
+
+/// The calls for different times overtake each other, because the clocks differ by more than their distance.
+#[test]
+fn clocks_minutes_apart_run_each_minute_at_most_once() {
+    let calendar = Calendar::new("* * * * *", Zone::utc()).unwrap();
+
+    check(3, |random| {
+        let mut group = Group::new();
+        let mut calls = Vec::new();
+        for _ in 0..4 {
+            let behind_ms = random.number() % (5 * MINUTE);
+            calls.extend(
+                (0..300).map(|minute| START + minute * MINUTE).map(|ms| (ms + behind_ms, ms)),
+            );
+        }
+        calls.sort_unstable();
+
+        for (_, time_ms) in calls {
+            let machine = Name::new("web1").unwrap();
+            let request =
+                calendar.request(LockName::default_lock(), machine, time_ms, false).unwrap();
+            match group.call(request, random) {
+                Some(Skip::Done(success)) => {
+                    assert!(
+                        success.slot_ms() >= time_ms
+                            && group.exit_codes[&success.slot_ms()].contains(&0)
+                    );
+                }
+                Some(skip) => {
+                    assert_eq!(group.exit_codes[&time_ms].len(), ATTEMPTS as usize, "{skip:?}");
+                }
+                None => {}
+            }
+        }
+
+        assert_eq!(group.exit_codes.len(), 300, "the first caller of each time runs it");
+        for codes in group.exit_codes.values() {
+            assert!(!codes[..codes.len() - 1].contains(&0), "{codes:?}");
+        }
+    });
 }
 
 #[test]

@@ -274,7 +274,10 @@ mod tests {
     }
 
     fn reports(report: Report) -> [(u64, Line); 2] {
-        answered(Command::Report { ticket: 1, lock: lock("a"), fence: 1, report }, Answer::Recorded)
+        answered(
+            Command::Report { ticket: 1, job: None, lock: lock("a"), fence: 1, report },
+            Answer::Recorded,
+        )
     }
 
     fn pauses(is_paused: bool) -> [(u64, Line); 2] {
