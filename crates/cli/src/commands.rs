@@ -34,7 +34,7 @@ use std::process::ExitCode;
 /// Runs a command.
 pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
     match command {
-        Client::Lock(args) if args.job.repeat => repeat::run(args).await,
+        Client::Lock(args) if args.job.repeat && !args.job.now => repeat::run(args).await,
         Client::Lock(args) if !args.command.is_empty() => front::run(args).await,
         _ if init::is_first_process() => init::run().await,
         Client::Lock(args) => holds::without_command(args).await,

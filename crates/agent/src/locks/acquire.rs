@@ -12,7 +12,7 @@ use super::{
 use crate::group::{GroupState, observer::holds_status};
 use roundelay::{
     Guard, LockError, LockName, Node,
-    jobs::{Job, JobError, Request, Running, Turn},
+    jobs::{JobError, Request, Running, Turn},
 };
 use roundelay_client::{
     api::{grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1},
@@ -214,7 +214,14 @@ impl Acquirer {
         let lock = job.lock().to_string();
         let request = v1::LockRequest { lock, wait_ms: Some(0), ..Default::default() };
         let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
-        self.lock(&call).await?.forget_named_job(job.name.clone()).await.map_err(unknown)
+        let guard = self.lock(&call).await.map_err(|error| match error.code() {
+            Code::DeadlineExceeded => refused(
+                error.code(),
+                format!("its lock is {}; try again when it is free", error.message()),
+            ),
+            _ => error,
+        })?;
+        guard.forget_named_job(job.name.clone()).await.map_err(unknown)
     }
 
     /// Skips a job if this agent knows of its success, which needs no lock to confirm it.
@@ -244,10 +251,10 @@ impl Acquirer {
         self.check_due(call).await?;
 
         let waiter = Waiter::new(&self.table.grants.job_waiters);
-        let skips =
-            |job: &Job| jobs::call::early_skip(job, request, &call.lock, self.holds.is_ready());
         let guard = tokio::select! {
-            skip = self.node.wait_for_job(&request.job, skips) => return Err(NotGranted::of(skip, request)),
+            skip = jobs::call::until_skipped(request, &call.lock, &self.node) => {
+                return Err(NotGranted::of(skip, request));
+            }
             guard = self.lock(call) => guard?,
         };
         drop(waiter);

@@ -62,7 +62,7 @@ pub(crate) async fn break_lock(
 
     // Without any holder, the exchange proves that this member is up to date.
     let before = current_holders(&table.node, &lock).await?;
-    report_break(&lock, table, holds).await?;
+    report_break(&lock, &before, table, holds).await?;
     let (held, ordinary): (Vec<_>, Vec<_>) =
         before.into_iter().partition(|holder| holder.hold.is_some());
     let mut broken = Vec::new();

@@ -4,10 +4,12 @@ use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
     guarded,
     job_call::unknown_zone,
+    reporter::Reporter,
 };
 use crate::{
     args::{client::Lock, command_line},
     exit,
+    failure::error_text,
 };
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -50,7 +52,13 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
             Some(signal) = stops.next() => exit::by_signal(signal),
             next_ms = next_time(&calendar, called_ms) => next_ms?,
         };
-        ended = front::call(&args, &line).await?;
+        match front::call(&args, &line).await {
+            Ok(called) => ended = called,
+            // The machine may have room for a process again at the next time.
+            Err(error) => {
+                Reporter { format: args.format, is_terminal: false }.error(&error_text(&error));
+            }
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{
     calls::{ask, with_agent},
     holds::{explain, status_with_holds},
+    jobs,
 };
 use crate::{args::client::Unlock, report::UnlockReport};
 use anyhow::Context as _;
@@ -57,6 +58,10 @@ async fn break_lock(agent: &Agent, lock: String, output: &Output) -> anyhow::Res
     let unreachable = lines(unreachable);
     let machines = join_with_and(unreachable.iter().map(|holder| &holder.member));
     let is_complete = unreachable.is_empty();
+    if holders.is_empty() && is_complete {
+        check_not_a_job(agent, &lock).await?;
+    }
+
     let report = UnlockReport::Broken { lock: lock.clone(), holders: holders.clone(), unreachable };
     output.report(report).await;
 
@@ -70,6 +75,17 @@ async fn break_lock(agent: &Agent, lock: String, output: &Output) -> anyhow::Res
         output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
     }
     Ok(())
+}
+
+/// Fails if the user has named a job that runs under another lock.
+async fn check_not_a_job(agent: &Agent, name: &str) -> anyhow::Result<()> {
+    let jobs = jobs::list(agent, name).await.unwrap_or_default();
+    match jobs.iter().find(|job| job.running && job.lock != name) {
+        Some(job) => {
+            anyhow::bail!("the job {name} runs under the lock {}; break that one", job.lock)
+        }
+        None => Ok(()),
+    }
 }
 
 /// Waits until the commands among the `broken` holders have released the lock, or the time is over.

@@ -1,7 +1,10 @@
 //! The call of a job: its validation, and the answers for a caller that does not run it.
 
 use super::{format_time, health::agree, jobs_command, list::to_api, timing_of};
-use crate::group::observer::{ANSWER_TIMEOUT, Upstream};
+use crate::group::{
+    observer::{ANSWER_TIMEOUT, Upstream},
+    route::RETRY_DELAY,
+};
 use roundelay::{
     LockName, Node,
     calendar::Zone,
@@ -14,7 +17,7 @@ use roundelay_client::api::{
     refused, v1,
 };
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 /// Checks the job of a request, fills in its machine, time and zone, and limits its wait (J4).
@@ -57,15 +60,27 @@ pub(crate) fn check_versions(
     }
 }
 
-/// Returns why a caller need not wait for the lock. Only a success stays true while an agent is out of touch.
-pub(crate) fn early_skip(
-    job: &Job,
-    request: &Request,
-    lock: &LockName,
-    is_current: bool,
-) -> Option<Skip> {
-    let skip = job.skip_without_lock(request).filter(|_| job.lock() == lock)?;
-    (is_current || matches!(skip, Skip::Done(_))).then_some(skip)
+/// Waits until a caller no longer needs the lock, and returns the reason.
+pub(crate) async fn until_skipped(request: &Request, lock: &LockName, node: &Node) -> Skip {
+    let skips = |job: &Job| early_skip(job, request, lock);
+
+    loop {
+        let skip = node.wait_for_job(&request.job, skips).await;
+        if let Skip::Done(_) = skip {
+            return skip;
+        }
+
+        // Only a success stays true. This member may have missed the end of a pause.
+        match node.read_job(request.job.clone()).await.map(|job| skips(job.as_deref()?)) {
+            Ok(Some(skip)) => return skip,
+            Ok(None) => {}
+            Err(_) => sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+fn early_skip(job: &Job, request: &Request, lock: &LockName) -> Option<Skip> {
+    job.skip_without_lock(request).filter(|_| job.allows(lock))
 }
 
 /// Returns the success that makes a call unnecessary, if this member knows one.
@@ -75,7 +90,8 @@ pub(crate) async fn success_here(
     node: &Node,
 ) -> Option<v1::Run> {
     let job = node.job(request.job.clone()).await?;
-    answer(early_skip(&job, request, lock, false)?, request).ok()
+    let Skip::Done(success) = early_skip(&job, request, lock)? else { return None };
+    Some(skipped(&success, request))
 }
 
 /// Like [`success_here`], at the member of an observer.

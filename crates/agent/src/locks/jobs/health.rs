@@ -51,7 +51,12 @@ impl<'a> Health<'a> {
             let period_ms = self.job.in_turn().next_back()?.run.call.period_ms;
             return Some(self.settled_ms()?.saturating_add(period_ms.saturating_mul(2)));
         };
-        let missed_ms = calendar.next_after(self.settled_ms()?)?;
+
+        // A run that is under way gets one more time. Repetitions that keep failing get no further ones.
+        let mut missed_ms = calendar.next_after(self.settled_ms()?)?;
+        if self.is_running {
+            missed_ms = calendar.next_after(missed_ms)?;
+        }
         Some(calendar.next_after(missed_ms)?.min(missed_ms + DELAY_MAX_MS))
     }
 
@@ -72,23 +77,23 @@ impl<'a> Health<'a> {
         let first = job.announcement.as_ref().map(|announcement| announcement.after_ms);
         let first = first.or_else(|| Some(job.in_turn().next()?.slot_ms().saturating_sub(1)));
 
-        let times = [
-            job.success().map(Attempt::slot_ms).or(first),
-            job.attempts.iter().rfind(|it| it.has_succeeded()).map(Attempt::slot_ms),
-            job.last().filter(|_| self.is_running).map(Attempt::slot_ms),
-            job.pause.as_ref().map(|resumed| resumed.time_ms),
-        ];
-        times.into_iter().flatten().max()
+        let successes = job.attempts.iter().filter(|it| it.has_succeeded()).map(Attempt::slot_ms);
+        let times = successes.chain(job.pause.as_ref().map(|resumed| resumed.time_ms));
+
+        // A time far ahead comes from a wrong clock.
+        let is_plausible = |time_ms: &u64| *time_ms <= self.now_ms + DELAY_MAX_MS;
+        times.filter(is_plausible).max().or(first)
     }
 
-    /// Reports the runs that have failed since the last success, unless another one is under way.
+    /// Reports the runs that have failed since the last success. A single one may still be made up for.
     fn failure(&self) -> Option<String> {
-        if self.is_running || self.job.paused().is_some() {
+        let ended = self.job.history().iter().rev().skip(self.is_running.into());
+        let failed = ended.take_while(|attempt| !attempt.has_succeeded());
+        let failed: Vec<&Attempt> = failed.filter(|attempt| !attempt.is_out_of_turn).collect();
+        if self.job.paused().is_some() || self.is_running && failed.len() < 2 {
             return None;
         }
 
-        let failed = self.job.history().iter().rev().take_while(|attempt| !attempt.has_succeeded());
-        let failed: Vec<&Attempt> = failed.filter(|attempt| !attempt.is_out_of_turn).collect();
         let last = failed.first()?;
 
         let machine = &last.run.call.machine;
@@ -106,7 +111,7 @@ impl<'a> Health<'a> {
 
         let time = self.time(last.slot_ms());
         Some(format!(
-            "the run for {time} on {machine} {end}{others}. Repair the command, and run it again with --now"
+            "the run for {time} on {machine} {end}{others}. To make up for it, add --now to its `roundelay lock` command"
         ))
     }
 
@@ -119,7 +124,7 @@ impl<'a> Health<'a> {
             None => format!("no success since {}", self.time(settled_ms)),
         };
         let remedy = if self.is_running {
-            "An earlier run still holds the lock; `roundelay unlock --break` stops it, and --time-limit prevents that".into()
+            "A run is under way. If it hangs, stop it with `roundelay unlock --break`, and add --time-limit".into()
         } else {
             format!(
                 "Check that some machine calls it, or retire it with {}",
@@ -143,7 +148,8 @@ impl<'a> Health<'a> {
         earlier.find(is_alike)?;
 
         Some(format!(
-            "machines disagree, so it runs too often: {} uses {}, and {} uses {}. Give all the same --schedule and --timezone",
+            "machines disagree, so it runs too often: {} uses {}, and {} uses {}. Give all machines \
+             the same --schedule and --timezone",
             last.run.call.machine,
             timing_of(last),
             other.run.call.machine,
@@ -209,4 +215,77 @@ pub(super) fn leftover(job: &Job) -> Option<String> {
 pub(super) fn agree(one: &Schedule, other: &Schedule, now_ms: u64) -> bool {
     let calendars = || Calendar::of(one).ok().zip(Calendar::of(other).ok());
     one == other || calendars().is_some_and(|(one, other)| one.agrees_with(&other, now_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay::{
+        LockName, Name,
+        jobs::{Call, Outcome, Run, Slot},
+    };
+
+    const HOUR: u64 = 3_600_000;
+    /// Friday, 1 January 2027, 00:00 UTC.
+    const FRIDAY: u64 = 1_798_761_600_000;
+
+    /// A job with runs for these hours after [`FRIDAY`], and their exit codes.
+    fn job(expression: &str, runs: &[(u64, Option<u32>)]) -> Job {
+        let schedule = Schedule::new(expression.parse().unwrap(), "UTC".parse().unwrap());
+        let attempt = |(number, &(hour, exit_code)): (u64, &(u64, Option<u32>))| {
+            let time_ms = FRIDAY + hour * HOUR;
+            let call = Call { machine: Name::new("web1").unwrap(), time_ms, period_ms: HOUR };
+            let outcome = exit_code.map(|exit_code| Outcome { duration_ms: 1, exit_code });
+
+            let mut attempt = Attempt::new(Run { number, fence: number, call, outcome });
+            attempt.slot = Some(Slot::new(time_ms, 1, Some(schedule.clone())));
+            attempt
+        };
+
+        let mut job = Job::new(LockName::default_lock());
+        job.attempts = (1..).zip(runs).map(attempt).collect();
+        job
+    }
+
+    fn findings(job: &Job, is_running: bool, hour: u64) -> String {
+        let findings = Health::new(job, is_running, FRIDAY + hour * HOUR + 1).findings();
+        findings.into_iter().map(|finding| finding.text).collect()
+    }
+
+    #[test]
+    fn job_for_weekdays_is_overdue_only_on_monday() {
+        let job = job("0 2 * * 1-5", &[(2, Some(0))]);
+
+        assert_eq!(findings(&job, false, 3 * 24 + 2), "");
+        assert!(
+            findings(&job, false, 3 * 24 + 3)
+                .starts_with("overdue: no run for Mon 2027-01-04 02:00")
+        );
+    }
+
+    #[test]
+    fn long_run_has_until_the_next_time() {
+        let job = job("@daily", &[(0, Some(0)), (24, None)]);
+
+        assert_eq!(findings(&job, true, 48), "");
+        assert!(findings(&job, true, 49).contains("If it hangs"));
+        assert!(findings(&job, false, 24).contains("did not report back"));
+    }
+
+    #[test]
+    fn repetitions_hide_neither_failures_nor_the_delay() {
+        let job = job("@hourly", &[(0, Some(0)), (8, Some(124)), (9, Some(124)), (9, None)]);
+
+        assert!(findings(&job, true, 9).contains("exit code 124"));
+        assert_eq!(
+            Health::new(&job, true, FRIDAY + 9 * HOUR).overdue_ms(),
+            Some(FRIDAY + 3 * HOUR)
+        );
+    }
+
+    #[test]
+    fn wrong_clock_hides_no_delay() {
+        let job = job("@daily", &[(0, Some(0)), (24_000, Some(0))]);
+        assert!(findings(&job, false, 30).starts_with("overdue"));
+    }
 }

@@ -3,7 +3,7 @@
 use super::call::explain;
 use crate::locks::{holds::MemberHolds, table::LockTable};
 use roundelay::{
-    LockName, Name,
+    Holder, LockName, Name,
     jobs::{JobError, Report},
 };
 use roundelay_client::api::{invalid, jobs::job_name, lock_name, refused, unknown, v1};
@@ -32,6 +32,7 @@ pub(crate) async fn report_leftover(
 /// Records that the run under a lock is about to be stopped, so that no other machine repeats it (J12).
 pub(crate) async fn report_break(
     lock: &LockName,
+    holders: &[Holder],
     table: &LockTable,
     member: &MemberHolds,
 ) -> Result<(), Status> {
@@ -43,7 +44,7 @@ pub(crate) async fn report_break(
         return Ok(());
     }
 
-    let holders = table.holders(lock).await.unwrap_or_default().holders;
+    let holders = table.describe(lock, holders.to_vec()).await;
     for holder in holders.iter().filter(|holder| open.contains(&holder.fence)) {
         change(member, member.node.report_run(lock.clone(), holder.fence, Report::Broken)).await?;
     }

@@ -12,7 +12,7 @@ use std::{num::NonZeroU32, time::Duration};
 
 #[derive(Args)]
 #[command(next_help_heading = "Jobs")]
-#[command(group = ArgGroup::new("is_job").multiple(true).args(["schedule", "every", "now"]).conflicts_with_all(["shared", "permits"]))]
+#[command(group = job_kinds())]
 #[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct JobFlags {
     /// Run COMMAND once in the group for each time of this cron expression ('0 2 * * 1-5', @daily)
@@ -24,7 +24,7 @@ pub(crate) struct JobFlags {
     pub(crate) timezone: Option<Zone>,
 
     /// Keep running, and call the job at each time of --schedule, so that no cron is needed
-    #[arg(long, requires = "schedule", conflicts_with_all = ["now", "every"])]
+    #[arg(long, requires = "schedule", conflicts_with = "every")]
     pub(crate) repeat: bool,
 
     /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
@@ -89,12 +89,18 @@ pub(crate) struct Jobs {
     #[arg(long)]
     pub(crate) resume: bool,
 
-    /// Remove this job and its history; the next call runs it, and starts the period of --every anew
+    /// Remove this job and its history; the next call runs it, and starts a new period for --every
     #[arg(long)]
     pub(crate) forget: bool,
 
     #[command(flatten)]
     pub(crate) display: WatchArgs,
+}
+
+/// The flags that make a job of a command.
+fn job_kinds() -> ArgGroup {
+    let kinds = ArgGroup::new("is_job").multiple(true).args(["schedule", "every", "now"]);
+    kinds.conflicts_with_all(["shared", "permits"])
 }
 
 fn schedule(text: &str) -> Result<String, CalendarError> {

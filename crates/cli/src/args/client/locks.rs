@@ -44,8 +44,8 @@ The lock is released when COMMAND and all processes that it started have exited.
 before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock. COMMAND keeps the lock \
 while other machines fail, and while its own agent restarts within a few seconds.
 
-Exit codes: that of COMMAND; 75 lock not available, or the job was given up; 76 lock lost; 124 time limit; 2 invalid usage; 3 no agent, or the \
-agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
+Exit codes: that of COMMAND; 75 lock not available, or the job was given up; 76 lock lost; 124 time limit; \
+2 invalid usage; 3 no agent, or the agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
 #[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Lock {
     /// Name of the lock

@@ -99,6 +99,7 @@ fn repeating_callers_run_each_time_once() {
         .collect();
     assert!(times.len() >= 3 && times.iter().all(|time| time % 2000 == 0), "{listed}");
     assert_eq!(BTreeSet::from_iter(&times).len(), times.len(), "{listed}");
+    assert!(times.array_windows().any(|[one, next]| next - one == 2000), "{listed}");
 }
 
 #[test]
@@ -156,12 +157,13 @@ fn paused_job_is_skipped_also_after_a_restart() {
 #[test]
 fn broken_run_is_not_started_elsewhere() {
     let group = with_observer();
-    let job = format!("{YEARLY} -- sh -c {UNTIL_GO}");
+    let job = format!("{YEARLY} --job leap -- sh -c {UNTIL_GO}");
     let mut running = start_command(&group, 3, &job);
     let mut waiting = group.spawn(1, &job);
     group.wait_output(0, "locks report", "1 waiting");
     assert_contains(&group.get(1, "/metrics"), "roundelay_job_waiters 1");
 
+    group.run(2, "unlock leap --break").reports(1, "runs under the lock report");
     group.ok(2, "unlock report --break");
     assert!(!running.finish().reports(76, "was broken by").stderr.contains("may run again"));
     waiting.finish().reports(75, "was stopped with `unlock --break`");
