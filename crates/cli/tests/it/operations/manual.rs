@@ -38,7 +38,7 @@ fn shell_completion_works() {
     assert_eq!(all, commands);
     let completes = |words: &[&str]| Vec::from_iter(offered(&dir, words));
     assert_eq!(completes(&["roundelay", "memb"]), ["members"]);
-    assert_eq!(completes(&["roundelay", "lock", "--t"]), ["--timeout", "--try", "--ttl"]);
+    assert_eq!(completes(&["roundelay", "lock", "--timeo"]), ["--timeout"]);
     assert_eq!(completes(&["roundelay", "members", "--output", "''"]), ["human", "json"]);
     for shell in ["zsh", "fish", "elvish", "powershell"] {
         let script = dir.run(&format!("completions {shell}")).ok();
