@@ -9,7 +9,8 @@ use roundelay_core::mutation::Mutation;
 use roundelay_sim::invariant::Invariants;
 
 /// No mutation violates these invariants. Their unit tests contain histories that do.
-const UNIT_TESTED: [&str; 5] = ["one_group", "admission", "retirement", "recovery", "answers"];
+const UNIT_TESTED: [&str; 6] =
+    ["one_group", "admission", "retirement", "recovery", "answers", "on_schedule"];
 
 /// Lists each invariant with its definition, its source in the literature, and the mutations that
 /// violate it.
