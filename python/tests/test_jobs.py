@@ -33,6 +33,7 @@ def test_job_runs_until_it_has_succeeded(local: Machine, remote: str, topic: str
     assert run(PROGRAM, "lock", topic, "--every=1h", "--quiet", "--", "echo", "ran") == ""
 
 
+@pytest.mark.usefixtures("local")
 def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
     def call(name: str) -> AbstractContextManager[roundelay.Lock]:
         return roundelay.lock(topic, schedule="@yearly", timezone="Asia/Tokyo", job=name, attempts=1)
@@ -43,7 +44,7 @@ def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
     with suppress(KeyError), call(bad):
         raise KeyError
 
-    with pytest.raises(roundelay.NotDue, match=good), call(good):
+    with pytest.raises(roundelay.NotDue, match="-good"), call(good):
         pass
     with pytest.raises(roundelay.JobWithheld, match="all attempts") as withheld, call(bad):
         pass
