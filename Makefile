@@ -34,7 +34,7 @@ TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
 .PHONY: help test model ci fix fmt clippy doc deny proto demo fleet sim chaos fuzz upgrade released before instructions
-.PHONY: debug-program test-rust test-dashboard test-python lint-python test-packages
+.PHONY: debug-program test-rust test-dashboard test-python lint-python lint-browser test-packages
 .PHONY: test-slow-links program wheel deb image crates
 
 help:                                ## this list
@@ -69,7 +69,7 @@ model:                               ## all states of small groups, with their c
 	  $(SKIP:%=--skip %)
 
 # The simulator, the demo and the fleet use the debug program, because a release build takes minutes.
-ci: fmt clippy doc deny lint-python before test instructions ## all checks of CI
+ci: fmt clippy doc deny lint-python lint-browser before test instructions ## all checks of CI
 	$(MAKE) model SKIP='$(LONGEST)'
 	$(MAKE) sim demo fleet ROUNDELAY='$(DEBUG_PROGRAM)'
 
@@ -84,6 +84,17 @@ fmt:
 clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	$(CARGO) check -p roundelay --no-default-features --locked
+
+# The dashboard's files that begin with `// @ts-check`, and the settings of the linter.
+TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js) browser/eslint.config.js
+
+lint-browser:                        ## the linter and the type checker for the dashboard (needs Node.js)
+	@if command -v npm >/dev/null; then \
+	  npm ci --prefix browser --silent --ignore-scripts && \
+	  browser/node_modules/.bin/eslint --config browser/eslint.config.js $(TYPED_SCRIPTS) && \
+	  browser/node_modules/.bin/tsc --project browser; \
+	elif [ -n "$$CI" ]; then echo 'npm is missing in CI'; exit 1; \
+	else echo 'skipped: npm is not installed'; fi
 
 lint-python:
 	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \

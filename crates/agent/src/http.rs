@@ -1,5 +1,6 @@
 //! The HTTP front end of an agent: probes, metrics, and the dashboard with its feeds.
 
+mod assets;
 pub mod dashboard;
 pub(crate) mod feed;
 mod group_feed;
@@ -8,12 +9,13 @@ pub(crate) mod metrics;
 use crate::{
     admission::{Caller, Origin},
     messages::Messages,
+    picture::parts::Parts,
     status::StatusSource,
 };
 use axum::{
     Extension, Json, Router,
     extract::{DefaultBodyLimit, Request, State},
-    http::{HeaderName, StatusCode, Version, header, uri::Authority},
+    http::{HeaderName, HeaderValue, StatusCode, Version, header, uri::Authority},
     middleware::{self, Next},
     response::{
         IntoResponse, Response,
@@ -36,7 +38,7 @@ const TEXT_BYTES_MAX: usize = 64 << 10;
 
 const USE_LOCALHOST: &str = "use localhost or 127.0.0.1 as the host in the address";
 
-/// The headers of every response. They isolate the pages from other sites.
+/// The headers of every response that does not set them itself. They isolate the pages from other sites.
 const HEADERS: [(HeaderName, &str); 6] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -55,6 +57,7 @@ pub(crate) struct FrontEnd {
     pub(crate) status: Arc<StatusSource>,
     pub(crate) metrics: Metrics,
     pub(crate) feed: Arc<Source>,
+    pub(crate) picture: Arc<Parts>,
     pub(crate) messages: Arc<Messages>,
     /// Signals that the agent has left its group.
     pub(crate) left: Shutdown,
@@ -68,6 +71,7 @@ pub(crate) fn routes(front: FrontEnd) -> Router {
         .route("/metrics", get(metrics))
         .route("/api/feed", get(own))
         .route("/api/group", get(group))
+        .route("/api/picture", get(picture))
         .route("/api/send", post(send))
         .route("/api/publish", post(publish))
         .fallback(get(page))
@@ -94,7 +98,7 @@ async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Nex
     };
 
     for (name, value) in HEADERS {
-        answer.headers_mut().insert(name, value.parse().expect("it is plain text"));
+        answer.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
     answer
 }
@@ -185,10 +189,9 @@ async fn metrics(State(front): State<Arc<FrontEnd>>) -> Response {
 
 /// A file of the dashboard.
 async fn page(request: Request) -> Response {
-    match dashboard::file(request.uri().path()) {
-        Some((kind, text)) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
-        None => (StatusCode::NOT_FOUND, "page not found; the dashboard is at /\n").into_response(),
-    }
+    let not_found =
+        || (StatusCode::NOT_FOUND, "page not found; the dashboard is at /\n").into_response();
+    assets::serve(request.uri().path(), request.headers()).unwrap_or_else(not_found)
 }
 
 /// The updates of this member.
@@ -199,6 +202,11 @@ async fn own(State(front): State<Arc<FrontEnd>>) -> Response {
 /// The updates of all members.
 async fn group(State(front): State<Arc<FrontEnd>>) -> Response {
     watch(&front, group_feed::updates(Arc::clone(&front.feed)))
+}
+
+/// The state of the group.
+async fn picture(State(front): State<Arc<FrontEnd>>) -> Response {
+    watch(&front, front.picture.updates())
 }
 
 /// Sends a feed until the client disconnects or the agent exits.
@@ -267,7 +275,7 @@ mod tests {
             assert!(is_allowed(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
         }
 
-        for path in ["/", "/api/group", "/api/send", "/api/feed"] {
+        for path in ["/", "/api/group", "/api/picture", "/api/send", "/api/feed"] {
             assert!(!is_allowed(Caller::Unauthenticated, path, &host), "{path}");
             assert_eq!(is_allowed(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
             assert!(is_allowed(Caller::Local, path, &host), "{path}");

@@ -11,7 +11,9 @@
 //! | `server` | the listeners, the connections and the gRPC service |
 //! | `admission` | the rights of a connection |
 //! | `http` | probes, metrics and the [`dashboard`] |
-//! | `status` | the state of the agent, for clients, probes and `roundelay doctor` |
+//! | `picture` | the state of the group as the dashboard shows it |
+//! | [`health`] | the findings of `roundelay doctor`, and their summary |
+//! | `status` | the state of the agent, for clients, probes and the checks |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
 //! | `messages` | publishes and sends for clients, and keeps what has arrived |
 //! | `group` | the quorum, agents in the wrong group, and observers |
@@ -22,11 +24,13 @@
 mod admission;
 pub mod args;
 mod group;
+pub mod health;
 mod http;
 mod lifecycle;
 mod locks;
 mod messages;
 mod options;
+mod picture;
 mod server;
 mod state;
 mod status;

@@ -22,3 +22,4 @@ pub(crate) mod renewer;
 pub(crate) mod sessions;
 pub(crate) mod table;
 mod tenure;
+pub(crate) mod waiters;

@@ -7,6 +7,7 @@ pub(crate) mod repetition;
 pub(crate) mod rumor_log;
 mod sending;
 pub(crate) mod streaming;
+pub(crate) mod subscribers;
 pub(crate) mod subscription;
 pub(crate) mod values;
 
@@ -31,6 +32,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use subscribers::Subscribers;
 use tokio::{
     sync::watch,
     time::{sleep, sleep_until, timeout, timeout_at},
@@ -48,6 +50,7 @@ pub(crate) struct Messages {
     group: Arc<GroupState>,
     log: Arc<MessageLog>,
     pub(crate) rumors: RumorLog,
+    pub(crate) subscribers: Subscribers,
     shutdown: Shutdown,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
@@ -69,6 +72,7 @@ impl Messages {
     ) -> Self {
         Self {
             rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors),
+            subscribers: Subscribers::default(),
             log,
             node,
             group,

@@ -13,10 +13,11 @@ use crate::{
         message_log::{GroupOfLog, MessageLog},
     },
     options::Options,
+    picture::{Picture, events::EventLog, parts::Parts},
     server::{
         Server, discovery,
         router::{Services, Stage},
-        service::Calls,
+        service::{Calls, Service},
     },
     status::{StatusSource, examine::Examiner, roster::Roster},
 };
@@ -65,6 +66,7 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
             drain: drain.clone(),
+            relayed_waiters: <_>::default(),
         });
         let holds = Arc::new(MemberHolds {
             node: node.clone(),
@@ -95,6 +97,7 @@ impl AgentState {
             messages: messages.clone(),
             log: log.clone(),
             shutdown: shutdown.clone(),
+            joins: options.joins.clone(),
         });
         let feed = Arc::new(Source::new(node.clone(), log.clone(), status.clone(), &options));
         let examiner = Examiner {
@@ -109,6 +112,7 @@ impl AgentState {
             group: group.clone(),
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
             examiner,
+            doctor: <_>::default(),
             left: Shutdown::new(),
             grants,
             drain,
@@ -129,7 +133,8 @@ impl AgentState {
 
     /// Takes over a server that may have clients already.
     pub(crate) async fn serve_with(self: Arc<Self>, server: Server) {
-        let pages = http::routes(self.front_end(server.admission.clone()));
+        let picture = self.picture();
+        let pages = http::routes(self.front_end(server.admission.clone(), picture.parts.clone()));
         let calls = self.calls.clone();
         let tools = discovery::routes(self.calls.status.clone());
         server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
@@ -139,7 +144,8 @@ impl AgentState {
             tokio::join!(
                 calls.sessions.renewer.run(),
                 calls.drain.exit_when_done(),
-                calls.status.roster.run()
+                calls.status.roster.run(),
+                picture.run()
             );
         });
 
@@ -149,7 +155,19 @@ impl AgentState {
         upkeep.abort();
     }
 
-    fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
+    fn picture(&self) -> Picture<Service> {
+        let Calls { node, messages, log, .. } = &*self.calls;
+
+        Picture {
+            agent: Service { calls: self.calls.clone(), closed_by_agent: Arc::default() },
+            messages: messages.clone(),
+            log: log.clone(),
+            events: EventLog::new(node.clone()),
+            parts: Arc::default(),
+        }
+    }
+
+    fn front_end(&self, admission: Arc<Admission>, picture: Arc<Parts>) -> FrontEnd {
         let Calls { node, grants, table, drain, log, messages, status, left, .. } = &*self.calls;
         let metrics = Metrics {
             node: node.clone(),
@@ -166,6 +184,7 @@ impl AgentState {
         FrontEnd {
             status: status.clone(),
             metrics,
+            picture,
             feed: self.feed.clone(),
             messages: messages.clone(),
             left: left.clone(),

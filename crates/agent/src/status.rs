@@ -10,7 +10,7 @@ use crate::{
     messages::{Messages, message_log::MessageLog, repetition::member_without_ids},
 };
 use roster::Roster;
-use roundelay::{Node, NodeId, Standing, Time, core::node};
+use roundelay::{Node, NodeId, PeerState, Standing, Time, core::node};
 use roundelay_client::{api::v1, boot};
 use roundelay_program::Shutdown;
 use roundelay_program::output::OtherGroup;
@@ -32,6 +32,8 @@ pub(crate) struct StatusSource {
     pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) shutdown: Shutdown,
+    /// The addresses of `--join`.
+    pub(crate) joins: Vec<String>,
 }
 
 impl StatusSource {
@@ -57,6 +59,7 @@ impl StatusSource {
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
+        let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };
         let send_ids = node.view().is_some() && member_without_ids(node).is_none();
 
         let own = v1::StatusResponse {
@@ -84,6 +87,7 @@ impl StatusSource {
             size: node.plan().and_then(|plan| plan.size).unwrap_or(0) as u32,
             provisional,
             features: Some(v1::Features { send_ids }),
+            unanswered,
         };
 
         // An observer reports the state of the group as its member sees it.
@@ -177,6 +181,15 @@ impl StatusSource {
         // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
         let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
         Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
+    }
+
+    /// The addresses of `--join`, unless a node has connected or has refused the agent.
+    fn unanswered(&self, status: &node::Status) -> Vec<String> {
+        let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
+        if is_connected || !self.node.failed_links().is_empty() {
+            return Vec::new();
+        }
+        self.joins.clone()
     }
 
     /// The nodes that the group lacks, sorted by name.

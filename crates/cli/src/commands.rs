@@ -3,7 +3,7 @@
 mod admin;
 pub(crate) mod calls;
 mod deadline;
-mod doctor;
+pub(crate) mod doctor;
 mod doubt;
 mod forget;
 mod front;
@@ -13,7 +13,7 @@ mod holds;
 mod incoming;
 mod init;
 mod job_call;
-mod jobs;
+pub(crate) mod jobs;
 mod lock;
 mod lock_request;
 mod outgoing;

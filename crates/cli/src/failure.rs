@@ -1,7 +1,7 @@
 //! Errors and their exit codes.
 
 use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported};
-use roundelay_program::Usage;
+use roundelay_program::{Usage, output::without_codes};
 use std::process::ExitCode;
 
 /// The time limit of the caller has expired.
@@ -17,16 +17,6 @@ pub(crate) struct NoValue(pub(crate) String);
 /// The message of an error, without error codes of the system.
 pub(crate) fn error_text(error: &anyhow::Error) -> String {
     without_codes(format!("{error:#}"))
-}
-
-/// Removes the error codes of the operating system.
-pub(crate) fn without_codes(mut text: String) -> String {
-    while let Some(begin) = text.find(" (os error ")
-        && let Some(length) = text[begin..].find(')')
-    {
-        text.replace_range(begin..=begin + length, "");
-    }
-    text
 }
 
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,

@@ -14,15 +14,15 @@ pub(crate) use classic::{
 };
 pub(crate) use group::AgentStatus;
 pub(crate) use holds::{HoldLine, HoldsLine, UnlockReport, unlock_command};
-pub(crate) use jobs::JobLine;
+pub(crate) use jobs::{JobLine, row as job_row};
 pub(crate) use locks::{LockLine, LockReport};
 pub(crate) use members::{Detail, MemberLine, MemberList, Promotion, Role};
-pub(crate) use size::{MEMBERS_ADVISED_MAX, SizeLine};
+pub(crate) use size::SizeLine;
 pub(crate) use values::ValueLine;
 
 use crate::config::Setting;
 use roundelay_client::api::v1;
-use roundelay_program::output::{Printable, align, escape, grouped};
+use roundelay_program::output::{Printable, align, counted, escape, first_names};
 use serde::{Serialize, Serializer};
 
 /// The message after a recovery without quorum.
@@ -31,8 +31,6 @@ pub(crate) const RECOVERED: &str = "the group continues without the nodes that y
 
 /// The most items of a list that are shown.
 const LIST_MAX: usize = 100;
-/// The most names of agents in a sentence.
-const NAMES_MAX: usize = 8;
 
 /// The result of a command that uses an agent, or shows its settings.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -92,7 +90,7 @@ pub(crate) enum Answer {
 /// The result of a check of `doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
-    pub(crate) check: Check,
+    pub(crate) check: String,
     /// The member or the job that was checked, if the check is about one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) of: String,
@@ -102,31 +100,9 @@ pub(crate) struct Finding {
     pub(crate) warning: bool,
     /// The observation, with a remedy if there is a problem.
     pub(crate) text: String,
-}
-
-/// The checks of `doctor`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Check {
-    /// Whether the agent is in its group.
-    Group,
-    /// Whether a member and the agent can reach each other.
-    Member,
-    Versions,
-    Clocks,
-    Certificate,
-    Disk,
-    /// Reported only if commands get no holds.
-    Holds,
-    /// Whether the group has too few or too many members. This and the next ones are reported only if they apply.
-    Size,
-    /// Whether observers lack the storage of the members.
-    Storage,
-    Zones,
-    /// Dead agents that the group does not miss.
-    Fleet,
-    /// A job that fails, is overdue or is paused.
-    Job,
+    /// Names the check for people.
+    #[serde(skip)]
+    pub(crate) subject: String,
 }
 
 /// How many nodes have received a rumor.
@@ -184,50 +160,31 @@ impl Printable for Answer {
     }
 }
 
+impl From<v1::Finding> for Finding {
+    fn from(finding: v1::Finding) -> Self {
+        let ok = finding.severity() != v1::Severity::Problem;
+        let warning = finding.severity() == v1::Severity::Warning;
+
+        let v1::Finding { check, of, subject, text, .. } = finding;
+        Self { check, of, ok, warning, text, subject }
+    }
+}
+
 impl From<v1::Reach> for Reach {
     fn from(v1::Reach { heard, lacking, missing, .. }: v1::Reach) -> Self {
         Self { heard, lacking, missing }
     }
 }
 
-/// Lists the first names, and counts the others. The result is not escaped.
-pub(crate) fn first_names(names: &[impl AsRef<str>]) -> String {
-    let first: Vec<&str> = names.iter().take(NAMES_MAX).map(AsRef::as_ref).collect();
-    match names.len() - first.len() {
-        0 => first.join(", "),
-        more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
-    }
-}
-
-/// A number with a noun that has a regular plural.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{} {noun}{plural}", grouped(count as u64))
-}
-
 fn describe_finding(finding: &Finding) -> String {
-    let Finding { check, of, ok, warning, text } = finding;
-    let subject = match check {
-        Check::Group | Check::Member => escape(of),
-        Check::Versions => "versions".into(),
-        Check::Clocks => "clocks".into(),
-        Check::Certificate => "certificate".into(),
-        Check::Disk => "disk".into(),
-        Check::Holds => "holds".into(),
-        Check::Size => "size".into(),
-        Check::Storage => "storage".into(),
-        Check::Zones => "zones".into(),
-        Check::Fleet => "fleet".into(),
-        Check::Job if of.is_empty() => "jobs".into(),
-        Check::Job => format!("job {}", escape(of)),
-    };
+    let Finding { subject, ok, warning, text, .. } = finding;
     let verdict = match (ok, warning) {
         (false, _) => "WRONG",
         (true, true) => "warn ",
         (true, false) => "ok   ",
     };
 
-    format!("{verdict}  {subject}: {}", escape(text))
+    format!("{verdict}  {}: {}", escape(subject), escape(text))
 }
 
 fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {

@@ -1,12 +1,13 @@
-//! `roundelay top`: a live overview of members, locks and messages.
+//! `roundelay top`: a live overview of problems, locks, jobs and machines.
 
 mod draw;
 mod snapshot;
+mod table;
 
 use crate::{
     args::{client::AgentTarget, tools::Top},
     commands::calls::with_agent,
-    report::Answer,
+    report::{Answer, Finding},
     screen::Screen,
 };
 use anyhow::Context as _;
@@ -14,7 +15,7 @@ use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
 use roundelay_client::connection::Agent;
 use roundelay_program::{Shutdown, log, output::Output};
-use snapshot::Snapshot;
+use snapshot::{Snapshot, Work};
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
@@ -32,17 +33,36 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
 }
 
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
-    let Snapshot { status, list, locks, .. } = Snapshot::take(agent).await?;
+    let Snapshot { status, list, diagnosis, work, .. } = Snapshot::take(agent, false).await?;
+    let has_majority = status.quorum;
     output.report(Answer::AgentStatus(Box::new(status))).await;
     output.report(Answer::Members(list)).await;
-    output.report(Answer::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
+
+    // A script expects the list of locks in any case.
+    if work.is_some() || !output.is_human() {
+        let Work { locks, silent, draining, jobs } = work.unwrap_or_default();
+        output.report(Answer::Locks { locks, silent, draining }).await;
+        if !jobs.is_empty() {
+            output.report(Answer::Jobs { jobs }).await;
+        }
+    }
+
+    let findings = diagnosis.findings.into_iter().map(Finding::from);
+    for finding in findings.filter(|finding| finding.warning || !finding.ok) {
+        output.report(Answer::Checked(finding)).await;
+    }
+    if !has_majority {
+        output
+            .stderr_line("warning: without a majority, the locks and jobs may be out of date")
+            .await;
+    }
     Ok(())
 }
 
 async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
     let agent = target.reach().await?;
-    let mut page = Page::new(Snapshot::take(&agent).await?);
+    let mut page = Page::new(Snapshot::take(&agent, true).await?);
 
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.
@@ -64,6 +84,8 @@ async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
                 }
             }
             snapshot = snapshots.recv() => page.update(snapshot.context("the display stopped updating")?),
+            // The page shows its age while the agent is silent.
+            () = sleep(REFRESH_INTERVAL / 2) => {}
             () = shutdown.requested() => break,
         }
     }
@@ -77,7 +99,7 @@ async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::R
         None => target.reach().await?,
     };
 
-    let snapshot = Snapshot::take(&agent).await?;
+    let snapshot = Snapshot::take(&agent, true).await?;
     *connection = Some(agent);
     Ok(snapshot)
 }

@@ -8,8 +8,11 @@ mod columns;
 mod human;
 mod report;
 
-pub use crate::text::{escape, exactly, grouped, join_with_and, lasting, shell_word, to_json};
-pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders};
+pub use crate::text::{
+    counted, escape, exactly, first_names, grouped, join_with_and, lasting, shell_word, to_json,
+    without_codes,
+};
+pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_problem, run_result};
 pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};

@@ -3,6 +3,9 @@
 use serde::Serialize;
 use std::fmt::Write as _;
 
+/// The most names of agents in a sentence.
+const NAMES_MAX: usize = 8;
+
 /// Escapes the characters that could move the cursor, or change the colors or the text direction.
 pub fn escape(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
@@ -47,6 +50,31 @@ pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
         Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
         _ => names.concat(),
     }
+}
+
+/// Lists the first names, and counts the others. The result is not escaped.
+pub fn first_names(names: &[impl AsRef<str>]) -> String {
+    let first: Vec<&str> = names.iter().take(NAMES_MAX).map(AsRef::as_ref).collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
+    }
+}
+
+/// A number with a noun that has a regular plural.
+pub fn counted(count: usize, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{} {noun}{plural}", grouped(count as u64))
+}
+
+/// Removes the error codes of the operating system.
+pub fn without_codes(mut text: String) -> String {
+    while let Some(begin) = text.find(" (os error ")
+        && let Some(length) = text[begin..].find(')')
+    {
+        text.replace_range(begin..=begin + length, "");
+    }
+    text
 }
 
 /// Formats a duration in milliseconds, rounded down to one unit.

@@ -9,7 +9,11 @@ pub fn file(path: &str) -> Option<(&'static str, &'static str)> {
 
 /// Like [`file()`], for the playground. It replaces the data source by a simulation.
 pub fn playground_file(path: &str) -> Option<(&'static str, &'static str)> {
-    if path == "/source.js" { Some((SCRIPT, PLAY)) } else { file(path) }
+    match path {
+        "/source.js" => Some((SCRIPT, PLAY)),
+        "/simulation.js" => Some((SCRIPT, SIMULATION)),
+        _ => file(path),
+    }
 }
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -17,6 +21,7 @@ const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const IMAGE: &str = "image/svg+xml";
 const PLAY: &str = include_str!("dashboard/play.js");
+const SIMULATION: &str = include_str!("dashboard/simulation.js");
 
 /// The path, content type and text of each file.
 const FILES: &[(&str, &str, &str)] = &[
@@ -28,6 +33,13 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/draw.js", SCRIPT, include_str!("dashboard/draw.js")),
     ("/members.js", SCRIPT, include_str!("dashboard/members.js")),
     ("/overview.js", SCRIPT, include_str!("dashboard/overview.js")),
+    ("/facts.js", SCRIPT, include_str!("dashboard/facts.js")),
+    ("/cards.js", SCRIPT, include_str!("dashboard/cards.js")),
+    ("/findings.js", SCRIPT, include_str!("dashboard/findings.js")),
+    ("/machines.js", SCRIPT, include_str!("dashboard/machines.js")),
+    ("/locks.js", SCRIPT, include_str!("dashboard/locks.js")),
+    ("/jobs.js", SCRIPT, include_str!("dashboard/jobs.js")),
+    ("/messages.js", SCRIPT, include_str!("dashboard/messages.js")),
     ("/ring.js", SCRIPT, include_str!("dashboard/ring.js")),
     ("/order.js", SCRIPT, include_str!("dashboard/order.js")),
     ("/gossip.js", SCRIPT, include_str!("dashboard/gossip.js")),
@@ -45,8 +57,10 @@ mod tests {
     #[test]
     fn page_is_small_and_self_contained() {
         let bytes: usize = FILES.iter().map(|(.., text)| text.len()).sum();
-        assert!(bytes + PLAY.len() <= 200 << 10, "{bytes} bytes");
-        for (name, _, text) in FILES.iter().chain([&("play.js", SCRIPT, PLAY)]) {
+        assert!(bytes + PLAY.len() + SIMULATION.len() <= 200 << 10, "{bytes} bytes");
+        for (name, _, text) in
+            FILES.iter().chain(&[("play.js", SCRIPT, PLAY), ("simulation.js", SCRIPT, SIMULATION)])
+        {
             // The SVG namespace looks like an address, but is never loaded.
             let text = text.replace("http://www.w3.org/2000/svg", "");
             for foreign in ["http://", "https://", "innerHTML", "eval(", " style=\""] {

@@ -7,12 +7,15 @@ use roundelay::{
     holds::{Listed, State},
 };
 use roundelay_client::api::v1;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The size limit of a page. With the other fields, it must fit into gRPC's default of 4 MiB.
 const PAGE_BYTES_MAX: usize = 3 << 20;
 /// The encoding overhead of each lock: a tag and a length.
 const FIELD_BYTES: usize = 6;
+
+/// The waiters for one lock, by the member at which they wait.
+type Queues = BTreeMap<String, Vec<v1::LockWaiter>>;
 
 pub(super) fn permits(access: Access) -> u32 {
     if let Access::Counted(count) = access { count.into() } else { 0 }
@@ -125,12 +128,13 @@ fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
 fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
     let answered: Vec<String> = pages.iter().map(|(name, _)| name.clone()).collect();
     let mut all: BTreeMap<String, v1::LockInfo> = BTreeMap::new();
-    let mut waiting = BTreeSet::new();
+    let mut waiting = BTreeMap::<String, Queues>::new();
 
     for (name, locks) in pages {
         for mut lock in locks {
             if lock.waiting > 0 {
-                waiting.insert((lock.lock.clone(), name.clone()));
+                let queue = take_queue(&mut lock, &name);
+                waiting.entry(lock.lock.clone()).or_default().insert(name.clone(), queue);
             }
 
             lock.holders
@@ -144,6 +148,10 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
     // The token may still list readers that have released the lock, and members that no longer
     // wait.
     for lock in all.values_mut() {
+        let queues = waiting.remove(&lock.lock).unwrap_or_default();
+        lock.wanted_by.retain(|name| !answered.contains(name) || queues.contains_key(name));
+        lock.waiters = in_turn(queues, lock);
+
         lock.shared &= !lock.holders.is_empty();
         summarize_holders(lock);
         if let [holder] = &lock.holders[..]
@@ -153,11 +161,25 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
             lock.at.clone_from(&holder.member);
             lock.fence = Some(holder.fence);
         }
-
-        let waits = |name: &String| waiting.contains(&(lock.lock.clone(), name.clone()));
-        lock.wanted_by.retain(|name| !answered.contains(name) || waits(name));
     }
     all.into_values().collect()
+}
+
+/// Takes the waiters out of the answer of a member. Version 0.1.1 only counts them.
+fn take_queue(lock: &mut v1::LockInfo, member: &str) -> Vec<v1::LockWaiter> {
+    if lock.waiters.is_empty() {
+        return vec![v1::LockWaiter { machine: member.into(), count: lock.waiting }];
+    }
+    std::mem::take(&mut lock.waiters)
+}
+
+/// Joins the queues in the order of the token. Its member comes first, unless it has just had its turn.
+fn in_turn(mut queues: Queues, lock: &v1::LockInfo) -> Vec<v1::LockWaiter> {
+    let first = Some(&lock.at).filter(|_| lock.fence.is_none());
+    let order = first.into_iter().chain(&lock.wanted_by);
+
+    let ordered: Vec<_> = order.filter_map(|member| queues.remove(member)).collect();
+    ordered.into_iter().chain(queues.into_values()).flatten().collect()
 }
 
 /// Whether `member` knows of this holder only from the token, which lists the permits of other members.
@@ -248,7 +270,9 @@ mod tests {
             ];
             pages.rotate_left(turn);
             let all = merge_locks(pages);
-            assert_eq!(all, [v1::LockInfo { waiting: 3, ..here.clone() }]);
+            let waiters = [("a", 2), ("b", 1)]
+                .map(|(name, count)| v1::LockWaiter { machine: name.into(), count });
+            assert_eq!(all, [v1::LockInfo { waiting: 3, waiters: waiters.into(), ..here.clone() }]);
         }
     }
 

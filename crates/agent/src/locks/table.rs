@@ -5,6 +5,7 @@ use super::{
     grants::{Grants, slot},
     holds,
     pages::{infos_of_holds, join_pages, permits, remove_duplicates, selected, with_holds},
+    waiters::RelayedWaiters,
 };
 use crate::group::GroupState;
 use futures_util::future::join_all;
@@ -34,6 +35,7 @@ pub(crate) struct LockTable {
     pub(crate) group: Arc<GroupState>,
     pub(crate) grants: Arc<Grants>,
     pub(crate) drain: Arc<Drain>,
+    pub(crate) relayed_waiters: RelayedWaiters,
 }
 
 /// Whether other clients keep a new one from a lock.
@@ -220,6 +222,8 @@ impl LockTable {
             shared: lock.access == Access::Shared,
             permits: permits(lock.access),
             holders: holders.collect(),
+            waiters: self.relayed_waiters.divide(&lock.lock, node.name(), lock.waiters as u64),
+            obstacle: String::new(),
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::{
         observer::ANSWER_TIMEOUT,
         route::{Effect, Route},
     },
+    health::{self, Facts, doctor::Doctor},
     locks::{
         breaking,
         call::{ClosedByAgent, LockCall, LockEvents},
@@ -15,6 +16,7 @@ use crate::{
         jobs,
         sessions::LockSessions,
         table::LockTable,
+        waiters,
     },
     messages::{
         Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription, values,
@@ -31,7 +33,7 @@ use roundelay_client::{
     connection::Client,
 };
 use roundelay_program::{Shutdown, node::refusing_link};
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::oneshot,
     time::{sleep, timeout},
@@ -51,6 +53,7 @@ pub(crate) struct Calls {
     pub(crate) log: Arc<MessageLog>,
     pub(crate) status: Arc<StatusSource>,
     pub(crate) examiner: Examiner,
+    pub(crate) doctor: Doctor,
     /// Signals that the agent has left its group.
     pub(crate) left: Shutdown,
 }
@@ -104,6 +107,35 @@ impl Service {
         Ok(Response::new(renewed?.into_hold()))
     }
 
+    /// Reads the answers that the checks start from.
+    async fn facts(self) -> Facts {
+        use v1::agent_server::Agent as _;
+
+        let status = self.calls.status.agent().await;
+        let list = self.listed().await;
+        let examined = self.calls.examiner.examine().await;
+
+        let mut jobs = Ok(Vec::new());
+        if status.quorum {
+            let answer = self.jobs(Request::new(v1::JobsRequest::default())).await;
+            jobs = answer.map(|it| it.into_inner().jobs).map_err(|error| error.message().into());
+        }
+        Facts { status, list, examined, jobs }
+    }
+
+    async fn listed(&self) -> v1::MembersResponse {
+        let status = &self.calls.status;
+        let own = |_| async { Ok(status.members().await) };
+        let relayed = |mut member: Client, request| async move { member.members(request).await };
+
+        match self.route().call(Effect::Read, v1::MembersRequest {}, own, relayed).await {
+            Ok(listed) => listed.into_inner(),
+            // Like any agent outside of its group, an observer without a member lists the nodes that it knows.
+            // View 0 tells clients that the list may be out of date.
+            Err(_) => v1::MembersResponse { view: 0, ..status.members().await },
+        }
+    }
+
     async fn jobs_here(&self, request: v1::JobsRequest) -> Result<v1::JobsResponse, Status> {
         let Calls { node, group, table, .. } = &*self.calls;
 
@@ -124,7 +156,20 @@ impl Service {
                 "the agent is not in a group yet, so it does not know who holds locks",
             ));
         }
-        Ok(if request.own { table.own(&request).await } else { table.of_group(&request).await })
+        if request.own {
+            return Ok(table.own(&request).await);
+        }
+
+        let mut answer = table.of_group(&request).await;
+        let mut absent: BTreeSet<String> = answer.silent.iter().cloned().collect();
+        if answer.locks.iter().any(|lock| !lock.holders.is_empty()) {
+            absent.extend(self.calls.status.roster.dead().await.iter().map(Name::to_string));
+        }
+
+        for lock in &mut answer.locks {
+            lock.obstacle = waiters::obstacle(lock, &absent, !group.is_cut_off());
+        }
+        Ok(answer)
     }
 }
 
@@ -343,17 +388,19 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(v1::CancelDrainResponse {}))
     }
 
-    async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
-        let status = &self.calls.status;
-        let own = |_| async { Ok(status.members().await) };
-        let relayed = |mut member: Client, request| async move { member.members(request).await };
+    async fn members(&self, _: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
+        Ok(Response::new(self.listed().await))
+    }
 
-        match self.route().call(Effect::Read, request.into_inner(), own, relayed).await {
-            // Like any agent outside of its group, an observer without a member lists the nodes that it knows.
-            // View 0 tells clients that the list may be out of date.
-            Err(_) => Ok(Response::new(v1::MembersResponse { view: 0, ..status.members().await })),
-            listed => listed,
-        }
+    async fn diagnose(&self, request: Request<v1::DiagnoseRequest>) -> Reply<v1::Diagnosis> {
+        let v1::DiagnoseRequest { brief, recent } = request.into_inner();
+        let facts = self.clone().facts();
+
+        Ok(Response::new(if recent {
+            self.calls.doctor.recent(&self.calls.status.agent().await, facts).await
+        } else {
+            health::diagnose(&facts.await, brief).await
+        }))
     }
 
     async fn status(&self, request: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {
@@ -384,6 +431,11 @@ impl v1::agent_server::Agent for Service {
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
         values::page(&self.calls.messages.rumors, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {
+        self.calls.messages.subscribers.note(request.into_inner())?;
+        Ok(Response::new(v1::ProgressResponse {}))
     }
 
     async fn publish_stream(

@@ -3,6 +3,7 @@
 //! Questions about the agent get an answer at once. Locks and messages wait for the node.
 
 use crate::{
+    health::{self, Facts},
     http::{metrics, protected},
     status::examine,
 };
@@ -80,6 +81,7 @@ impl Waiting {
             "Status" => reply(request, self.status()).await,
             "Members" => reply(request, self.members()).await,
             "Examine" => reply(request, self.examine().await).await,
+            "Diagnose" => reply(request, self.diagnose().await).await,
             "Leave" => {
                 self.shutdown.request();
                 reply(request, v1::LeaveResponse {}).await
@@ -134,6 +136,13 @@ impl Waiting {
             ..<_>::default()
         };
         v1::MembersResponse { view: 0, members: vec![own], size: None }
+    }
+
+    async fn diagnose(&self) -> v1::Diagnosis {
+        let examined = self.examine().await;
+        let facts =
+            Facts { status: self.status(), list: self.members(), examined, jobs: Ok(Vec::new()) };
+        health::diagnose(&facts, true).await
     }
 
     async fn examine(&self) -> v1::ExamineResponse {

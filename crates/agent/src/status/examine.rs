@@ -10,7 +10,7 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use tokio::{task::spawn_blocking, time::timeout};
@@ -99,6 +99,10 @@ fn cause(error: StorageError) -> io::Error {
 
 /// Measures how long a small durable write takes, and the free bytes.
 fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
+    // Two tests at once would remove each other's file.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+
     let path = dir.join(PROBE);
     let started = Instant::now();
     let mut file = File::create(&path)?;

@@ -4,6 +4,7 @@ use crate::{
     args::client::{AgentArgs, AgentTarget},
     failure::TimedOut,
 };
+use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::{Reply, v1},
     connection::{Agent, NoAgent},
@@ -108,7 +109,7 @@ pub(crate) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse
 pub(super) async fn long_call<T>(
     agent: &Agent,
     call: impl Future<Output = T>,
-    on_delay: impl AsyncFnOnce(Option<&'static str>),
+    on_delay: impl AsyncFnOnce(Option<String>),
 ) -> Result<T, NoAgent> {
     let mut call = pin!(call);
     let mut on_delay = Some(on_delay);
@@ -124,18 +125,8 @@ pub(super) async fn long_call<T>(
         };
         if let Some(on_delay) = on_delay.take() {
             // If the connection has failed, `call` reports that.
-            on_delay(status.ok().and_then(|status| delay_reason(status.get_ref()))).await;
+            on_delay(status.ok().and_then(|status| obstacle(status.get_ref()))).await;
         }
         pause = (2 * pause).min(CHECK_DELAY_MAX);
     }
-}
-
-/// The reason why no locks are granted and no messages are ordered, if there is one.
-pub(super) fn delay_reason(status: &v1::StatusResponse) -> Option<&'static str> {
-    if status.view == 0 {
-        return Some("the agent is not in a group yet; `roundelay doctor` shows why");
-    }
-    (!status.quorum).then_some(
-        "the agent cannot reach a majority of the group; `roundelay members` shows who is missing",
-    )
 }

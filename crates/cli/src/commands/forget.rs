@@ -1,11 +1,12 @@
 //! `roundelay forget`: removes dead agents from the member list.
 
 use super::calls::{response, with_agent};
-use crate::{args::client::Forget, report::first_names};
+use crate::args::client::Forget;
 use roundelay_client::{
     api::{OUTCOME, v1},
     connection::Agent,
 };
+use roundelay_program::output::first_names;
 use roundelay_program::output::{Output, escape};
 use std::process::ExitCode;
 use tonic::{Code, Status};

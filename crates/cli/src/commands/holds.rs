@@ -1,7 +1,7 @@
 //! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
 
 use super::{
-    calls::{self, POLL, delay_reason, with_agent},
+    calls::{self, POLL, with_agent},
     lock_request::{self, Request},
     reporter::Reporter,
 };
@@ -12,6 +12,7 @@ use crate::{
 };
 use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
+use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::{OUTCOME, v1},
     connection::{Agent, NoAgent},
@@ -54,7 +55,7 @@ pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<Exit
             let holds = status.holds.get_or_insert_default();
             holds.off = false;
             holds.count = answer.get_ref().remaining;
-        } else if let Some(reason) = delay_reason(&status) {
+        } else if let Some(reason) = obstacle(&status) {
             return Err(NoAgent(format!("the state of holds is unknown: {reason}")).into());
         }
         output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;

@@ -10,6 +10,7 @@ mod handler;
 mod members;
 mod order;
 mod place;
+mod progress;
 mod rumors;
 pub(super) mod witness;
 
@@ -26,7 +27,10 @@ use handler::Handler;
 use place::Place;
 use roundelay_client::link::{Link, Patience};
 use roundelay_program::{Shutdown, output::Output};
-use std::{future::pending, io, pin::pin, process::ExitCode, time::Duration};
+use std::{
+    convert::Infallible, future::pending, io, path::Path, pin::pin, process::ExitCode,
+    time::Duration,
+};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::mpsc,
@@ -136,7 +140,9 @@ impl<'a> Command<'a> {
         let read = async {
             match source {
                 Source::Rumors(args) => rumors::read(args, link, saved, sender, output).await,
-                Source::Order(args) => order::read(args, link, saved, path, sender, output).await,
+                Source::Order(args) => {
+                    order::read(args, link, saved, path.clone(), sender, output).await
+                }
                 Source::Members => members::read(link, sender).await,
             }
         };
@@ -153,7 +159,19 @@ impl<'a> Command<'a> {
             biased;
             ended = read => ended.and(consume.await),
             ended = &mut consume => ended,
+            never = Box::pin(self.report_progress(path.as_deref())) => match never {},
         }
+    }
+
+    /// Keeps the agent informed of the place of a named subscription, which is saved at `path`.
+    async fn report_progress(&self, path: Option<&Path>) -> Infallible {
+        let Some((name, path)) = self.receive.name.as_deref().zip(path) else {
+            return pending().await;
+        };
+
+        let topics =
+            if let Source::Rumors(args) = self.source { rumors::topics(args) } else { None };
+        progress::report(&self.call.client.target, name, topics, path).await
     }
 
     /// Connects to the agent, and opens the place of a named subscription.

@@ -41,7 +41,7 @@ pub(super) async fn run(
 }
 
 /// Returns the job with this name, or with an empty name all jobs.
-pub(super) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLine>> {
+pub(crate) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLine>> {
     let request = v1::JobsRequest { name: name.into(), call: None };
     let jobs = ask(agent, agent.calls.clone().jobs(request)).await?.jobs;
 

@@ -12,6 +12,7 @@ use crate::{
     failure::{error_text, exit_code},
 };
 use roundelay::jobs::JobError;
+use roundelay_agent::health::embargo;
 use roundelay_client::{
     api::{
         OUTCOME,
@@ -25,7 +26,7 @@ use roundelay_client::{
 use roundelay_program::{
     Usage,
     args::Format,
-    output::{OtherGroup, describe_holders},
+    output::{OtherGroup, describe_holders, lasting},
 };
 use std::{
     env, mem,
@@ -301,8 +302,8 @@ impl<'a> Request<'a> {
     }
 
     /// Explains the wait at a terminal, or if something is wrong.
-    async fn explain_wait(&self, agent: &Agent, delay_reason: Option<&str>) {
-        if let Some(reason) = delay_reason {
+    async fn explain_wait(&self, agent: &Agent, obstacle: Option<String>) {
+        if let Some(reason) = obstacle {
             self.print_waiting(&format!(": {reason}"));
         } else if self.is_reentrant() {
             let details = format!(": {SELF_DEADLOCK}, so this may wait forever; lock only once");
@@ -312,9 +313,24 @@ impl<'a> Request<'a> {
         {
             self.print_waiting(": the agent is draining; trying again after its restart");
         } else if self.reporter.format == Format::Human && self.reporter.is_terminal {
-            let holders = self.holders(agent).await.map(|holders| format!(": {holders}"));
-            self.print_waiting(holders.as_deref().unwrap_or("…"));
+            let reason = self.ordinary_reason(agent).await.map(|reason| format!(": {reason}"));
+            self.print_waiting(reason.as_deref().unwrap_or("…"));
         }
+    }
+
+    /// Says why a working group does not grant the lock yet.
+    async fn ordinary_reason(&self, agent: &Agent) -> Option<String> {
+        if let Some(embargo) = embargo(&status(agent).await.ok()?) {
+            return Some(embargo);
+        }
+        if let Some(holders) = self.holders(agent).await {
+            return Some(holders);
+        }
+
+        let request = v1::LocksRequest { lock: Some(self.args.name.to_string()), ..<_>::default() };
+        let locks = ask(agent, agent.calls.clone().locks(request)).await.ok()?.locks;
+        let left = lasting(locks.first()?.lease_ms?.next_multiple_of(1000));
+        Some(format!("a lost member may still hold it; its lease ends in at most {left}"))
     }
 
     async fn holders(&self, agent: &Agent) -> Option<String> {

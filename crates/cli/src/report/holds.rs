@@ -2,7 +2,9 @@
 
 use super::names;
 use roundelay_client::api::v1;
-use roundelay_program::output::{HolderLine, Printable, escape, lasting, shell_word};
+use roundelay_program::output::{
+    HolderLine, Printable, escape, holds_problem, lasting, shell_word,
+};
 use serde::Serialize;
 
 /// A hold that the caller has acquired or renewed.
@@ -62,17 +64,7 @@ impl HoldLine {
 impl HoldsLine {
     /// Explains why commands get no holds, with the remedy.
     pub(crate) fn problem(&self) -> Option<String> {
-        const EFFECT: &str = "so commands under a lock end when their agent stops";
-        match &self.old_member {
-            _ if !self.on => Some(format!(
-                "holds are off, {EFFECT}; unless a downgrade is under way, run `roundelay holds on`"
-            )),
-            Some(member) => Some(format!(
-                "{} runs a version without holds, {EFFECT}; upgrade it",
-                escape(member)
-            )),
-            None => None,
-        }
+        holds_problem(!self.on, self.old_member.as_deref().unwrap_or_default())
     }
 
     pub(super) fn stored(&self) -> String {

@@ -2,7 +2,7 @@
 
 use roundelay::calendar::Zone;
 use roundelay_client::api::v1;
-use roundelay_program::output::{align, escape, exactly, lasting};
+use roundelay_program::output::{align, escape, exactly, lasting, run_result};
 use serde::Serialize;
 use std::time::UNIX_EPOCH;
 
@@ -80,13 +80,9 @@ impl RunLine {
     }
 
     fn result(&self, is_running: bool) -> String {
-        match self.exit_code {
-            Some(code) => format!("exit code {code}"),
-            None if is_running && self.leftover.is_some() => "held by a leftover process".into(),
-            None if is_running => "running".into(),
-            None if self.broken => "stopped by unlock --break".into(),
-            None => "did not report back".into(),
-        }
+        let Self { exit_code, broken, .. } = *self;
+        let leftover = self.leftover.clone().unwrap_or_default();
+        run_result(&v1::Run { exit_code, broken, leftover, ..<_>::default() }, is_running)
     }
 }
 
@@ -161,7 +157,8 @@ pub(super) fn describe(jobs: &[JobLine]) -> String {
     parts.join("\n\n")
 }
 
-fn row(job: &JobLine) -> [String; 7] {
+/// The cells of a job in a table.
+pub(crate) fn row(job: &JobLine) -> [String; 7] {
     let name = if job.name == job.lock {
         job.name.clone()
     } else {

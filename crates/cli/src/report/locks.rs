@@ -2,7 +2,7 @@
 
 use super::{HoldLine, LIST_MAX, jobs::RunLine, names, tenths, waited};
 use roundelay_client::api::v1;
-use roundelay_program::output::{HolderLine, Printable, escape, lasting};
+use roundelay_program::output::{HolderLine, Printable, escape, first_names, lasting};
 use serde::Serialize;
 
 /// An event of a program that holds a lock or runs a job.
@@ -68,6 +68,32 @@ pub(crate) struct LockLine {
     /// The longest remaining wait for the lease of a lost member, if there is such a wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_ms: Option<u64>,
+    /// The machines of the waiting clients, the next one first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) waiters: Vec<WaiterLine>,
+    /// Why the lock is blocked, if it is.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) obstacle: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct WaiterLine {
+    pub(crate) machine: String,
+    pub(crate) count: u64,
+}
+
+impl LockLine {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.holders.is_empty() && self.fence.is_none() && self.waiting == 0
+    }
+
+    /// The machines that wait. An agent of version 0.1.1 names only some of the members.
+    pub(crate) fn waiting_machines(&self) -> Vec<&str> {
+        if self.waiters.is_empty() {
+            return self.wanted_by.iter().map(String::as_str).collect();
+        }
+        self.waiters.iter().map(|waiter| waiter.machine.as_str()).collect()
+    }
 }
 
 impl Printable for LockReport {
@@ -100,6 +126,8 @@ impl Printable for LockReport {
 
 impl From<v1::LockInfo> for LockLine {
     fn from(lock: v1::LockInfo) -> Self {
+        let waiter = |v1::LockWaiter { machine, count }| WaiterLine { machine, count };
+
         Self {
             lock: lock.lock,
             at: Some(lock.at).filter(|at| !at.is_empty()),
@@ -110,22 +138,22 @@ impl From<v1::LockInfo> for LockLine {
             permits: Some(lock.permits).filter(|permits| *permits > 0),
             holders: lock.holders.into_iter().map(HolderLine::from).collect(),
             lease_ms: lock.lease_ms,
+            waiters: lock.waiters.into_iter().map(waiter).collect(),
+            obstacle: lock.obstacle,
         }
     }
 }
 
 pub(super) fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[String]) -> String {
     // A terminal shows the end of a long list, so the locks in use come last.
-    let is_idle =
-        |lock: &&LockLine| lock.holders.is_empty() && lock.fence.is_none() && lock.waiting == 0;
     let mut sorted: Vec<&LockLine> = locks.iter().collect();
     if locks.len() > LIST_MAX {
-        sorted.sort_by_key(|lock| !is_idle(lock));
+        sorted.sort_by_key(|lock| !lock.is_idle());
     }
 
     let mut lines: Vec<String> =
         sorted.into_iter().map(|lock| describe_lock(lock, silent)).collect();
-    if lines.is_empty() {
+    if lines.is_empty() && silent.is_empty() {
         lines.push("no locks are in use".into());
     }
 
@@ -143,7 +171,9 @@ pub(super) fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[
 }
 
 fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
-    let LockLine { lock, at, fence, waiting, wanted_by, shared, permits, holders, lease_ms } = lock;
+    let machines = lock.waiting_machines();
+    let LockLine { lock, at, fence, waiting, shared, permits, holders, lease_ms, obstacle, .. } =
+        lock;
     let holder = |holder: &HolderLine| {
         let slot = holder.slot.map_or_else(String::new, |slot| format!("permit {slot}, "));
         format!("{} ({slot}fence {}{})", escape(&holder.member), holder.fence, details(holder))
@@ -165,16 +195,20 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         (None, Some(at), None) if silent.contains(at) => {
             format!("its token was last at {}", escape(at))
         }
-        (None, Some(_), None) => "free".into(),
-        (None, None, _) => "free".into(),
+        _ if !obstacle.is_empty() => "blocked".into(),
+        _ if !silent.is_empty() => "no holder is known".into(),
+        _ => "free".into(),
     };
 
     let mut parts = vec![format!("{}: {place}", escape(lock))];
     if *waiting > 0 {
         parts.push(format!("{waiting} waiting"));
     }
-    if !wanted_by.is_empty() {
-        parts.push(format!("wanted by {}", names(wanted_by)));
+    if !machines.is_empty() {
+        parts.push(format!("wanted by {}", escape(&first_names(&machines))));
+    }
+    if !obstacle.is_empty() && lease_ms.is_none() {
+        parts.push(escape(obstacle));
     }
     parts.join("; ")
 }

@@ -5,8 +5,7 @@ use roundelay::core::view::MEMBERS_MAX;
 use roundelay_client::api::v1;
 use serde::Serialize;
 
-/// A group is designed for up to this many members.
-pub(crate) const MEMBERS_ADVISED_MAX: usize = 33;
+use roundelay_agent::health::MEMBERS_ADVISED_MAX;
 
 /// The size of a group, and how close its agents can come to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

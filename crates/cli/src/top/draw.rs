@@ -1,12 +1,12 @@
 //! Draws the screen of `roundelay top`.
 
-use super::snapshot::{Rates, Snapshot};
+use super::{
+    snapshot::{Rates, Snapshot},
+    table::{self, Row, Table},
+};
 use crate::{
-    report::{LockLine, MemberLine, Role},
-    screen::{
-        line::{self, fit},
-        list, sanitize,
-    },
+    report::{JobLine, LockLine, MemberLine, Role, job_row},
+    screen::{line, list, sanitize},
 };
 use ratatui::{
     Frame,
@@ -14,11 +14,16 @@ use ratatui::{
     text::{Line, Span},
     widgets::Paragraph,
 };
-use roundelay_program::output::{Columns, PeerState, grouped};
+use roundelay_client::api::v1::Severity;
+use roundelay_program::output::{PeerState, first_names, grouped, lasting};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-/// The headers of the tables. They are wide enough that usual changes move no column.
-const MEMBERS: [&str; 5] = ["MEMBER  ", "STATE   ", "ROLE    ", "ADDRESS ", "LOCKS"];
-const LOCKS: [&str; 5] = ["LOCK    ", "MEMBER  ", "FENCE           ", "GRANTS/S", "WAITING"];
+/// An older snapshot is dimmed and dated.
+const AGE_MAX: Duration = Duration::from_millis(2500);
 
 pub(super) struct Page {
     snapshot: Snapshot,
@@ -49,15 +54,21 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let width = usize::from(frame.area().width);
     let height = usize::from(frame.area().height);
 
-    let position = grouped(snapshot.status.position);
-    let rate = rate(page.rates.deliveries.per_second);
-    let order = Line::from(format!("ordered messages: {position}, {rate}/s"));
-    let mut rows = vec![line::title(&title(snapshot), width), order, Line::default()];
+    let mut body = findings(snapshot, width, height / 3);
+    let tables = vec![locks(snapshot, &page.rates), jobs(snapshot.jobs()), machines(snapshot)];
+    body.extend(table::stack(tables, width, height.saturating_sub(3 + body.len())));
 
-    let [members, locks] = heights(snapshot, height.saturating_sub(4));
-    rows.extend(table(MEMBERS, member_cells(snapshot), width, members));
-    rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), width, locks));
+    let age = snapshot.at.elapsed();
+    let is_old = page.error.is_some() || age > AGE_MAX;
+    let summary = if is_old {
+        let age = lasting(age.as_millis() as u64);
+        format!("No answer from the agent; this is the state of {age} ago").red()
+    } else {
+        colored(sanitize(&snapshot.diagnosis.summary), snapshot.diagnosis.severity())
+    };
 
+    let mut rows = vec![line::title(&title(page), width), summary.bold().into()];
+    rows.extend(body.into_iter().map(|line| if is_old { line.dim() } else { line }));
     rows.resize(height.saturating_sub(1), Line::default());
     rows.push(match &page.error {
         Some(reason) => Line::from(format!("reconnecting: {}", sanitize(reason))).bold(),
@@ -66,116 +77,149 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     frame.render_widget(Paragraph::new(rows), frame.area());
 }
 
-/// Divides the height between members and locks. If both lists are long, each gets half.
-fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
-    // Includes the header and an empty line below the table.
-    let members = snapshot.list.members.len() + 2;
-    let locks = (snapshot.locks.len() + 1).min((all / 2).max(all.saturating_sub(members)));
-    [members.min(all - locks), locks]
+fn title(page: &Page) -> String {
+    let status = &page.snapshot.status;
+    let view = status.view.map_or_else(|| "no view".into(), |view| format!("view {view}"));
+    let messages = format!(
+        "ordered messages: {}, {}/s",
+        grouped(status.position),
+        rate(page.rates.deliveries.per_second)
+    );
+
+    format!("{} at {} · {view} · {messages}", sanitize(&status.node), sanitize(&status.listen))
 }
 
-/// Returns exactly `height` rows: the header, the first entries, and the number of the others.
-fn table(
-    header: [&'static str; 5],
-    entries: impl ExactSizeIterator<Item = [Span<'static>; 5]>,
-    width: usize,
-    height: usize,
-) -> Vec<Line<'static>> {
-    let count = entries.len();
-    let shown = if count < height { count } else { height.saturating_sub(2) };
-    let header = header.map(|name| Span::from(name).bold());
-    let cells: Vec<_> = [header].into_iter().chain(entries.take(shown)).collect();
-
-    // One space separates the columns.
-    let mut columns = Columns::measure(&cells, Span::width);
-    columns.shrink_to(width.saturating_sub(columns.widths().len() - 1));
-
-    let mut rows: Vec<_> = cells.iter().map(|cells| table_row(cells, &columns)).collect();
-    if shown < count {
-        let hidden = grouped((count - shown) as u64);
-        let text = format!("… and {hidden} more; `roundelay top --once` lists all");
-        rows.push(Line::from(text).dim());
+fn colored(text: String, severity: Severity) -> Span<'static> {
+    match severity {
+        Severity::Unknown => text.into(),
+        Severity::Good => text.green(),
+        Severity::Warning => text.yellow(),
+        Severity::Problem => text.red(),
     }
-    rows.resize(height, Line::default());
-    rows
 }
 
-fn table_row(cells: &[Span<'_>], columns: &Columns) -> Line<'static> {
-    let fitted = cells.iter().zip(columns.widths());
-    fitted.map(|(cell, width)| Span::styled(fit(&cell.content, *width) + " ", cell.style)).collect()
-}
+/// The problems and warnings, in at most `height` lines. A finding is shown whole or not at all, because a part of it
+/// could be a command without its condition.
+fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'static>> {
+    let current = snapshot.diagnosis.findings.iter().filter(|_| !snapshot.diagnosis.outdated);
+    let mut findings: Vec<_> = current.filter(|it| it.severity() > Severity::Good).collect();
+    findings.sort_by_key(|finding| Reverse(finding.severity));
 
-fn title(snapshot: &Snapshot) -> String {
-    let status = &snapshot.status;
-    let node = sanitize(&status.node);
-    let listen = sanitize(&status.listen);
-    let group = match status.view {
-        None if status.waiting_for.is_empty() => "not in a group".into(),
-        None => format!(
-            "the group starts when these members are running: {}",
-            list(&status.waiting_for)
-        ),
-        Some(view) if status.quorum && status.missing.is_empty() => format!("view {view}"),
-        Some(view) if status.quorum => {
-            format!("view {view}, missing: {}", list(status.missing.iter().map(|node| &node.name)))
+    let mut lines = Vec::new();
+    for (index, finding) in findings.iter().enumerate() {
+        let text = sanitize(&format!("{}: {}", finding.subject, finding.text));
+        let wrapped =
+            textwrap::wrap(&text, textwrap::Options::new(width.max(20)).subsequent_indent("  "));
+
+        if lines.len() + wrapped.len() >= height {
+            let left = findings.len() - index;
+            lines.push(
+                Line::from(format!("… and {left} more; `roundelay doctor` explains all")).dim(),
+            );
+            break;
         }
-        Some(view) => format!(
-            "view {view}, NO MAJORITY: locks and messages wait until enough members respond"
-        ),
-    };
-    format!("{node} at {listen} · {group}")
+        lines.extend(
+            wrapped.into_iter().map(|line| Line::from(colored(line.into(), finding.severity()))),
+        );
+    }
+    lines
 }
 
-/// The nodes, each with the locks that it holds or held last.
-fn member_cells(snapshot: &Snapshot) -> impl ExactSizeIterator<Item = [Span<'static>; 5]> {
-    // A screen shows few machines of a fleet, so members and failures come first.
+fn locks(snapshot: &Snapshot, rates: &Rates) -> Table {
+    let mut locks: Vec<&LockLine> = snapshot.locks().iter().collect();
+    locks.sort_by_key(|lock| (lock.obstacle.is_empty(), lock.is_idle()));
+    let is_certain =
+        snapshot.status.quorum && snapshot.work.as_ref().is_some_and(|it| it.silent.is_empty());
+
+    let row = |lock: &&LockLine| -> Row {
+        let holders: Vec<&str> = lock.holders.iter().map(|holder| holder.member.as_str()).collect();
+        let holders = match holders[..] {
+            [] if !lock.obstacle.is_empty() => "blocked".red(),
+            [] if is_certain => "free".dim(),
+            [] => "unknown".yellow(),
+            _ if lock.obstacle.is_empty() => sanitize(&first_names(&holders)).into(),
+            _ => sanitize(&first_names(&holders)).red(),
+        };
+        let fence = lock.fence.map_or("-".into(), |fence| fence.to_string());
+        let grants = rate(rates.grants.get(&lock.lock).and_then(|rate| rate.per_second));
+
+        [sanitize(&lock.lock).into(), holders, fence.into(), grants.into(), waiters(lock).into()]
+    };
+
+    Table {
+        header: ["LOCK    ", "HELD BY ", "FENCE           ", "GRANTS/S", "WAITING"],
+        urgent: locks.iter().filter(|lock| !lock.is_idle()).count(),
+        rows: locks.iter().map(row).collect(),
+    }
+}
+
+/// The waiting machines, the next one first.
+fn waiters(lock: &LockLine) -> String {
+    let machines = lock.waiting_machines();
+    let count =
+        (lock.waiting > machines.len() as u64).then(|| format!("({} clients)", lock.waiting));
+    let lease = lock.lease_ms.map(|ms| format!("(lease ends in {} s)", ms.div_ceil(1000)));
+
+    let names = (!machines.is_empty()).then(|| sanitize(&first_names(&machines)));
+    [names, count, lease].into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+fn jobs(jobs: &[JobLine]) -> Table {
+    let mut jobs: Vec<&JobLine> = jobs.iter().collect();
+    jobs.sort_by_key(|job| (job.findings.is_empty(), !job.running));
+
+    let row = |job: &&JobLine| -> Row {
+        let [name, _, when, machine, _, result, due] = job_row(job);
+        let name = if job.findings.is_empty() { name.into() } else { name.red() };
+        [name, when.into(), machine.into(), result.into(), due.into()]
+    };
+
+    Table {
+        header: ["JOB     ", "LAST RUN  ", "MACHINE ", "RESULT     ", "DUE"],
+        urgent: jobs.iter().filter(|job| job.running || !job.findings.is_empty()).count(),
+        rows: jobs.iter().map(row).collect(),
+    }
+}
+
+/// The nodes, each with the locks that it holds.
+fn machines(snapshot: &Snapshot) -> Table {
+    // A screen shows few machines of a fleet, so failures and members come first.
+    let has_failed = |node: &MemberLine| matches!(node.state, PeerState::Down | PeerState::Suspect);
     let mut nodes: Vec<&MemberLine> = snapshot.list.members.iter().collect();
-    nodes.sort_by_key(|node| match (node.role, node.state) {
-        (Role::Member, _) => 0,
-        (_, PeerState::Down | PeerState::Suspect) => 1,
-        (_, PeerState::Up) => 2,
-        (_, PeerState::Left) => 3,
+    nodes.sort_by_key(|node| {
+        (!has_failed(node), node.role != Role::Member, node.state == PeerState::Left)
     });
 
-    nodes.into_iter().map(|line| {
-        let held = snapshot.locks.iter().filter(|lock| lock.at.as_ref() == Some(&line.name));
-        let locks = list(held.map(|lock| &lock.lock));
-        let state = match line.state {
+    let mut held = BTreeMap::<&str, BTreeSet<&String>>::new();
+    for lock in snapshot.locks() {
+        for holder in &lock.holders {
+            held.entry(&holder.member).or_default().insert(&lock.lock);
+        }
+    }
+
+    let row = |node: &&MemberLine| -> Row {
+        let state = match node.state {
             PeerState::Up => "up".green(),
             PeerState::Suspect => "no reply".yellow(),
             PeerState::Down => "down".red(),
             PeerState::Left => "left".dim(),
         };
-        let role = match line.role {
+        let role = match node.role {
             Role::Member => "member",
             Role::Observer => "observer",
             Role::Outside => "outside",
         };
+        let address = node.address.as_deref().map(sanitize).unwrap_or_default();
+        let locks = list(held.get(node.name.as_str()).into_iter().flatten().copied());
 
-        let address = line.address.as_deref().map(sanitize).unwrap_or_default();
-        let name = sanitize(&line.name);
-        [name.into(), state, role.into(), address.into(), locks.into()]
-    })
-}
+        [sanitize(&node.name).into(), state, role.into(), address.into(), locks.into()]
+    };
 
-fn lock_cells(
-    locks: &[LockLine],
-    rates: &Rates,
-) -> impl ExactSizeIterator<Item = [Span<'static>; 5]> {
-    locks.iter().map(|line| {
-        let at = line.at.as_deref().map(sanitize).unwrap_or_default();
-        let fence = line.fence.map_or("-".into(), |fence| fence.to_string());
-        let grants = rate(rates.grants.get(&line.lock).and_then(|rate| rate.per_second));
-        [sanitize(&line.lock), at, fence, grants, waiters(line)].map(Span::from)
-    })
-}
-
-/// The waiting members, the next one first.
-fn waiters(lock: &LockLine) -> String {
-    let lease = lock.lease_ms.map(|ms| format!("lease ends in {} s", ms.div_ceil(1000)));
-    let here = (lock.waiting > 0).then(|| format!("{} here", lock.waiting));
-    let others = (!lock.wanted_by.is_empty()).then(|| list(&lock.wanted_by));
-    lease.into_iter().chain(here).chain(others).collect::<Vec<_>>().join(", ")
+    Table {
+        header: ["MACHINE ", "STATE   ", "ROLE    ", "ADDRESS ", "LOCKS"],
+        urgent: nodes.iter().filter(|node| has_failed(node)).count(),
+        rows: nodes.iter().map(row).collect(),
+    }
 }
 
 fn rate(rate: Option<f64>) -> String {
@@ -184,10 +228,10 @@ fn rate(rate: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::snapshot::Work, *};
     use crate::report::{Detail, MemberList};
     use roundelay_client::api::v1;
-    use std::time::{Duration, Instant};
+    use std::time::Instant;
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
         let node = "web1".into();
@@ -197,14 +241,18 @@ mod tests {
         let known = [("web1", PeerState::Up), ("web2\u{1b}", PeerState::Suspect)];
         let mut list = MemberList::new(v1::MembersResponse::default(), Detail::All);
         list.members.extend(known.map(|(name, state)| MemberLine::member(name, state)));
-        let lock = LockLine {
-            at: Some("web1".into()),
+
+        let lock = v1::LockInfo {
+            lock: "nightly".into(),
             fence: Some(fence),
+            holders: vec![v1::LockHolder { member: "web1".into(), fence, ..<_>::default() }],
             waiting: 2,
-            wanted_by: vec!["web2".into()],
-            ..v1::LockInfo { lock: "nightly".into(), ..<_>::default() }.into()
+            waiters: vec![v1::LockWaiter { machine: "web2".into(), count: 2 }],
+            ..<_>::default()
         };
-        Snapshot { at, status: status.into(), list, locks: vec![lock] }
+        let diagnosis = v1::Diagnosis { summary: "Not responding: web2".into(), ..<_>::default() };
+        let work = Some(Work { locks: vec![lock.into()], ..Work::default() });
+        Snapshot { at, status: status.into(), list, diagnosis, work }
     }
 
     /// The words of each row.
@@ -214,41 +262,47 @@ mod tests {
     }
 
     #[test]
-    fn members_locks_and_rates_are_drawn() {
+    fn machines_locks_and_rates_are_drawn() {
         let begin = Instant::now();
         let mut page = Page::new(snapshot(begin, 1000, 5));
         page.update(Ok(snapshot(begin + Duration::from_secs(2), 1050, 25)));
         let rows = drawn(&page, 80, 24);
-        assert_eq!(rows[0], "web1 at 10.0.0.4:7464 · view 3");
-        assert_eq!(rows[1], "ordered messages: 1,050, 25.0/s");
-        assert_eq!(rows[3], "MEMBER STATE ROLE ADDRESS LOCKS");
-        assert_eq!(rows[4..6], ["web1 up member nightly", "web2\\u{1b} no reply member"]);
-        assert_eq!(rows[8], "nightly web1 25 10.0 2 here, web2");
+        assert_eq!(rows[0], "web1 at 10.0.0.4:7464 · view 3 · ordered messages: 1,050, 25.0/s");
+        assert_eq!(rows[1], "Not responding: web2");
+        assert_eq!(rows[4], "nightly web1 25 10.0 web2 (2 clients)");
+        assert_eq!(rows[7..9], ["web2\\u{1b} no reply member", "web1 up member nightly"]);
         assert_eq!(rows[23], "press q to exit");
 
         // Fences start again in a new view. After a failed request, the old values stay visible.
         page.update(Ok(snapshot(begin + Duration::from_secs(3), 1050, 3 << 40)));
         page.update(Err(anyhow::anyhow!("it has ended")));
         let rows = drawn(&page, 80, 24);
-        assert_eq!(rows[8], format!("nightly web1 {} - 2 here, web2", 3_u64 << 40));
+        assert!(rows[1].starts_with("No answer from the agent"));
+        assert_eq!(rows[4], format!("nightly web1 {} - web2 (2 clients)", 3_u64 << 40));
         assert_eq!(rows[23], "reconnecting: it has ended");
 
-        page.snapshot.locks[0].lock = "long".repeat(30);
-        assert!(drawn(&page, 80, 24)[8].ends_with(" - 2 here, web2"));
         for (width, height) in [(0, 0), (80, 0), (0, 24), (1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), usize::from(height));
         }
     }
 
     #[test]
-    fn hidden_locks_are_counted() {
-        let last_row = |count: usize| {
-            let mut snapshot = snapshot(Instant::now(), 0, 5);
-            let lock = |n| v1::LockInfo { lock: format!("l{n}"), ..<_>::default() }.into();
-            snapshot.locks = (1..=count).map(lock).collect();
-            drawn(&Page::new(snapshot), 80, 24).swap_remove(22)
+    fn problems_and_held_locks_come_first() {
+        let mut snapshot = snapshot(Instant::now(), 0, 5);
+        let idle = |n| v1::LockInfo { lock: format!("idle{n}"), ..<_>::default() }.into();
+        snapshot.work.as_mut().unwrap().locks.splice(0..0, (1..=20).map(idle));
+        let problem = |text: &str| v1::Finding {
+            subject: "disk".into(),
+            severity: Severity::Problem.into(),
+            text: text.into(),
+            ..<_>::default()
         };
-        assert!(last_row(15).starts_with("l15 "));
-        assert_eq!(last_row(16), "… and 2 more; `roundelay top --once` lists all");
+        snapshot.diagnosis.findings = vec![problem("full"), problem(&"very long ".repeat(60))];
+
+        let rows = drawn(&Page::new(snapshot), 80, 24);
+        assert_eq!(rows[2..4], ["disk: full", "… and 1 more; `roundelay doctor` explains all"]);
+        assert!(rows[6].starts_with("nightly web1"), "{rows:#?}");
+        assert_eq!(rows[18], "… and 9 more; `roundelay top --once` lists all");
+        assert!(rows[22].starts_with("web1 up"), "{rows:#?}");
     }
 }

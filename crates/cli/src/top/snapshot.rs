@@ -1,10 +1,13 @@
 //! Snapshots of the group's state, and the rates that follow from their differences.
 
 use crate::{
-    commands::calls,
-    report::{AgentStatus, Detail, LockLine, MemberList, Role},
+    commands::{calls, doctor::diagnose, jobs},
+    report::{AgentStatus, Detail, JobLine, LockLine, MemberList, Role},
 };
-use roundelay_client::{api::v1, connection::Agent};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, Unsupported},
+};
 use std::{collections::BTreeMap, time::Instant};
 
 /// The number of bits below the view number in a fence.
@@ -15,23 +18,57 @@ pub(super) struct Snapshot {
     pub(super) at: Instant,
     pub(super) status: AgentStatus,
     pub(super) list: MemberList,
+    pub(super) diagnosis: v1::Diagnosis,
+    /// None if the agent reaches no group, and so knows neither locks nor jobs.
+    pub(super) work: Option<Work>,
+}
+
+#[derive(Default)]
+pub(super) struct Work {
     pub(super) locks: Vec<LockLine>,
+    /// The members that did not list their locks, and those that drain.
+    pub(super) silent: Vec<String>,
+    pub(super) draining: Vec<String>,
+    pub(super) jobs: Vec<JobLine>,
 }
 
 impl Snapshot {
-    /// Requests the state from an agent.
-    pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
+    /// Requests the state from an agent. With `recent`, the findings may be some seconds old.
+    pub(super) async fn take(agent: &Agent, recent: bool) -> anyhow::Result<Self> {
         let status: AgentStatus = calls::status(agent).await?.into();
-        let list = MemberList::new(calls::members(agent).await?, Detail::All);
         let lacks_member = status.role == Role::Observer && status.through.is_none();
-        let request = v1::LocksRequest::default();
-        let locks = match calls::ask(agent, agent.calls.clone().locks(request)).await {
-            // The status shows that the agent reaches no group, and so knows of no locks.
-            Err(_) if status.view.is_none() || lacks_member => Vec::new(),
-            answer => answer?.locks,
+        let has_group = status.view.is_some() && !lacks_member;
+
+        let (list, diagnosis, work) = tokio::try_join!(
+            calls::members(agent),
+            Box::pin(diagnose(agent, v1::DiagnoseRequest { brief: true, recent })),
+            async {
+                if has_group { Box::pin(Work::read(agent)).await.map(Some) } else { Ok(None) }
+            },
+        )?;
+        let list = MemberList::new(list, Detail::All);
+        Ok(Self { at: Instant::now(), status, list, diagnosis, work })
+    }
+
+    pub(super) fn locks(&self) -> &[LockLine] {
+        self.work.as_ref().map_or(&[], |work| &work.locks)
+    }
+
+    pub(super) fn jobs(&self) -> &[JobLine] {
+        self.work.as_ref().map_or(&[], |work| &work.jobs)
+    }
+}
+
+impl Work {
+    async fn read(agent: &Agent) -> anyhow::Result<Self> {
+        let v1::LocksResponse { locks, silent, draining, .. } =
+            calls::ask(agent, agent.calls.clone().locks(v1::LocksRequest::default())).await?;
+        let jobs = match jobs::list(agent, "").await {
+            Err(error) if error.is::<Unsupported>() => Vec::new(),
+            jobs => jobs?,
         };
-        let locks = locks.into_iter().map(LockLine::from).collect();
-        Ok(Self { at: Instant::now(), status, list, locks })
+
+        Ok(Self { locks: locks.into_iter().map(LockLine::from).collect(), silent, draining, jobs })
     }
 }
 
@@ -43,7 +80,9 @@ pub(super) struct Rates {
 }
 
 impl Rates {
-    pub(super) fn add(&mut self, Snapshot { at, status, locks, .. }: &Snapshot) {
+    pub(super) fn add(&mut self, snapshot: &Snapshot) {
+        let Snapshot { at, status, .. } = snapshot;
+        let locks = snapshot.locks();
         self.deliveries.add(*at, status.position);
         // A lock that the agent has dropped needs no rate.
         self.grants.retain(|name, _| locks.iter().any(|lock| lock.lock == *name));

@@ -115,7 +115,7 @@ fn top_shows_locks_and_members() {
     let mut waiter = group.spawn(0, "lock nightly -- true");
     terminal.wait("the lock", |screen| {
         // The rate is unknown at first, and then zero.
-        let expected = |rate| ["nightly", "web1", fence.as_str(), rate, "1", "here"];
+        let expected = |rate| ["nightly", "web1", fence.as_str(), rate, "web1"];
         screen.rows(0, 80).any(|row| ["-", "0.0"].iter().any(|rate| words(&row) == expected(rate)))
     });
     let held = format!("nightly: held by web1 (fence {fence}, for ");

@@ -7,6 +7,7 @@ mod cost;
 mod health;
 mod pictures;
 mod playground;
+mod truth;
 
 use crate::harness::{
     Group, Process, assert_contains, secs, wait_until,
@@ -63,6 +64,20 @@ fn probes_and_metrics_work() {
         assert_contains(&metrics, &format!("\n{line}\n"));
     }
     assert!(metrics.ends_with("# EOF\n"));
+    group.stop();
+}
+
+#[test]
+fn files_are_compressed_and_cached() {
+    let mut group = Group::listed(1, "");
+    let get = |header: &str| request(group.ports[0], "GET /style.css", &[header], "");
+
+    let first = get("Accept-Encoding: gzip, br");
+    assert_contains(&first.headers, "content-encoding: gzip");
+    let tag = first.headers.lines().find_map(|line| line.strip_prefix("etag: w/")).unwrap();
+
+    assert_eq!(get(&format!("If-None-Match: W/{tag}")).status, 304);
+    assert_contains(&get("If-None-Match: W/\"0\"").text(), ":root");
     group.stop();
 }
 
@@ -159,7 +174,7 @@ fn browser_shows_events() {
     see("gossip", &format!("<i>news: {hostile}"));
     check_rumor_tree(&browser);
     // The chat comes last, because its input line has the focus then.
-    for view in ["order", "overview", "chat"] {
+    for view in ["order", "messages", "chat"] {
         see(view, hostile);
     }
 
@@ -186,7 +201,7 @@ fn browser_shows_events() {
     see("ring", "web3 has the lock nightly; web2 is waiting.");
     group.kill(&[2]);
     see("ring", "web2 has the lock nightly.");
-    see("events", "The token of nightly was lost with its member");
+    see("events", "web3 is offline");
     browser.wait_count("figure path[d^=M]", 6);
     browser.save_screenshot("dashboard-events");
     next.release();
@@ -228,7 +243,8 @@ fn page_is_smooth_for_large_groups() {
         let task = all.as_array().unwrap().iter().find(|one| one["name"] == "TaskDuration");
         task.unwrap()["value"].as_f64().unwrap()
     };
-    let views = ["overview", "ring", "order", "gossip", "chat", "events"].map(|view| (view, false));
+    let views = ["overview", "machines", "ring", "order", "gossip", "chat", "events"];
+    let views = views.map(|view| (view, false));
     // The last round scrolls back through all ten thousand messages.
     for (view, goes_back) in views.into_iter().chain([("order", true)]) {
         browser.show(view);

@@ -555,6 +555,22 @@ pub struct LockInfo {
     /// ended, in milliseconds.
     #[prost(uint64, optional, tag = "9")]
     pub lease_ms: ::core::option::Option<u64>,
+    /// The machines of the waiting clients, in the order in which their members get the lock. Version 0.1.1 sets neither
+    /// this field nor the next.
+    #[prost(message, repeated, tag = "10")]
+    pub waiters: ::prost::alloc::vec::Vec<LockWaiter>,
+    /// Why the lock is blocked, for people. Empty if nothing is wrong, and the holders only have to finish.
+    #[prost(string, tag = "11")]
+    pub obstacle: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LockWaiter {
+    /// Name of an agent: a member or an observer.
+    #[prost(string, tag = "1")]
+    pub machine: ::prost::alloc::string::String,
+    /// Number of its clients that wait.
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockHolder {
@@ -778,6 +794,9 @@ pub struct StatusResponse {
     /// Not set by version 0.1.1 and earlier. These ignore MessageId, and the fields "list", "values" and "once" of Listen.
     #[prost(message, optional, tag = "34")]
     pub features: ::core::option::Option<Features>,
+    /// The addresses of --join, while the agent is in no group and no node has answered there.
+    #[prost(string, repeated, tag = "35")]
+    pub unanswered: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Features {
@@ -828,6 +847,50 @@ pub struct MissingMember {
     /// Time since this agent last heard from it, in milliseconds, if it ever did.
     #[prost(uint64, optional, tag = "3")]
     pub silent_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseRequest {
+    /// Combine long runs of findings, so that they fit a screen.
+    #[prost(bool, tag = "1")]
+    pub brief: bool,
+    /// For callers that ask again and again: answer at once, with brief findings that may be some seconds old. Otherwise
+    /// the agent runs all checks now, which takes three seconds if a member does not answer.
+    #[prost(bool, tag = "2")]
+    pub recent: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnosis {
+    /// The state of the group in one line, for people. It is always current.
+    #[prost(string, tag = "1")]
+    pub summary: ::prost::alloc::string::String,
+    #[prost(enumeration = "Severity", tag = "2")]
+    pub severity: i32,
+    #[prost(message, repeated, tag = "3")]
+    pub findings: ::prost::alloc::vec::Vec<Finding>,
+    /// Time since the checks began, in milliseconds.
+    #[prost(uint64, tag = "4")]
+    pub age_ms: u64,
+    /// Whether the findings no longer describe the group. The agent is checking again.
+    #[prost(bool, tag = "5")]
+    pub outdated: bool,
+}
+/// The result of one check.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Finding {
+    /// The kind of check, such as "group", "member", "disk" or "job".
+    #[prost(string, tag = "1")]
+    pub check: ::prost::alloc::string::String,
+    /// The machine or the job that was checked, if the check is about one.
+    #[prost(string, tag = "2")]
+    pub of: ::prost::alloc::string::String,
+    /// Names both for people.
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(enumeration = "Severity", tag = "4")]
+    pub severity: i32,
+    /// The observation, with a remedy if there is a problem.
+    #[prost(string, tag = "5")]
+    pub text: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExamineRequest {}
@@ -1067,6 +1130,20 @@ pub struct Rumor {
     #[prost(bool, tag = "10")]
     pub removed: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Progress {
+    /// Name of the subscriber: 1 to 255 bytes without control characters.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For published messages: the topics of the Listen call, and the cursor after the last finished message.
+    #[prost(message, optional, tag = "2")]
+    pub listen: ::core::option::Option<ListenRequest>,
+    /// For ordered messages: the first position that is not finished.
+    #[prost(uint64, tag = "3")]
+    pub next: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProgressResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishBatch {
     /// Topic of these messages, as in PublishRequest.
@@ -1374,6 +1451,40 @@ impl Promotion {
             "PROMOTION_NEVER" => Some(Self::Never),
             "PROMOTION_NEEDS_DATA_DIR" => Some(Self::NeedsDataDir),
             "PROMOTION_NEEDS_DURABLE" => Some(Self::NeedsDurable),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Severity {
+    /// The checks have not finished.
+    Unknown = 0,
+    Good = 1,
+    /// The group works, but could be safer or faster.
+    Warning = 2,
+    Problem = 3,
+}
+impl Severity {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unknown => "SEVERITY_UNKNOWN",
+            Self::Good => "SEVERITY_GOOD",
+            Self::Warning => "SEVERITY_WARNING",
+            Self::Problem => "SEVERITY_PROBLEM",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SEVERITY_UNKNOWN" => Some(Self::Unknown),
+            "SEVERITY_GOOD" => Some(Self::Good),
+            "SEVERITY_WARNING" => Some(Self::Warning),
+            "SEVERITY_PROBLEM" => Some(Self::Problem),
             _ => None,
         }
     }
@@ -1884,6 +1995,28 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Examine"));
             self.inner.unary(req, path, codec).await
         }
+        /// Checks the agent, the other members and the jobs, and says how to solve each problem. `roundelay doctor` prints the answer.
+        pub async fn diagnose(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Diagnose",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Diagnose"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
         pub async fn publish(
             &mut self,
@@ -2033,6 +2166,32 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tells the agent how far a subscriber has got, so that the dashboard can show its lag. Repeat the call every few
+        /// seconds: after ten, the subscriber counts as stopped.
+        pub async fn report_progress(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Progress>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportProgress",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportProgress"));
             self.inner.unary(req, path, codec).await
         }
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
@@ -2533,6 +2692,11 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::ExamineRequest>,
         ) -> std::result::Result<tonic::Response<super::ExamineResponse>, tonic::Status>;
+        /// Checks the agent, the other members and the jobs, and says how to solve each problem. `roundelay doctor` prints the answer.
+        async fn diagnose(
+            &self,
+            request: tonic::Request<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
         async fn publish(
             &self,
@@ -2588,6 +2752,15 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::ValuesRequest>,
         ) -> std::result::Result<tonic::Response<super::ValuesResponse>, tonic::Status>;
+        /// Tells the agent how far a subscriber has got, so that the dashboard can show its lag. Repeat the call every few
+        /// seconds: after ten, the subscriber counts as stopped.
+        async fn report_progress(
+            &self,
+            request: tonic::Request<super::Progress>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        >;
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         async fn send(
             &self,
@@ -3479,6 +3652,49 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
+                "/roundelay.client.v1.Agent/Diagnose" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnoseSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::DiagnoseRequest>
+                    for DiagnoseSvc<T> {
+                        type Response = super::Diagnosis;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnoseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::diagnose(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnoseSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/roundelay.client.v1.Agent/Publish" => {
                     #[allow(non_camel_case_types)]
                     struct PublishSvc<T: Agent>(pub Arc<T>);
@@ -3731,6 +3947,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ValuesSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ReportProgress" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportProgressSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::Progress>
+                    for ReportProgressSvc<T> {
+                        type Response = super::ProgressResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Progress>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::report_progress(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportProgressSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -150,6 +150,32 @@ impl From<v1::LockHolder> for HolderLine {
     }
 }
 
+/// Explains why commands get no holds, with the remedy.
+pub fn holds_problem(is_off: bool, old_member: &str) -> Option<String> {
+    const EFFECT: &str = "so commands under a lock end when their agent stops";
+
+    if is_off {
+        Some(format!(
+            "holds are off, {EFFECT}; unless a downgrade is under way, run `roundelay holds on`"
+        ))
+    } else if old_member.is_empty() {
+        None
+    } else {
+        Some(format!("{} runs a version without holds, {EFFECT}; upgrade it", escape(old_member)))
+    }
+}
+
+/// Says how a run of a job has ended.
+pub fn run_result(run: &v1::Run, is_running: bool) -> String {
+    match run.exit_code {
+        Some(code) => format!("exit code {code}"),
+        None if is_running && !run.leftover.is_empty() => "held by a leftover process".into(),
+        None if is_running => "running".into(),
+        None if run.broken => "stopped by unlock --break".into(),
+        None => "did not report back".into(),
+    }
+}
+
 /// Describes the holders, if there are any: "held by web2 for 3 min; 1 other client waits".
 pub fn describe_holders(answer: &v1::HoldersResponse) -> Option<String> {
     let v1::HoldersResponse { holders, waiting, .. } = answer;

@@ -1,6 +1,7 @@
 // Recent events of the group, and charts of the agent's work.
 
-import { digits, h, keyed, s, set, setText } from "./draw.js";
+import { card as factsCard, show } from "./cards.js";
+import { digits, h, s, set, setText } from "./draw.js";
 import { metrics } from "./source.js";
 
 /** The interval between requests for metrics, and the time span of the charts, in milliseconds. */
@@ -46,12 +47,25 @@ function drawChart(figure, samples, chart) {
   set(picture, { "aria-label": `${CHARTS[chart][0]}: ${shown} ${CHARTS[chart][1]}; maximum of the last five minutes: ${digits(Math.round(most))}` });
 }
 
+/** The newest events that the agent has recorded. */
+export function eventList(group, limit) {
+  const list = h("ul", { class: "lines news" });
+  const item = (one) => (one ? h("li", { class: one.level }, h("time", {}, group.facts.clock(one.time_ms)), h("span", { class: "text" }, one.text))
+    : h("li", { class: "none" }, "No events"));
+  list.update = () => {
+    const events = group.facts.parts.events?.slice(0, limit) ?? [];
+    show(list, events.length ? events : [null], item);
+  };
+  return list;
+}
+
 function open(root, group) {
-  const news = h("ul", { class: "lines news" });
+  const news = eventList(group, Infinity);
+  const frame = factsCard(group, { part: "events", kind: metrics ? "narrow" : "wide", head: [h("h1", {}, "Events")] }, news);
   const charts = h("div", { class: "charts" }, ...CHARTS.map(([title, unit]) =>
     h("figure", {}, h("figcaption", {}, title, h("span", { class: "note" }, unit), h("b")), s("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img" }, s("path")))));
   const card = h("section", { class: "card half" }, h("div", { class: "head" }, h("h2", {}, "This agent"), h("span", { class: "note" }, "last five minutes")), charts);
-  root.append(h("section", { class: metrics ? "card narrow" : "card wide" }, h("h1", {}, "Events"), news));
+  root.append(frame);
   if (metrics) root.append(card);
   const samples = [];
 
@@ -69,10 +83,8 @@ function open(root, group) {
   if (metrics) poll();
 
   return () => {
-    keyed(news, group.news.length ? group.news : [{}], (one) => one.key ?? "", (one) =>
-      one.key ? h("li", { class: one.kind }, h("time", {}, one.time), h("span", { class: "text" }))
-        : h("li", { class: "none" }, "No events since you opened this page"),
-    (item, one) => one.key && setText(item.lastChild, one.text));
+    news.update();
+    frame.update();
   };
 }
 

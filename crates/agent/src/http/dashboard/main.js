@@ -3,15 +3,20 @@
 import { h, set, setText } from "./draw.js";
 import { Group } from "./group.js";
 import overview from "./overview.js";
+import machines from "./machines.js";
+import locks from "./locks.js";
+import jobs from "./jobs.js";
+import messages from "./messages.js";
 import ring from "./ring.js";
 import order from "./order.js";
 import gossip from "./gossip.js";
 import chat from "./chat.js";
 import events from "./events.js";
 import { storyCard } from "./story.js";
-import { begin, views } from "./source.js";
+import { begin, views, without } from "./source.js";
 
-const VIEWS = { overview, ring, order, gossip, chat, events, ...views };
+const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat, ...views };
+for (const name of without) delete VIEWS[name];
 const group = new Group();
 const main = document.getElementById("main");
 const nav = document.querySelector("nav");
@@ -27,8 +32,9 @@ function redraw() {
   isScheduled = true;
   requestAnimationFrame(() => {
     isScheduled = false;
-    const { state, text } = group.health();
-    set(health, { class: state });
+    const { level, text } = group.facts.summary();
+    document.body.classList.toggle("silent", group.facts.isSilent);
+    set(health, { class: level, title: text });
     setText(health, text);
     story.update();
     draw();

@@ -26,8 +26,8 @@ export function bend(from, to) {
 }
 
 /** Draws the members and returns their places. */
-export function drawMembers(picture, discs, group) {
-  const names = group.names();
+export function drawMembers(picture, discs, group, lock) {
+  const names = group.names(lock);
   const count = names.length;
   const index = new Map(names.map((name, at) => [name, at]));
   const isLong = names.some((name) => name.length > INSIDE_NAME_MAX);
@@ -54,13 +54,13 @@ export function drawMembers(picture, discs, group) {
   const viewBox = around ? "-270 -270 540 540" : isLong ? "-240 -226 480 448" : "-232 -212 464 408";
   set(picture, { viewBox });
   // Usually nothing has changed.
-  const drawn = names.map((name) => `${name} ${group.stateOf(name).state}`).join(" ");
+  const drawn = names.map((name) => `${name} ${group.isOnline(name)}`).join(" ");
   if (discs.drawn === drawn) return { names, place, disc, radius: RADIUS, viewBox };
   discs.drawn = drawn;
   keyed(discs, names, (name) => name, (name) => s("g", {}, s("circle", {}), s("text", {}), s("title", {}, name)), (node, name) => {
     const { x, y, angle } = place(name);
     node.style.transform = `translate(${x}px, ${y}px)`;
-    set(node, { class: `member ${group.stateOf(name).state}`, "--hue": group.hue(name) });
+    set(node, { class: group.isOnline(name) ? "member up" : "member", "--hue": group.hue(name) });
     set(node.firstChild, { r: disc });
     label(node.children[1], name, angle);
   });

@@ -1,74 +1,167 @@
-// A summary of the group.
+// @ts-check
+// Says whether anything is wrong and what to do, and then summarizes the other pages.
 
-import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
+import { badge, card, chips, lasting, moment, show, table } from "./cards.js";
+import { chip, digits, h, set, setText } from "./draw.js";
+import { eventList } from "./events.js";
+import { findingItem } from "./findings.js";
+import { noJobs } from "./jobs.js";
+import { noLocks, withoutTimes } from "./locks.js";
 import { describe, ringPicture } from "./ring.js";
 
-/** In larger groups, only missing members are listed. */
-const MEMBERS_MAX = 12;
+/** @import { Group } from "./group.js" */
+/** @import { Finding, Job, Lock, Machine, View } from "./picture.d.ts" */
+/** @typedef {{ frame: HTMLElement & { update(): void }, fill(): void }} Summary */
 
-function open(root, group) {
+/** The most lines of a summary, and the most machines in one line. */
+const LINES_MAX = 7;
+const NAMES_MAX = 3;
+
+/**
+ * The title of a summary, and the link to its page.
+ * @param {string} title
+ * @param {string} view
+ */
+const heading = (title, view) => [h("h2", {}, title), h("a", { href: `#${view}`, class: "more" }, `All ${view}`)];
+
+/** @param {number} total */
+const further = (total) => (total > LINES_MAX ? `and ${digits(total - LINES_MAX)} more` : "");
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function health(group) {
+  const title = h("h1", {});
+  const age = h("span", { class: "note" });
+  const problems = h("ul", { class: "findings" });
+  const passed = h("ul", { class: "findings" });
+  const count = h("summary", {});
+  const details = h("details", {}, count, passed);
+  const checks = h("div", {}, problems, details);
+  const frame = card(group, { part: "health", kind: "diagnosis", head: [title, age] }, checks);
+  const isGood = (/** @type {Finding} */ finding) => finding.level === "good";
+
+  function fill() {
+    const { level, text } = group.facts.summary();
+    setText(title, text);
+    set(frame, { "data-level": level });
+
+    // The advice for an earlier situation could be harmful.
+    const { findings = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
+    const current = outdated ? [] : findings;
+    setText(age, outdated ? "checking…" : current.length && !group.facts.isSilent ? `checked ${lasting(ageMs)} ago` : "");
+
+    const good = current.filter(isGood);
+    show(problems, current.filter((finding) => !isGood(finding)), findingItem);
+    show(passed, good, findingItem);
+    setText(count, `${good.length} ${good.length === 1 ? "check has" : "checks have"} passed`);
+    set(details, { hidden: good.length ? null : "" });
+  }
+  return { frame, fill };
+}
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function ring(group) {
   const picture = ringPicture(group, () => null);
+  const view = h("span", { class: "note" });
   const sentence = h("p", { class: "lead" });
-  const members = h("ul", { class: "members" });
-  const locks = h("tbody");
-  const messages = h("ol", { class: "lines" });
-  const rumors = h("ul", { class: "lines" });
-  const news = h("ul", { class: "lines news" });
-  const more = (href, text) => h("a", { href, class: "more" }, text);
-  root.append(
-    h("section", { class: "card picture" }, h("div", { class: "head" }, h("h1", {}, "Group"), h("span", { class: "note" })), picture, sentence),
-    h("div", { class: "side" },
-      h("section", { class: "card" }, h("h2", {}, "Members"), members),
-      h("section", { class: "card" }, h("div", { class: "head" }, h("h2", {}, "Locks"), more("#ring", "Ring")),
-        h("table", {}, h("thead", {}, h("tr", {}, h("th", {}, "Lock"), h("th", {}, "Holder"), h("th", {}, "Waiting"))), locks)),
-      h("section", { class: "card" }, h("div", { class: "head" }, h("h2", {}, "Latest events"), more("#events", "Events")), news)),
-    h("section", { class: "card half" }, h("div", { class: "head" }, h("h2", {}, "Messages"), more("#order", "Order")), messages),
-    h("section", { class: "card narrow" }, h("div", { class: "head" }, h("h2", {}, "Rumors"), more("#gossip", "Gossip")), rumors),
-  );
-  const view = root.querySelector(".head .note");
-  const none = (text) => [{ none: text }];
+  const frame = card(group, { part: "locks", kind: "picture", head: [h("h2", {}, "Group"), view] }, picture, sentence);
+
+  function fill() {
+    const number = group.facts.parts.machines?.view;
+    picture.update();
+    setText(view, number ? `view ${digits(number)}` : "no view");
+    setText(sentence, describe(group, group.mainLock()));
+  }
+  return { frame, fill };
+}
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function machines(group) {
+  const items = h("ul", { class: "members" });
+  const summary = h("p", { class: "note lead" });
+  const frame = card(group, { part: "machines", kind: "narrow", head: heading("Machines", "machines") }, items, summary);
+  const item = (/** @type {Machine} */ { name, level, state, role }) =>
+    h("li", {}, chip(group, name), badge(level, state), h("span", { class: "note" }, role));
+
+  function fill() {
+    const { list = [], summary: text = "" } = group.facts.parts.machines ?? {};
+    show(items, list.slice(0, LINES_MAX), item);
+    setText(summary, list.length > LINES_MAX ? `In all: ${text}` : "");
+  }
+  return { frame, fill };
+}
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function locks(group) {
+  const rest = h("p", { class: "note lead" });
+  const rows = table(["Lock", "Holder", "Waiting"], (/** @type {Lock} */ { name, level, state, holders, waiters }) => [
+    h("span", { class: "text" }, name),
+    holders.length ? chips(group, holders.map((holder) => holder.name), NAMES_MAX) : badge(level, state),
+    waiters.length ? chips(group, waiters.map((waiter) => waiter.name), NAMES_MAX) : "",
+  ], withoutTimes);
+  const frame = card(group, { part: "locks", head: heading("Locks", "locks") }, rows, rest);
+
+  function fill() {
+    const { list = [], total = 0 } = group.facts.parts.locks ?? {};
+    rows.update(list.slice(0, LINES_MAX), noLocks(group));
+    setText(rest, further(total));
+  }
+  return { frame, fill };
+}
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function jobs(group) {
+  const rest = h("p", { class: "note lead" });
+  const rows = table(["Job", "State", "Next run"], (/** @type {Job} */ { name, level, state, next_ms: next }) =>
+    [h("span", { class: "text" }, name), badge(level, state), next === null ? "" : moment(next, "due now")]);
+  const frame = card(group, { part: "jobs", head: heading("Jobs", "jobs") }, rows, rest);
+
+  function fill() {
+    const { list = [], total = 0 } = group.facts.parts.jobs ?? {};
+    rows.update(list.slice(0, LINES_MAX), noJobs(group));
+    setText(rest, further(total));
+  }
+  return { frame, fill };
+}
+
+/**
+ * @param {Group} group
+ * @returns {Summary}
+ */
+function events(group) {
+  const list = eventList(group, LINES_MAX);
+  return { frame: card(group, { part: "events", kind: "half", head: heading("Latest events", "events") }, list), fill: list.update };
+}
+
+/** @type {View["open"]} */
+function open(root, group) {
+  const first = [health(group), ring(group)];
+  const side = [locks(group), jobs(group)];
+  const last = [events(group), machines(group)];
+  const frames = (/** @type {Summary[]} */ summaries) => summaries.map(({ frame }) => frame);
+  root.append(...frames(first), h("div", { class: "side" }, ...frames(side)), ...frames(last));
 
   return () => {
-    picture.update();
-    setText(view, group.view === null ? "no view yet" : `view ${digits(group.view)}`);
-    const all = group.locks();
-    setText(sentence, `${describe(all.find((lock) => lock.name === group.mainLock()))}.`);
-    const names = group.names();
-    set(members, { class: names.length > MEMBERS_MAX ? "members many" : "members" });
-    keyed(members, names, (name) => name, (name) =>
-      h("li", {}, h("span", { class: "dot" }), chip(group, name), h("span", { class: "word" }), h("span", { class: "note" })),
-    (item, name) => {
-      const { state, word } = group.stateOf(name);
-      set(item, { class: state });
-      setText(item.children[2], word);
-      const member = group.members.get(name);
-      setText(item.children[3], name === group.self ? "this agent" : member?.unseen ? "no details" : (member?.state?.listen ?? ""));
-      set(item, { title: member?.unseen ?? (member?.state ? `${member.state.listen}, version ${member.state.version}` : null) });
-    });
-    keyed(locks, all.length ? all.slice(0, 12) : none("No lock has been used yet"), (lock) => lock.name ?? "", (lock) =>
-      lock.none ? h("tr", {}, h("td", { colspan: 3, class: "none" }, lock.none))
-        : h("tr", {}, h("td", {}, lock.name), h("td"), h("td")),
-    (row, lock) => {
-      if (lock.none) return;
-      const [, holder, waiting] = row.children;
-      keyed(holder, [lock.holder ?? ""], (name) => name, (name) => (name ? chip(group, name) : h("span", { class: "none" }, "free")));
-      setText(waiting, list(lock.queue) || "—");
-    });
-    const last = group.messages.slice(-6).reverse();
-    keyed(messages, last.length ? last : none("No messages yet"), (one) => one.position ?? "", (one) =>
-      one.none ? h("li", { class: "none" }, one.none)
-        : h("li", {}, h("span", { class: "number" }, digits(one.position)), chip(group, one.sender), h("span", { class: "text" }, one.text)));
-    const heard = group.rumors.slice(0, 6);
-    keyed(rumors, heard.length ? heard : none("None since you opened this page"), (one) => one.key ?? "", (one) =>
-      one.none ? h("li", { class: "none" }, one.none)
-        : h("li", {}, h("span", { class: "number" }), chip(group, one.origin), h("span", { class: "text" }, one.text)),
-    (item, one) => one.none || setText(item.firstChild, `${one.heard.size}/${group.ring.length}`));
-    const recent = group.news.slice(0, 6);
-    keyed(news, recent.length ? recent : none("No events"), (one) => one.key ?? "", (one) =>
-      one.none ? h("li", { class: "none" }, one.none)
-        : h("li", { class: one.kind }, h("time", {}, one.time), h("span", { class: "text" }, one.text)),
-    (item, one) => one.none || setText(item.lastChild, one.text));
+    for (const { frame, fill } of [...first, ...side, ...last]) {
+      fill();
+      frame.update();
+    }
   };
 }
 
+/** @type {View} */
 export default { title: "Overview", open };

@@ -2,6 +2,7 @@
 // intervention adds a line to the script and repeats the run. The script is part of the page's address.
 
 import { animates, chip, digits, h, keyed, set, setText } from "./draw.js";
+import { Simulation } from "./simulation.js";
 
 const SPEEDS = [0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10];
 /** The duration of a story on the page, in milliseconds. */
@@ -28,6 +29,7 @@ export async function send(path, text) {
 export const metrics = null;
 
 export const views = { script: { title: "Script", open: (...given) => player.openScript(...given) } };
+export const without = ["jobs", "messages"];
 
 export async function begin(given) {
   player = new Player(given);
@@ -53,12 +55,12 @@ class Player {
   chosen = null;
   /** An edited script that has not run yet. */
   draft = null;
+  simulation = new Simulation();
 
   constructor({ group, main, redraw, open }) {
     Object.assign(this, { group, main, redraw, open });
-    group.connected = true;
     group.now = () => this.at;
-    group.clock = () => seconds(this.at);
+    group.facts.clock = seconds;
   }
 
   async begin() {
@@ -140,15 +142,19 @@ class Player {
     const take = (limit) => {
       for (; this.next < frames.length && frames[this.next][0] <= limit; this.next += 1) {
         this.at = frames[this.next][0];
-        this.group.take(frames[this.next][1]);
+        const frame = frames[this.next][1];
+        this.group.take(frame);
+        this.simulation.take(frame, this.at);
+        if (frame.state || frame.unseen) this.group.noteHolders(this.simulation.locks(true));
       }
     };
     if (back) {
       this.group.clear();
+      this.simulation = new Simulation();
       this.next = 0;
       take(begin);
       // The start of the group is not an event.
-      this.group.news = [];
+      this.simulation.events = [];
     }
     const first = this.next;
     take(goal);
@@ -156,6 +162,7 @@ class Player {
     // The page shows the first running member.
     const here = (name) => this.group.members.get(name)?.state;
     if (!here(this.group.self)) this.group.self = nodes.find(here) ?? nodes[0];
+    if (back || this.next > first) this.group.show(this.simulation.picture(this.group.self, goal));
     if (back) this.open();
     else if (this.next > first) this.redraw();
   }

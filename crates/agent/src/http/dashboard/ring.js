@@ -1,6 +1,8 @@
 // The lock: its token, holder, waiting members and history.
 
-import { animates, chip, digits, h, keyed, labelWidth, list, s, set, setText, shorten, span } from "./draw.js";
+import { card, fenceButton, shortFence } from "./cards.js";
+import { animates, chip, h, keyed, labelWidth, s, set, setText, shorten, span } from "./draw.js";
+import { noLocks } from "./locks.js";
 import { bend, drawMembers } from "./members.js";
 
 /** The duration and size of a token's animation. */
@@ -16,11 +18,11 @@ const LINE = 30;
 export function ringPicture(group, chosen) {
   const waits = s("g", { class: "waits" });
   const token = s("circle", { class: "token", r: 0 });
-  const [discs, turns] = [s("g"), s("g")];
+  const [discs, turns, halos] = [s("g"), s("g"), s("g")];
   const orbit = s("circle", { class: "orbit" });
   const centre = s("g", { class: "centre", "aria-hidden": "true" },
     s("text", { y: -34, class: "small" }), s("text", { y: 8, class: "large" }), s("text", { y: 36, class: "small" }));
-  const picture = s("svg", { class: "ring", role: "img" }, orbit, waits, token, discs, turns, centre);
+  const picture = s("svg", { class: "ring", role: "img" }, orbit, waits, token, halos, discs, turns, centre);
   let trip = null;
   let flying = false;
   /** The member that has the token, and where the token is drawn. */
@@ -42,11 +44,14 @@ export function ringPicture(group, chosen) {
   }
 
   picture.update = () => {
-    const { names, place, disc, radius } = drawMembers(picture, discs, group);
-    const lock = group.locks().find((one) => one.name === (chosen() ?? group.mainLock()));
+    const lock = chosenLock(group, chosen());
+    const { names, place, disc, radius } = drawMembers(picture, discs, group, lock);
     set(orbit, { r: radius });
 
-    const queue = (lock?.queue ?? []).filter((name) => names.includes(name));
+    const holders = [...new Set(lock?.holders.map(({ name }) => name))];
+    // While a token travels, it is drawn at its last place.
+    const owner = [...holders, lock?.at, lock?.state === "wanted" ? at : null].find((name) => names.includes(name));
+    const queue = (lock?.waiters ?? []).map(({ name }) => name).filter((name) => names.includes(name));
     keyed(turns, queue, (name) => name, () => s("g", { class: "turn" }, s("circle", { r: 11 }), s("text", { y: 4.5 })), (turn, name) => {
       const { x, y } = place(name);
       // Outside of a large disc, or inside of a small one.
@@ -55,55 +60,48 @@ export function ringPicture(group, chosen) {
       turn.style.transform = `translate(${left}px, ${top}px)`;
       setText(turn.lastChild, String(queue.indexOf(name) + 1));
     });
-    const waiting = queue.filter((name) => lock.at && name !== lock.at);
+    const waiting = queue.filter((name) => owner && name !== owner);
     keyed(waits, waiting, (name) => name, () => s("path", {}), (path, name) => {
-      const [from, to] = [place(name), place(lock.at)];
+      const [from, to] = [place(name), place(owner)];
       const by = bend(from, to);
       set(path, { d: `M${from.x} ${from.y}Q${by.x} ${by.y} ${to.x} ${to.y}`, "--hue": group.hue(name) });
     });
 
-    set(token, { class: lock?.at ? (lock.holder ? "token held" : "token") : "token off" });
+    set(token, { class: owner ? (holders.length ? "token held" : "token") : "token off" });
     const halo = disc + Math.max(disc / 4, 4);
-    if (lock?.at && lock.at !== at) {
-      const to = place(lock.at);
+    keyed(halos, holders.filter((name) => name !== owner && names.includes(name)), (name) => name, () => s("circle", { class: "token held" }),
+      (circle, name) => set(circle, { cx: place(name).x, cy: place(name).y, r: halo }));
+    if (owner && owner !== at) {
+      const to = place(owner);
       // A token that is still moving continues from its current place.
       const from = spot ?? to;
       trip = { from, to, by: bend(from, to), halo, isRedirected: flying, since: animates() ? performance.now() : -TRIP };
-      at = lock.at;
+      at = owner;
       if (!flying) requestAnimationFrame(fly);
       flying = true;
-    } else if (lock?.at && !flying) {
+    } else if (owner && !flying) {
       // The size of the ring may have changed.
-      spot = place(lock.at);
+      spot = place(owner);
       set(token, { cx: spot.x, cy: spot.y, r: halo });
     }
 
     const [above, middle, below] = centre.children;
     set(centre, { class: names.length > 1 ? "centre" : "centre off" });
-    setText(above, lock ? shorten(lock.name) : "no lock yet");
-    const leased = !lock?.holder && lock?.leaseUntil;
-    const passed = !lock?.holder && lock?.queue.length > 0;
-    setText(middle, lock ? (lock.holder ? shorten(lock.holder) : passed ? "…" : "free") : "—");
-    const size = middle.textContent.length > 9 ? "large long" : "large";
-    set(middle, { "--hue": lock?.holder ? group.hue(lock.holder) : 0, class: lock?.holder ? `${size} of` : size });
-    setText(below, lock?.holder ? `fence ${digits(lock.fence)}` : leased ? `until ${clock(leased)}` : passed ? "on its way" : lock?.at ? `token at ${lock.at}` : "");
-    set(picture, { "aria-label": describe(lock) });
+    setText(above, lock ? shorten(lock.name) : "");
+    const only = holders.length === 1 ? holders[0] : null;
+    setText(middle, only ? shorten(only) : holders.length ? `${holders.length} holders` : lock?.state === "wanted" ? "…" : (lock?.state ?? "—"));
+    const size = middle.textContent.length > 8 ? "large long" : "large";
+    set(middle, { "--hue": only ? group.hue(only) : 0, class: only ? `${size} of` : size });
+    setText(below, lock?.mode || (only ? `fence ${shortFence(lock.holders[0].fence)}` : lock?.at ? `token at ${lock.at}` : ""));
+    set(picture, { "aria-label": describe(group, lock) });
   };
   return picture;
 }
 
-const clock = (time) => new Date(time).toLocaleTimeString();
+const chosenLock = (group, name) => group.locks().find((lock) => lock.name === name) ?? group.mainLock();
 
 /** Describes the lock in words. */
-export function describe(lock) {
-  if (!lock) return "No lock has been used yet";
-  if (!lock.holder && lock.leaseUntil) {
-    return `A lost member may hold the lock ${lock.name} until ${clock(lock.leaseUntil)}; then ${lock.queue[0]} gets it`;
-  }
-  if (!lock.holder && lock.queue.length) return `The lock ${lock.name} is on its way to ${lock.queue[0]}`;
-  const has = lock.holder ? `${lock.holder} has the lock ${lock.name}` : `Nobody has the lock ${lock.name}`;
-  return lock.queue.length ? `${has}; ${list(lock.queue)} ${lock.queue.length > 1 ? "are" : "is"} waiting` : has;
-}
+export const describe = (group, lock) => (lock ? `${lock.sentence}.` : noLocks(group));
 
 /** The history of the lock: a line for each member. */
 function timeline(group, chosen) {
@@ -119,7 +117,7 @@ function timeline(group, chosen) {
 
   function move(frame) {
     if (!picture.isConnected) return;
-    if (animates() || frame - drawn > 1000) {
+    if (!group.facts.isSilent && (animates() || frame - drawn > 1000)) {
       drawn = frame;
       const now = group.now();
       const width = picture.clientWidth || 600;
@@ -130,8 +128,7 @@ function timeline(group, chosen) {
         const [box, text] = bar.children;
         const long = Math.max(((until ?? now) - since) * scale, 2);
         set(box, { x: (since - origin) * scale, width: long });
-        // Consecutive fences differ in their last digits.
-        setText(text, long > 9 * fence.length ? fence : `…${fence.slice(-3)}`);
+        setText(text, shortFence(fence));
         set(text, { x: (since - origin) * scale + long / 2, class: long > 9 * text.textContent.length ? "" : "off" });
       }
     }
@@ -140,9 +137,9 @@ function timeline(group, chosen) {
 
   picture.update = () => {
     const now = group.now();
-    const lock = chosen() ?? group.mainLock();
-    const shown = group.grants.filter((grant) => grant.lock === lock && (grant.until ?? now) > now - WINDOW);
-    const queue = group.locks().find((one) => one.name === lock)?.queue ?? [];
+    const lock = chosenLock(group, chosen());
+    const shown = group.grants.filter((grant) => grant.lock === lock?.name && (grant.until ?? now) > now - WINDOW);
+    const queue = lock?.waiters.map(({ name }) => name) ?? [];
     const all = [...new Set([...group.names(), ...shown.map((grant) => grant.node)])];
     const names = all.length <= LINES_MAX ? all
       : all.filter((name) => queue.includes(name) || shown.some((grant) => grant.node === name));
@@ -181,35 +178,36 @@ function open(root, group, redraw) {
   } });
   const queue = h("ol", { class: "queue" });
   const grants = h("tbody");
-  root.append(
-    h("section", { class: "card picture" }, h("div", { class: "head" }, h("h1", {}, "Ring"), choice), picture, sentence),
-    h("div", { class: "side" },
-      h("section", { class: "card" }, h("h2", {}, "Waiting"), queue),
-      h("section", { class: "card" }, h("h2", {}, "Grants"), h("table", {},
-        h("thead", {}, h("tr", {}, h("th", {}, "Fence"), h("th", {}, "Member"), h("th", { class: "right" }, "Held"))), grants))),
-    h("section", { class: "card wide" }, h("h2", {}, "The last 30 seconds"), history,
+  const cards = [
+    card(group, { part: "locks", kind: "picture", head: [h("h1", {}, "Ring"), choice] }, picture, sentence),
+    card(group, { part: "locks", head: [h("h2", {}, "Waiting")] }, queue),
+    card(group, { part: "locks", head: [h("h2", {}, "Grants")] }, h("table", {},
+      h("thead", {}, h("tr", {}, h("th", {}, "Fence"), h("th", {}, "Machine"), h("th", { class: "right" }, "Held"))), grants)),
+    card(group, { part: "locks", kind: "wide", head: [h("h2", {}, "The last 30 seconds")] }, history,
       h("p", { class: "note lead" }, "Each bar is a grant of the lock with its fencing token. Storage that the lock protects should reject writes with a smaller token than the largest it has seen.")),
-  );
+  ];
+  root.append(cards[0], h("div", { class: "side" }, cards[1], cards[2]), cards[3]);
   return () => {
     picture.update();
     history.update();
     const locks = group.locks();
-    const name = chosen ?? group.mainLock();
+    const lock = chosenLock(group, chosen);
+    const name = lock?.name;
     keyed(choice, locks, (lock) => lock.name, (lock) => h("option", { value: lock.name }, lock.name));
     set(choice, { hidden: locks.length < 2 ? "" : null });
     if (name !== undefined && choice.value !== name) choice.value = name;
-    const lock = locks.find((one) => one.name === name);
-    setText(sentence, `${describe(lock)}.`);
-    keyed(queue, lock?.queue.length ? lock.queue : [null], (name) => name, (name) =>
+    setText(sentence, describe(group, lock));
+    keyed(queue, lock?.waiters.length ? lock.waiters.map(({ name }) => name) : [null], (name) => name, (name) =>
       name === null ? h("li", { class: "none" }, "Nobody") : h("li", {}, chip(group, name), " ", h("span", { class: "note" })),
     (item, name) => {
-      const here = lock?.waiting.get(name) ?? 0;
+      const here = lock?.waiters.find((waiter) => waiter.name === name)?.count ?? 0;
       if (name !== null) setText(item.lastChild, here > 1 ? `${here} requests` : "");
     });
     const last = group.grants.filter((grant) => grant.lock === name).slice(-8).reverse();
     keyed(grants, last, (grant) => `${grant.node} ${grant.fence}`, (grant) =>
-      h("tr", {}, h("td", { class: "number" }, digits(grant.fence)), h("td", {}, chip(group, grant.node)), h("td", { class: "right number" })),
+      h("tr", {}, h("td", {}, fenceButton(grant.fence)), h("td", {}, chip(group, grant.node)), h("td", { class: "right number" })),
     (row, grant) => setText(row.lastChild, grant.until === null ? "now" : span(grant.until - grant.since)));
+    for (const one of cards) one.update();
   };
 }
 

@@ -1,7 +1,10 @@
 // The source of all data: the agent that serves the page. The playground replaces this file.
 
-/** Additional views. */
+import { watchdog } from "./facts.js";
+
+/** Additional views, and the names of those without data. */
 export const views = {};
+export const without = [];
 
 /** The address of the metrics. */
 export const metrics = "/metrics";
@@ -15,30 +18,52 @@ export async function send(path, text) {
 
 /** Receives updates while the page is visible. A hidden page costs the agent nothing. */
 export function begin({ group, redraw }) {
-  let feed = null;
-  function watch() {
-    if (document.hidden) {
-      feed?.close();
-      feed = null;
-      return;
-    }
-    if (feed) return;
-    feed = new EventSource("/api/group");
-    feed.onmessage = (event) => {
-      group.connected = true;
-      group.take(JSON.parse(event.data));
-      redraw();
-    };
-    feed.onerror = () => {
-      group.connected = false;
-      redraw();
-      // The browser does not reconnect after an answer that is not a feed.
-      if (feed?.readyState === EventSource.CLOSED) {
+  const expectUpdate = watchdog(group.facts, redraw);
+  follow("/api/group", (update) => group.take(update), () => {});
+  follow("/api/picture", (update) => {
+    group.show(update);
+    expectUpdate();
+  }, async (isRefused) => {
+    group.facts.isSilent = true;
+    redraw();
+    const answer = isRefused && await fetch("/api/picture").catch(() => null);
+    if (answer?.ok) answer.body.cancel();
+    group.facts.refusal = answer && !answer.ok ? (await answer.text()).trim() : "";
+    redraw();
+  });
+  document.addEventListener("visibilitychange", () => {
+    // The facts from before the page was hidden are old.
+    group.facts.freshness = {};
+    expectUpdate();
+    redraw();
+  });
+  expectUpdate();
+
+  function follow(path, onUpdate, onError) {
+    let feed = null;
+    function watch() {
+      if (document.hidden) {
+        feed?.close();
         feed = null;
-        setTimeout(watch, 2000);
+        return;
       }
-    };
+      if (feed) return;
+      feed = new EventSource(path);
+      feed.onmessage = (event) => {
+        onUpdate(JSON.parse(event.data));
+        redraw();
+      };
+      feed.onerror = () => {
+        // The browser does not reconnect after an answer that is not a feed.
+        const isRefused = feed?.readyState === EventSource.CLOSED;
+        onError(isRefused);
+        if (isRefused) {
+          feed = null;
+          setTimeout(watch, 2000);
+        }
+      };
+    }
+    document.addEventListener("visibilitychange", watch);
+    watch();
   }
-  document.addEventListener("visibilitychange", watch);
-  watch();
 }

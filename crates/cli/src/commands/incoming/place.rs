@@ -112,6 +112,11 @@ impl Place {
     }
 }
 
+/// Reads the position that was saved last, if there is one.
+pub(super) fn read_position(path: &Path) -> Option<Position> {
+    serde_json::from_slice::<Record>(&fs::read(path).ok()?).ok().map(|record| record.position)
+}
+
 /// The state directory of a systemd service, or that of the user.
 fn default_dir() -> Option<PathBuf> {
     let variable = |name| env::split_paths(&env::var_os(name)?).find(|path| path.is_absolute());

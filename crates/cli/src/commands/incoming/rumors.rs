@@ -163,7 +163,7 @@ async fn ensure_features(link: &mut Link, request: &v1::ListenRequest) -> anyhow
     Ok(())
 }
 
-fn topics(args: &Subscribe) -> Option<Topics> {
+pub(super) fn topics(args: &Subscribe) -> Option<Topics> {
     let is_pattern = |text: &String| text.contains('*') && !args.exact;
 
     let mut texts = texts(args);

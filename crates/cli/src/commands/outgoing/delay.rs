@@ -1,8 +1,7 @@
 //! Waits for the answer to a message, and explains a delay.
 
-use crate::commands::calls::{
-    CHECK_DELAY, CHECK_DELAY_MAX, delay_reason, long_call, members, status,
-};
+use crate::commands::calls::{CHECK_DELAY, CHECK_DELAY_MAX, long_call, members, status};
+use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::v1,
     connection::{Agent, NoAgent},
@@ -37,7 +36,7 @@ pub(super) enum Awaited {
 pub(super) struct Delay {
     awaited: Awaited,
     /// The last reason that was printed.
-    explained: Cell<&'static str>,
+    explained: Cell<String>,
 }
 
 impl Delay {
@@ -70,7 +69,7 @@ impl Delay {
             sleep(pause).await;
             // The call itself reports an agent that does not respond.
             if let Ok(Some(reason)) = self.reason(agent, pause > CHECK_DELAY).await
-                && self.explained.replace(reason) != reason
+                && self.explained.replace(reason.clone()) != reason
             {
                 output.stderr_line(format!("the message is waiting: {reason}")).await;
             }
@@ -79,11 +78,12 @@ impl Delay {
     }
 
     /// Without a fault, only a long delay has a reason. A large message takes a few seconds anyway.
-    async fn reason(&self, agent: &Agent, is_long: bool) -> anyhow::Result<Option<&'static str>> {
-        Ok(match self.awaited {
-            Awaited::Position => {
-                delay_reason(&status(agent).await?).or(is_long.then_some(UNORDERED))
-            }
+    async fn reason(&self, agent: &Agent, is_long: bool) -> anyhow::Result<Option<String>> {
+        let reason = match self.awaited {
+            Awaited::Position => match obstacle(&status(agent).await?) {
+                Some(obstacle) => return Ok(Some(obstacle)),
+                None => is_long.then_some(UNORDERED),
+            },
             Awaited::Value => is_long.then_some(UNSAVED),
             Awaited::Audience => is_long.then_some(TOO_FEW),
             Awaited::Room => {
@@ -92,6 +92,7 @@ impl Delay {
                 // The agent lists itself.
                 if connected.count() > 1 { is_long.then_some(UNCONFIRMED) } else { Some(ALONE) }
             }
-        })
+        };
+        Ok(reason.map(String::from))
     }
 }

@@ -6,13 +6,14 @@ use serde_json::{Value, json};
 
 const TAB: &str = "\u{e004}";
 const ENTER: &str = "\u{e007}";
-const VIEWS: [&str; 7] = ["overview", "ring", "order", "gossip", "chat", "events", "script"];
+const VIEWS: [&str; 9] =
+    ["overview", "machines", "locks", "ring", "order", "gossip", "chat", "events", "script"];
 /// All visible controls of the page.
 const CONTROLS: &str =
-    "[...document.querySelectorAll('a[href], button, input, select, textarea, [tabindex=\"0\"]')]
+    "[...document.querySelectorAll('a[href], button, input, select, textarea, summary, [tabindex=\"0\"]')]
     .filter((one) => one.checkVisibility())";
 
-/// The playground has all pages of the dashboard, with further controls. The checks share a
+/// The playground has most pages of the dashboard, with further controls. The checks share a
 /// browser, because its start takes longer than they do.
 #[test]
 fn pages_are_accessible() {
@@ -65,7 +66,8 @@ fn controls_are_focusable(browser: &Browser) {
 }
 
 fn controls_have_accessible_names(browser: &Browser) {
-    let kinds = ["button", "link", "textbox", "combobox", "listbox", "slider", "spinbutton"];
+    let kinds =
+        ["button", "link", "textbox", "searchbox", "combobox", "listbox", "slider", "spinbutton"];
     for view in VIEWS {
         browser.show(view);
         let tree = browser.devtools("Accessibility.getFullAXTree", &json!({}));

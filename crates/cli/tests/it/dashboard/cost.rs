@@ -7,7 +7,7 @@ use std::{
 };
 
 /// The most bytes that may be transferred until the first page is usable.
-const BYTES_MAX: f64 = 200.0 * 1024.0;
+const BYTES_MAX: f64 = 100_000.0;
 /// The time until the page is usable, in milliseconds after the request. The second limit applies
 /// to unoptimized builds that run beside other tests.
 const USABLE_MS: f64 = 300.0;
@@ -37,7 +37,10 @@ fn first_page_loads_quickly() {
              return all.reduce((sum, one) => sum + one.transferSize, 0)",
         );
         let bytes = bytes.as_f64().unwrap();
-        assert!(bytes > 50_000.0 && bytes <= BYTES_MAX, "{bytes} bytes");
+        println!("{bytes} bytes");
+        // Later loads use the cache.
+        let limit = if times.len() == 1 { BYTES_MAX } else { BYTES_MAX / 5.0 };
+        assert!(bytes > 0.0 && bytes <= limit, "{bytes} bytes");
     }
     let best = times.iter().copied().fold(f64::INFINITY, f64::min);
     println!("usable {best:.0} ms after the request, the best of {} loads", times.len());

@@ -34,12 +34,30 @@
     return { position: number, time: number, sender: after(position * 7, 0), sequence: number, text: `message ${number}` };
   });
 
+  /** The picture has 10,000 machines, which it sends once. */
+  const machines = { view: "3", summary: "50 members, 9,950 observers", list: Array.from({ length: 10_000 }, (_, at) => (
+    { name: `web${at + 1}`, role: at < MEMBERS ? "member" : "observer", state: "online", level: "good", address: `10.0.0.${at}:7464` })) };
+  const picture = (isFirst) => {
+    const holders = [{ name: after(fence, 0), fence: String(fence + 1), since_ms: null, remarks: [] }];
+    const waiters = [1, 2, 3].map((next) => ({ name: after(fence, next), count: 1 }));
+    const list = [{ name: "nightly", state: "held", level: "good", mode: "", at: null, holders, waiters, waiting: 3, obstacle: "", sentence: "" }];
+    const health = { node: NAMES[0], summary: "All 50 members are online", level: "good", findings: [], age_ms: 0, outdated: false };
+    const parts = { health, locks: { list, total: 1, notes: [] }, jobs: { list: [], total: 0 }, events: [] };
+    const freshness = Object.fromEntries([...Object.keys(parts), "machines"].map((name) => [name, { read_ms: Date.now(), doubt: null }]));
+    return { time_ms: Date.now(), freshness, parts: isFirst ? { ...parts, machines } : parts };
+  };
+
   window.EventSource = class {
     static CLOSED = 2;
     readyState = 1;
 
-    constructor() {
-      setTimeout(() => this.begin());
+    constructor(path) {
+      setTimeout(() => (path === "/api/picture" ? this.beginPicture() : this.begin()));
+    }
+
+    beginPicture() {
+      this.say(picture(true));
+      this.timer = setInterval(() => this.say(picture(false)), 200);
     }
 
     say(piece) {

@@ -34,30 +34,6 @@ fn dead_member_is_shown() {
 }
 
 #[test]
-fn next_lock_holder_is_shown() {
-    let Some(browser) = Browser::start() else { return };
-    let mut group = Group::joined(1, "");
-    browser.open(&format!("http://{}/", group.address(0)));
-    browser.run("import('/group.js').then((module) => { window.Group = module.Group; })");
-    browser.wait("return window.Group !== undefined");
-    // The token is idle at web1. The members web3 and web4 wait, but web4 was removed from the
-    // group.
-    let queue = "
-        const group = new window.Group();
-        const members = ['web1', 'web2', 'web3'];
-        const say = (node, view, lock) => group.take({ node, state: {
-          view, members, quorum: true, waiting_for: [], missing: [], peers: [],
-          locks: [{ lock: 'nightly', token: false, fence: null, together: false, waiting: 1, wanted_by: [], ...lock }],
-        } });
-        say('web4', '6', {});
-        say('web3', '7', {});
-        say('web1', '7', { token: true, wanted_by: ['web3'] });
-        return group.locks()[0].queue";
-    assert_eq!(browser.run(queue), json!(["web1", "web3", "web4"]));
-    group.stop();
-}
-
-#[test]
 fn observer_shows_the_group() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::joined(2, "");
@@ -76,21 +52,15 @@ fn hold_of_an_observer_is_shown_once() {
     let mut group = Group::joined(2, "");
     group.observe(2);
     browser.open(&format!("http://{}/", group.address(1)));
-    browser.run(
-        "import('/group.js').then(({ Group }) => {
-           window.group = new Group();
-           new EventSource('/api/group').onmessage = ({ data }) => window.group.take(JSON.parse(data));
-         })",
-    );
+    browser.show("ring");
 
     let mut holder = group.hold(2, "nightly");
-    browser.wait("return window.group?.locks()[0]?.holder === 'web3'");
-    let grants = "return window.group.grants.map(({ node, until }) => [node, until])";
-    assert_eq!(browser.run(grants), json!([["web3", null]]));
+    browser.wait_text("main", "web3 has the lock nightly.");
+    let grants = "[...document.querySelectorAll('tbody tr')].map((row) => row.innerText.split('\\t').slice(1).join())";
+    browser.wait(&format!("return {grants}.join() === 'web3,now'"));
 
     holder.release();
-    browser
-        .wait("return window.group.grants[0].until !== null && !window.group.locks()[0]?.holder");
+    browser.wait(&format!("return /^web3,[0-9.]+ m?s$/.test({grants}.join())"));
 }
 
 /// To a member, the end of an observer looks like a link that gossip has closed.

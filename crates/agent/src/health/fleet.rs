@@ -1,9 +1,13 @@
 //! Checks that the group has the right members: enough of them, in several zones, and with successors.
 
-use crate::report::{Check, Finding, MEMBERS_ADVISED_MAX, counted, first_names};
+use super::finding::Check;
 use roundelay::core::roles::SIZE_DEFAULT;
-use roundelay_client::api::v1::{self, Promotion, member::State};
+use roundelay_client::api::v1::{self, Finding, Promotion, Severity, member::State};
+use roundelay_program::output::{counted, first_names};
 use std::collections::BTreeMap;
+
+/// A group is designed for up to this many members.
+pub const MEMBERS_ADVISED_MAX: usize = 33;
 
 /// Returns the findings that apply. A small, healthy group has none.
 pub(super) fn check(list: &v1::MembersResponse) -> impl Iterator<Item = Finding> {
@@ -34,7 +38,7 @@ fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
         counted(members, "member"),
         size.wanted
     );
-    Some(Finding { ok: false, ..note(Check::Size, text) })
+    Some(Check::Size.finds("", Severity::Problem, text))
 }
 
 fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
@@ -117,11 +121,11 @@ fn observers(nodes: &[v1::Member], promotion: Promotion) -> Vec<&str> {
 }
 
 fn note(check: Check, text: String) -> Finding {
-    Finding { check, of: String::new(), ok: true, warning: false, text }
+    check.finds("", Severity::Good, text)
 }
 
 fn warning(check: Check, text: String) -> Finding {
-    Finding { warning: true, ..note(check, text) }
+    check.finds("", Severity::Warning, text)
 }
 
 #[cfg(test)]
@@ -144,10 +148,10 @@ mod tests {
     fn zone_with_a_majority_is_a_warning() {
         assert_eq!(findings(&["a", "a", ""]), []);
         assert_eq!(findings(&["a", "b", "c", "", ""]), []);
-        assert!(!findings(&["a", "a", "b", "b", "c"])[0].warning);
+        assert_eq!(findings(&["a", "a", "b", "b", "c"])[0].severity(), Severity::Good);
 
         let found = &findings(&["a", "b", "b", "b", "c"])[0];
-        assert!(found.ok && found.warning);
+        assert_eq!(found.severity(), Severity::Warning);
         assert!(found.text.starts_with("3 of the 5 members are in zone b"), "{found:?}");
     }
 
@@ -156,6 +160,7 @@ mod tests {
         assert_eq!(findings(&[""; 33]), []);
 
         let found = &findings(&[""; 34])[0];
-        assert!(found.warning && found.text.contains("`roundelay resize 7`"), "{found:?}");
+        assert_eq!(found.severity(), Severity::Warning);
+        assert!(found.text.contains("`roundelay resize 7`"), "{found:?}");
     }
 }

@@ -1,9 +1,12 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
-use super::{Verdict, probe::Probe};
-use crate::report::{AgentStatus, Role, first_names};
+use super::{
+    finding::Verdict,
+    probe::Probe,
+    summary::{is_observer, stray_problem, unanswered},
+};
 use roundelay_client::api::{spare_members, v1};
-use roundelay_program::output::shell_word;
+use roundelay_program::output::{DrainLine, first_names, shell_word};
 
 const NO_MAJORITY: &str =
     "cannot reach a majority of the group; locks and messages wait until it can";
@@ -16,7 +19,7 @@ const IF_ONE_IS_MISSING: &str = "If a machine of a new group will not come, remo
 
 /// The observations of the agent and of the probes.
 pub(super) struct Evidence<'a> {
-    pub(super) status: &'a AgentStatus,
+    pub(super) status: &'a v1::StatusResponse,
     pub(super) nodes: &'a [v1::Member],
     pub(super) examined: &'a v1::ExamineResponse,
     pub(super) answers: &'a [&'a Probe],
@@ -25,10 +28,12 @@ pub(super) struct Evidence<'a> {
 impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
         let status = self.status;
-        if let Some(problem) = status.stray_problem() {
+        if let Some(problem) = stray_problem(status) {
             return Err(problem);
         }
-        let Some(view) = status.view else { return Err(self.outside()) };
+        if status.view == 0 {
+            return Err(self.outside());
+        }
         if !status.quorum {
             return Err(self.without_majority());
         }
@@ -42,12 +47,16 @@ impl Evidence<'_> {
                 recovery(&dead, self.survivor(&dead))
             ));
         }
-        if let Some(drain) = &status.draining {
+        if let Some(drain) = status.draining.clone().map(DrainLine::from) {
             return Err(format!("{drain}; start the agent again when it has left"));
         }
 
         let role = if self.is_observer() { "observing" } else { "in" };
-        Ok(format!("{role} the group (view {view}), with a majority; {}", self.tolerance()))
+        Ok(format!(
+            "{role} the group (view {}), with a majority; {}",
+            status.view,
+            self.tolerance()
+        ))
     }
 
     /// Explains why the agent has no view.
@@ -103,8 +112,9 @@ impl Evidence<'_> {
             return "not in a group; the lines below show why".into();
         }
 
+        let cause = unanswered(self.status).unwrap_or_else(|| "check --join".into());
         format!(
-            "no group found. Start all machines, and check --join. A new fleet waits for all of them, and the log of \
+            "no group found: {cause}. Start all machines. A new fleet waits for all of them, and the log of \
              this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped fleet waits for its last member. Only \
              if all of its missing machines are switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}"
         )
@@ -194,7 +204,7 @@ impl Evidence<'_> {
     /// The members that the agent misses. An observer without a member also misses those that fail their probes,
     /// because gossip reports a death later.
     fn unheard(&self) -> impl Iterator<Item = &str> {
-        let lacks_member = self.is_observer() && self.status.through.is_none();
+        let lacks_member = self.is_observer() && self.status.through.is_empty();
         self.members().filter(move |name| {
             let is_missing = self.status.missing.iter().any(|it| it.member && it.name == *name);
             is_missing || (lacks_member && !self.is_running(name))
@@ -220,7 +230,7 @@ impl Evidence<'_> {
     }
 
     fn is_observer(&self) -> bool {
-        self.status.role == Role::Observer
+        is_observer(self.status)
     }
 }
 

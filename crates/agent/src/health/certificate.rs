@@ -1,6 +1,6 @@
 //! Judges the certificate that an agent uses, and its files.
 
-use super::Verdict;
+use super::finding::Verdict;
 use roundelay_client::api::v1::Certificate;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

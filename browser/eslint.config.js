@@ -1,0 +1,6 @@
+// `make lint-browser` selects the files.
+
+import js from "@eslint/js";
+import globals from "globals";
+
+export default [js.configs.recommended, { languageOptions: { globals: globals.browser } }];

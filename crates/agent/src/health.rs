@@ -1,0 +1,18 @@
+//! The health of the group: a summary, and findings with remedies. `doctor`, `top` and the dashboard present it.
+//!
+//! The checks depend only on the answers of an agent, so a command can run them for an earlier version.
+
+mod certificate;
+mod checks;
+pub(crate) mod doctor;
+mod finding;
+mod fleet;
+pub(crate) mod jobs;
+mod majority;
+mod probe;
+mod summary;
+
+pub use checks::{Facts, check_all};
+pub use doctor::diagnose;
+pub use fleet::MEMBERS_ADVISED_MAX;
+pub use summary::{embargo, obstacle};

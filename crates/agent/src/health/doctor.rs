@@ -1,0 +1,149 @@
+//! Runs the checks, and keeps their findings for callers that ask again and again.
+
+use super::{
+    checks::{Facts, check_all},
+    summary::summarize,
+};
+use roundelay_client::{
+    api::v1::{Diagnosis, Finding, StatusResponse},
+    boot,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::Mutex, sync::watch, time::timeout};
+
+/// The checks are repeated at this age, even if the status is the same.
+const REPEAT_AFTER: Duration = Duration::from_secs(4);
+/// Older findings are outdated. This leaves time for a probe without an answer.
+const AGE_MAX: Duration = Duration::from_secs(10);
+/// How long a caller without current findings waits for them.
+const PATIENCE: Duration = Duration::from_millis(300);
+
+/// Runs all checks now.
+pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
+    let findings = check_all(facts, is_brief).await;
+
+    let (severity, summary) = summarize(&facts.status, count_members(facts), Some(&findings));
+    Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false }
+}
+
+/// Shares one round of checks among all callers.
+#[derive(Default)]
+pub(crate) struct Doctor {
+    last: watch::Sender<Option<Round>>,
+    /// Locked while a round runs.
+    turn: Arc<Mutex<()>>,
+}
+
+struct Round {
+    /// On the clock that counts sleep.
+    began: Duration,
+    situation: StatusResponse,
+    members: usize,
+    findings: Vec<Finding>,
+}
+
+impl Doctor {
+    /// Answers at once with the last findings. If they are due, reads the `facts` and checks them in the background.
+    pub(crate) async fn recent(
+        &self,
+        status: &StatusResponse,
+        facts: impl Future<Output = Facts> + Send + 'static,
+    ) -> Diagnosis {
+        let situation = situation(status);
+        let fits = |last: &Option<Round>, age_max| {
+            last.as_ref().is_some_and(|it| it.situation == situation && it.age() < age_max)
+        };
+
+        if !fits(&self.last.borrow(), REPEAT_AFTER) {
+            self.begin_round(facts);
+        }
+        drop(timeout(PATIENCE, self.last.subscribe().wait_for(|last| fits(last, AGE_MAX))).await);
+
+        let last = self.last.borrow();
+        let current = last.as_ref().filter(|_| fits(&last, AGE_MAX));
+        let members = current.map_or(0, |round| round.members);
+        let (severity, summary) = summarize(status, members, current.map(|round| &*round.findings));
+        Diagnosis {
+            summary,
+            severity: severity.into(),
+            findings: last.as_ref().map(|round| round.findings.clone()).unwrap_or_default(),
+            age_ms: last.as_ref().map_or(0, |round| round.age().as_millis() as u64),
+            outdated: current.is_none(),
+        }
+    }
+
+    fn begin_round(&self, facts: impl Future<Output = Facts> + Send + 'static) {
+        let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() else { return };
+
+        let last = self.last.clone();
+        tokio::spawn(async move {
+            let began = boot::now();
+            let facts = facts.await;
+            let findings = check_all(&facts, true).await;
+
+            let situation = situation(&facts.status);
+            last.send_replace(Some(Round {
+                began,
+                situation,
+                members: count_members(&facts),
+                findings,
+            }));
+            drop(turn);
+        });
+    }
+}
+
+impl Round {
+    fn age(&self) -> Duration {
+        boot::now().saturating_sub(self.began)
+    }
+}
+
+fn count_members(facts: &Facts) -> usize {
+    facts.list.members.iter().filter(|node| node.member).count()
+}
+
+/// The parts of a status that findings depend on. Advice for another situation could be harmful.
+fn situation(status: &StatusResponse) -> StatusResponse {
+    let mut missing = status.missing.clone();
+    for node in &mut missing {
+        node.silent_ms = None;
+    }
+
+    StatusResponse {
+        view: status.view,
+        quorum: status.quorum,
+        changing: status.changing,
+        waiting_for: status.waiting_for.clone(),
+        joins_other: status.joins_other.clone(),
+        draining: status.draining.as_ref().map(|_| <_>::default()),
+        missing,
+        ..<_>::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_client::api::v1::Severity;
+    use std::future::{pending, ready};
+
+    #[tokio::test(start_paused = true)]
+    async fn findings_of_another_situation_are_outdated() {
+        let doctor = Doctor::default();
+        let status = StatusResponse { view: 1, quorum: true, ..<_>::default() };
+        let facts = Facts {
+            status: status.clone(),
+            list: <_>::default(),
+            examined: <_>::default(),
+            jobs: Ok(Vec::new()),
+        };
+
+        let first = doctor.recent(&status, ready(facts)).await;
+        assert_eq!((first.severity(), first.outdated), (Severity::Good, false));
+        assert_eq!(doctor.recent(&status, pending()).await.findings, first.findings);
+
+        let next = doctor.recent(&StatusResponse { view: 2, ..status }, pending()).await;
+        assert_eq!((next.severity(), next.outdated), (Severity::Unknown, true));
+    }
+}

@@ -1,0 +1,78 @@
+//! The result of a check.
+
+use roundelay_client::api::v1::{Finding, Severity};
+use roundelay_program::output::without_codes;
+
+/// A description of the healthy state, or of the problem and its remedy.
+pub(super) type Verdict = Result<String, String>;
+
+#[derive(Clone, Copy)]
+pub(super) enum Check {
+    /// Whether the agent is in its group.
+    Group,
+    /// Whether a member and the agent can reach each other.
+    Member,
+    Versions,
+    Clocks,
+    Certificate,
+    Disk,
+    /// Reported only if commands get no holds.
+    Holds,
+    /// Whether the group has too few or too many members. This and the next ones are reported only if they apply.
+    Size,
+    /// Whether observers lack the storage of the members.
+    Storage,
+    Zones,
+    /// Dead agents that the group does not miss.
+    Fleet,
+    /// A job that fails, is overdue or is paused.
+    Job,
+}
+
+impl Check {
+    /// The finding about the machine or job `of`, or about the whole group if that is empty.
+    pub(super) fn finds(self, of: &str, severity: Severity, text: String) -> Finding {
+        let subject = match self {
+            Self::Group | Self::Member => of.into(),
+            Self::Job if of.is_empty() => "jobs".into(),
+            Self::Job => format!("job {of}"),
+            _ => self.name().into(),
+        };
+        Finding {
+            check: self.name().into(),
+            of: of.into(),
+            subject,
+            severity: severity.into(),
+            text,
+        }
+    }
+
+    /// Scripts rely on these names.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Group => "group",
+            Self::Member => "member",
+            Self::Versions => "versions",
+            Self::Clocks => "clocks",
+            Self::Certificate => "certificate",
+            Self::Disk => "disk",
+            Self::Holds => "holds",
+            Self::Size => "size",
+            Self::Storage => "storage",
+            Self::Zones => "zones",
+            Self::Fleet => "fleet",
+            Self::Job => "job",
+        }
+    }
+}
+
+pub(super) fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
+    match verdict {
+        Ok(text) => check.finds(of, Severity::Good, text),
+        Err(text) => check.finds(of, Severity::Problem, without_codes(text)),
+    }
+}
+
+pub(super) fn is_problem(finding: &Finding) -> bool {
+    finding.severity() == Severity::Problem
+}

@@ -1,0 +1,162 @@
+//! Reads the state of the group from the status of an agent, without probes.
+
+use super::finding::is_problem;
+use roundelay_client::api::v1::{Finding, Severity, StatusResponse};
+use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
+
+/// Says why the agent can neither grant locks nor order messages, and what to do next.
+pub fn obstacle(status: &StatusResponse) -> Option<String> {
+    let unheard = missing(status, true);
+
+    if status.view == 0 {
+        let cause = if status.waiting_for.is_empty() {
+            unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
+        } else {
+            format!("it waits for {}, which must be running", first_names(&status.waiting_for))
+        };
+        Some(format!("the agent is not in a group yet; {cause}"))
+    } else if status.quorum {
+        None
+    } else if unheard.is_empty() {
+        Some(
+            "the agent cannot reach a majority of the group; `roundelay doctor` says what to do"
+                .into(),
+        )
+    } else {
+        let names = first_names(&unheard);
+        Some(format!(
+            "the agent cannot reach a majority of the group; start {names}, or check the network"
+        ))
+    }
+}
+
+/// Says how long a group that has forgotten its holders grants no locks.
+pub fn embargo(status: &StatusResponse) -> Option<String> {
+    let wait_ms = status.holds.as_ref()?.wait_ms.filter(|ms| *ms > 0)?;
+
+    let left = lasting(wait_ms.next_multiple_of(1000));
+    Some(format!(
+        "a new group grants locks in {left}, because without --data-dir it cannot know whether earlier commands still run"
+    ))
+}
+
+/// Describes the group in one line. `members` is their number, and `findings` are None while they are unknown.
+pub(super) fn summarize(
+    status: &StatusResponse,
+    members: usize,
+    findings: Option<&[Finding]>,
+) -> (Severity, String) {
+    if let Some(problem) = outage(status) {
+        return (Severity::Problem, problem);
+    }
+
+    let online = match members {
+        0 => "The group has a majority".into(),
+        1 => "The only member is online".into(),
+        _ => format!("All {members} members are online"),
+    };
+    let gone = missing(status, false);
+    if !gone.is_empty() {
+        return (Severity::Problem, format!("{online}; gone: {}", first_names(&gone)));
+    }
+    let Some(findings) = findings else {
+        return (Severity::Unknown, "Checking the group…".into());
+    };
+
+    let subjects = |is_wanted: fn(&Finding) -> bool| -> Vec<&str> {
+        findings.iter().filter(|it| is_wanted(it)).map(|it| it.subject.as_str()).collect()
+    };
+    let problems = subjects(is_problem);
+    let warnings = subjects(|finding| finding.severity() == Severity::Warning);
+
+    if !problems.is_empty() {
+        let count = counted(problems.len(), "problem");
+        (Severity::Problem, format!("{count}: {}", first_names(&problems)))
+    } else if !warnings.is_empty() {
+        (Severity::Warning, format!("{online}; {}", counted(warnings.len(), "warning")))
+    } else {
+        (Severity::Good, online)
+    }
+}
+
+/// Names the problem that stops this agent, or is about to.
+fn outage(status: &StatusResponse) -> Option<String> {
+    let unheard = missing(status, true);
+
+    Some(if status.joins_other.is_some() {
+        "In a different group than --join leads to".into()
+    } else if status.view == 0 && status.waiting_for.is_empty() {
+        "Not in a group at the moment".into()
+    } else if status.view == 0 {
+        format!("Waiting for {}", first_names(&status.waiting_for))
+    } else if !status.quorum {
+        "No majority: locks and messages are waiting".into()
+    } else if !unheard.is_empty() {
+        format!("Not responding: {}", first_names(&unheard))
+    } else if status.draining.is_some() {
+        format!("{} is draining", status.node)
+    } else {
+        return None;
+    })
+}
+
+/// Names the addresses of `--join` at which nothing answers, with the remedy.
+pub(super) fn unanswered(status: &StatusResponse) -> Option<String> {
+    let (_, port) = status.unanswered.first()?.rsplit_once(':')?;
+
+    let addresses = first_names(&status.unanswered);
+    Some(format!(
+        "nothing answers at {addresses}; check the address, start an agent there, and open TCP port {port}"
+    ))
+}
+
+/// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
+pub(super) fn stray_problem(status: &StatusResponse) -> Option<String> {
+    let stray = if status.through.is_empty() { &status.node } else { &status.through };
+    Some(OtherGroup::from(status.joins_other.clone()?).stops(stray))
+}
+
+/// Version 0.1.1 sets only `through`.
+pub(super) fn is_observer(status: &StatusResponse) -> bool {
+    status.observer || !status.through.is_empty()
+}
+
+/// The names of the missing nodes that are in the view, or of those that are not.
+fn missing(status: &StatusResponse, are_members: bool) -> Vec<&str> {
+    let nodes = status.missing.iter().filter(|node| node.member == are_members);
+    nodes.map(|node| node.name.as_str()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::finding::Check, *};
+    use roundelay_client::api::v1::MissingMember;
+
+    fn working() -> StatusResponse {
+        StatusResponse { view: 1, quorum: true, ..<_>::default() }
+    }
+
+    #[test]
+    fn group_is_good_only_after_its_checks() {
+        let summary = |findings| summarize(&working(), 3, findings);
+        let failed = [Check::Job.finds("backup", Severity::Problem, String::new())];
+        let paused = [Check::Job.finds("backup", Severity::Warning, String::new())];
+
+        assert_eq!(summary(None).0, Severity::Unknown);
+        assert_eq!(summary(Some(&[])), (Severity::Good, "All 3 members are online".into()));
+        assert_eq!(summary(Some(&failed)), (Severity::Problem, "1 problem: job backup".into()));
+        assert_eq!(summary(Some(&paused)).0, Severity::Warning);
+    }
+
+    #[test]
+    fn obstacle_names_what_is_missing() {
+        assert_eq!(obstacle(&working()), None);
+
+        let missing = vec![MissingMember { name: "web2".into(), member: true, silent_ms: None }];
+        let cut_off = StatusResponse { quorum: false, missing, ..working() };
+        assert!(obstacle(&cut_off).unwrap().contains("start web2"));
+
+        let alone = StatusResponse { unanswered: vec!["[::1]:7999".into()], ..<_>::default() };
+        assert!(obstacle(&alone).unwrap().ends_with("open TCP port 7999"));
+    }
+}

@@ -1,0 +1,79 @@
+// @ts-check
+// Keeps the picture that the agent sends, and knows when the agent has fallen silent.
+
+/** @import { Freshness, Parts, Update } from "./picture.d.ts" */
+
+/** The agent sends an update twice a second. */
+const SILENCE_MS = 2200;
+
+export class Facts {
+  /** @type {Parts} */
+  parts = {};
+  /** @type {Freshness} */
+  freshness = {};
+  /** The time of the last update by the clock of the agent, or 0 before the first one. */
+  time = 0;
+  /** Whether the agent has stopped sending updates. */
+  isSilent = false;
+  /** The reason that the agent has given for sending none. */
+  refusal = "";
+
+  /** Formats a point in time. Simulated members have a clock of their own. */
+  clock = (/** @type {number} */ time) => {
+    const date = new Date(time);
+    const isToday = date.toDateString() === new Date().toDateString();
+    return isToday ? date.toLocaleTimeString() : date.toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
+  };
+
+  /** @param {Update} update */
+  take({ time_ms: time, freshness, parts }) {
+    Object.assign(this.parts, parts);
+    this.freshness = freshness;
+    this.time = time;
+    this.isSilent = false;
+    this.refusal = "";
+  }
+
+  /**
+   * Says why a part may be wrong, and how old it is. Empty if it is current.
+   * @param {keyof Parts} name
+   */
+  doubt(name) {
+    const fresh = this.freshness[name];
+    const date = fresh?.read_ms ? `As of ${this.clock(fresh.read_ms)}` : "Unknown";
+
+    if (this.isSilent) return `${date}: the agent does not answer.`;
+    if (!fresh) return "Asking the agent…";
+    return fresh.doubt ? `${date}: ${fresh.doubt}.` : "";
+  }
+
+  /** The state of the group in one line, with its color. */
+  summary() {
+    const health = this.parts.health;
+
+    if (this.isSilent && this.refusal) return { level: "bad", text: this.refusal };
+    if (this.isSilent) {
+      const since = this.time ? ` since ${this.clock(this.time)}` : "";
+      return { level: "bad", text: `No answer from ${health?.node ?? "the agent"}${since}` };
+    }
+    if (!health || this.doubt("health")) return { level: "plain", text: "Asking the agent…" };
+    return { level: health.level, text: health.summary };
+  }
+}
+
+/**
+ * Notes the silence of the agent unless the returned function is called in time, again and again.
+ * @param {Facts} facts
+ * @param {() => void} redraw
+ */
+export function watchdog(facts, redraw) {
+  let timer = 0;
+
+  return () => {
+    clearTimeout(timer);
+    timer = setTimeout(() => {
+      facts.isSilent = !document.hidden;
+      redraw();
+    }, SILENCE_MS);
+  };
+}

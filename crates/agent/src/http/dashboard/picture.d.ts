@@ -1,0 +1,95 @@
+// The picture of the group as the agent sends it. `crates/agent/src/picture` defines each part.
+// Fields that end in `_ms` are milliseconds, since 1970 if they are points in time.
+
+export type Level = "plain" | "good" | "wait" | "bad";
+
+export interface Finding { subject: string; level: Level; text: string }
+
+export interface Health {
+  node: string;
+  summary: string;
+  level: Level;
+  findings: Finding[];
+  age_ms: number;
+  outdated: boolean;
+}
+
+export interface Machine {
+  name: string;
+  role: "member" | "observer" | "not in the group";
+  state: string;
+  level: Level;
+  address: string;
+  zone?: string;
+  remark?: string;
+}
+
+export interface Holder { name: string; fence: string; since_ms: number | null; remarks: string[] }
+
+export interface Lock {
+  name: string;
+  state: "blocked" | "held" | "wanted" | "unknown" | "free";
+  level: Level;
+  mode: string;
+  at: string | null;
+  holders: Holder[];
+  waiters: { name: string; count: number }[];
+  waiting: number;
+  obstacle: string;
+  sentence: string;
+}
+
+export interface Run {
+  called_ms: number;
+  machine: string;
+  duration_ms: number | null;
+  result: string;
+  level: Level;
+  out_of_turn: boolean;
+}
+
+export interface Job {
+  name: string;
+  lock: string;
+  schedule: string;
+  state: string;
+  level: Level;
+  next_ms: number | null;
+  findings: Finding[];
+  runs: Run[];
+}
+
+export interface TopicLine { topic: string; origin: string; time_ms: number; text: string }
+
+export interface Subscriber { name: string; reads: string; lag: number; at_least: boolean; stopped_ms: number | null }
+
+export interface Messages {
+  position: string;
+  topics: TopicLine[];
+  more_topics: boolean;
+  values: TopicLine[];
+  more_values: boolean;
+  subscribers: Subscriber[];
+}
+
+export interface GroupEvent { number: number; time_ms: number; level: Level; text: string }
+
+export interface Parts {
+  health?: Health;
+  machines?: { view: string | null; summary: string; list: Machine[] };
+  locks?: { list: Lock[]; total: number; notes: string[] };
+  jobs?: { list: Job[]; total: number };
+  messages?: Messages;
+  events?: GroupEvent[];
+}
+
+export type Freshness = { [name in keyof Parts]?: { read_ms: number | null; doubt: string | null } };
+
+/** Has only the parts that have changed. */
+export interface Update { time_ms: number; freshness: Freshness; parts: Parts }
+
+/** A page draws itself into `root`, and returns the function that updates it. */
+export interface View {
+  title: string;
+  open(root: HTMLElement, group: import("./group.js").Group, redraw: () => void): () => void;
+}

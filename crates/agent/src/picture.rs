@@ -1,0 +1,164 @@
+//! The state of the group as the dashboard shows it. The page derives nothing from it.
+//!
+//! Each part comes from the calls that the commands use, so both tell the same. The parts are read independently, and
+//! only while a page is open. A silent member therefore delays only the parts that need its answer.
+
+pub(crate) mod events;
+mod health;
+mod jobs;
+mod locks;
+mod machines;
+mod messages;
+pub(crate) mod parts;
+
+use crate::messages::{Messages, message_log::MessageLog};
+use events::EventLog;
+use parts::{Name, Parts, Reading};
+use roundelay_client::api::v1::{self, agent_server::Agent};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::watch, time::sleep};
+use tonic::{Request, Status};
+
+/// The pause between readings. It grows with the number of items, so that their cost stays a small share of a core.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_PER_ITEM: Duration = Duration::from_micros(500);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The picture of the ring follows a lock of a small group more closely.
+const LOCKS_PAUSE_MIN: Duration = Duration::from_millis(200);
+const LOCKS_PAUSE_PER_MACHINE: Duration = Duration::from_millis(4);
+
+/// Reads the parts of the picture from `agent`.
+pub(crate) struct Picture<A> {
+    pub(crate) agent: A,
+    pub(crate) messages: Arc<Messages>,
+    pub(crate) log: Arc<MessageLog>,
+    pub(crate) events: EventLog,
+    pub(crate) parts: Arc<Parts>,
+}
+
+impl<A: Agent> Picture<A> {
+    /// Records events, and keeps the parts current whenever they are watched.
+    pub(crate) async fn run(&self) {
+        let refresh = async {
+            loop {
+                self.parts.while_watched(Box::pin(self.refresh())).await;
+            }
+        };
+        tokio::join!(self.events.record(), refresh);
+    }
+
+    async fn refresh(&self) {
+        let machines = watch::Sender::new(0);
+
+        tokio::join!(
+            self.repeat(Name::Health, pause_for, || self.health()),
+            self.repeat(Name::Machines, pause_for, || self.machines(&machines)),
+            self.repeat(
+                Name::Locks,
+                |locks| pause_for_locks(locks, *machines.borrow()),
+                || self.locks()
+            ),
+            self.repeat(Name::Jobs, pause_for, || self.jobs()),
+            self.repeat(Name::Messages, pause_for, || self.messages()),
+            self.repeat(Name::Events, pause_for, || async {
+                Ok(Reading::new(&self.events.list(), 0))
+            }),
+        );
+    }
+
+    async fn repeat<F>(&self, name: Name, pause: impl Fn(usize) -> Duration, read: impl Fn() -> F)
+    where
+        F: Future<Output = Result<Reading, Status>>,
+    {
+        loop {
+            let reading = read().await;
+            let pause = reading.as_ref().map_or(PAUSE_MIN, |reading| pause(reading.items));
+
+            self.parts.set(name, reading.map_err(|error| error.message().into()), pause);
+            sleep(pause).await;
+        }
+    }
+
+    async fn status(&self) -> Result<v1::StatusResponse, Status> {
+        Ok(self.agent.status(Request::new(v1::StatusRequest { local: true })).await?.into_inner())
+    }
+
+    async fn health(&self) -> Result<Reading, Status> {
+        let request = v1::DiagnoseRequest { brief: true, recent: true };
+        let diagnosis = self.agent.diagnose(Request::new(request)).await?.into_inner();
+        Ok(Reading::new(&health::describe(diagnosis, &self.status().await?), 0))
+    }
+
+    async fn machines(&self, count: &watch::Sender<usize>) -> Result<Reading, Status> {
+        let list = self.agent.members(Request::new(v1::MembersRequest {})).await?.into_inner();
+        let items = list.members.len();
+        let is_old = list.view == 0 && list.members.iter().any(|node| node.member);
+        count.send_replace(items);
+
+        let doubt = is_old.then(|| "no member answers".into());
+        Ok(Reading { doubt, ..Reading::new(&machines::describe(list), items) })
+    }
+
+    async fn locks(&self) -> Result<Reading, Status> {
+        let answer =
+            self.agent.locks(Request::new(v1::LocksRequest::default())).await?.into_inner();
+        let status = self.status().await?;
+
+        let items = answer.locks.len();
+        Ok(Reading {
+            doubt: doubt(&status),
+            ..Reading::new(&locks::describe(answer, &status), items)
+        })
+    }
+
+    /// Only the jobs that the page lists are read with their histories.
+    async fn jobs(&self) -> Result<Reading, Status> {
+        let read = async |name: String| {
+            let request = Request::new(v1::JobsRequest { name, call: None });
+            self.agent.jobs(request).await.map(|answer| answer.into_inner().jobs)
+        };
+
+        let all = read(String::new()).await?;
+        let total = all.len();
+        let mut shown = jobs::most_urgent(all);
+        for job in shown.iter_mut().filter(|job| !job.name.is_empty()) {
+            *job = read(job.name.clone()).await?.pop().unwrap_or_else(|| job.clone());
+        }
+
+        let items = total + jobs::HISTORY_ITEMS * shown.len();
+        Ok(Reading {
+            doubt: doubt(&self.status().await?),
+            ..Reading::new(&jobs::describe(&shown, total), items)
+        })
+    }
+
+    async fn messages(&self) -> Result<Reading, Status> {
+        let subscribers = self.messages.subscribers.list();
+        let rumors = self.messages.rumors.open().await;
+        let rumors = rumors.borrow();
+
+        let is_complete = rumors.catch_up == v1::CatchUp::Complete;
+        let doubt = (!is_complete).then(|| "the agent has not caught up with its group".into());
+        let shown = messages::describe(&rumors, &subscribers, self.log.reached());
+        Ok(Reading {
+            doubt,
+            ..Reading::new(&shown, messages::SUBSCRIBER_ITEMS * subscribers.len())
+        })
+    }
+}
+
+/// Says why locks and jobs may be other than the agent knows them.
+fn doubt(status: &v1::StatusResponse) -> Option<String> {
+    let provisional = || "the agent has just started, and is still looking for its group".into();
+    crate::health::obstacle(status).or_else(|| status.provisional.then(provisional))
+}
+
+fn pause_for(items: usize) -> Duration {
+    PAUSE_PER_ITEM.saturating_mul(items as u32).clamp(PAUSE_MIN, PAUSE_MAX)
+}
+
+fn pause_for_locks(locks: usize, machines: usize) -> Duration {
+    let pause = PAUSE_PER_ITEM.saturating_mul(locks as u32)
+        + LOCKS_PAUSE_PER_MACHINE.saturating_mul(machines as u32);
+    pause.clamp(LOCKS_PAUSE_MIN, PAUSE_MAX)
+}

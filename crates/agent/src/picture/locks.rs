@@ -1,0 +1,210 @@
+//! The locks with all their holders and waiters, those in use first.
+
+use super::health::Level;
+use crate::{health::embargo, messages::rumor_log::Now};
+use roundelay_client::api::v1;
+use roundelay_program::output::{HolderLine, first_names, join_with_and, lasting};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// The most locks on the page, and the most holders and waiters of each.
+const LOCKS_MAX: usize = 200;
+const CLIENTS_MAX: usize = 100;
+/// A sentence lists this many machines.
+const NAMED_MAX: usize = 8;
+
+#[derive(Serialize)]
+pub(super) struct Locks {
+    list: Vec<Lock>,
+    total: usize,
+    /// Facts about all locks.
+    notes: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Lock {
+    name: String,
+    state: State,
+    level: Level,
+    /// "shared", or the number of permits. Empty for an exclusive lock.
+    mode: String,
+    /// The member with the token of a free lock.
+    at: Option<String>,
+    holders: Vec<Holder>,
+    waiters: Vec<Waiter>,
+    /// The number of waiting clients.
+    waiting: u64,
+    /// Why the lock is blocked, if it is.
+    obstacle: String,
+    sentence: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Blocked,
+    Held,
+    Wanted,
+    Unknown,
+    Free,
+}
+
+#[derive(Serialize)]
+struct Holder {
+    name: String,
+    /// A string, because JavaScript numbers are exact only up to 2^53.
+    fence: String,
+    /// The time of the grant, in milliseconds since 1970.
+    since_ms: Option<u64>,
+    remarks: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Waiter {
+    name: String,
+    count: u64,
+}
+
+pub(super) fn describe(answer: v1::LocksResponse, status: &v1::StatusResponse) -> Locks {
+    let v1::LocksResponse { mut locks, silent, draining, .. } = answer;
+    let total = locks.len();
+    let state_of = |lock: &v1::LockInfo| state(lock, status.quorum && silent.is_empty());
+    locks.sort_by_key(state_of);
+    locks.truncate(LOCKS_MAX);
+
+    let mut notes = Vec::from_iter(embargo(status));
+    notes.extend(
+        draining
+            .iter()
+            .map(|name| format!("{name} is draining: it leaves when its locks are released")),
+    );
+    if !silent.is_empty() {
+        notes.push(format!(
+            "no answer from {}; locks held there may be missing from the list",
+            first_names(&silent)
+        ));
+    }
+
+    let list = locks.into_iter().map(|info| lock(state_of(&info), info, status.quorum)).collect();
+    Locks { list, total, notes }
+}
+
+/// `is_complete` says whether all members have answered, and form a majority.
+fn state(lock: &v1::LockInfo, is_complete: bool) -> State {
+    if !lock.holders.is_empty() {
+        State::Held
+    } else if !lock.obstacle.is_empty() || lock.lease_ms.is_some() {
+        State::Blocked
+    } else if !is_complete {
+        State::Unknown
+    } else if lock.waiting > 0 {
+        State::Wanted
+    } else {
+        State::Free
+    }
+}
+
+fn lock(state: State, mut info: v1::LockInfo, has_majority: bool) -> Lock {
+    if let Some(ms) = info.lease_ms.filter(|_| state == State::Blocked && has_majority) {
+        let left = lasting(ms.next_multiple_of(1000));
+        info.obstacle =
+            format!("a lost member may hold it until its lease ends, in at most {left}");
+    }
+
+    let sentence = sentence(state, &info);
+    let level = match state {
+        _ if !info.obstacle.is_empty() => Level::Bad,
+        State::Blocked | State::Unknown => Level::Wait,
+        State::Held => Level::Good,
+        State::Wanted | State::Free => Level::Plain,
+    };
+    let mode = match info.permits {
+        _ if info.shared => "shared".into(),
+        0 => String::new(),
+        permits => format!("{} of {permits} permits", info.holders.len()),
+    };
+
+    let waiter = |v1::LockWaiter { machine, count }| Waiter { name: machine, count };
+    Lock {
+        name: info.lock,
+        state,
+        level,
+        mode,
+        at: Some(info.at).filter(|at| state == State::Free && !at.is_empty()),
+        holders: info.holders.into_iter().take(CLIENTS_MAX).map(holder).collect(),
+        waiters: info.waiters.into_iter().take(CLIENTS_MAX).map(waiter).collect(),
+        waiting: info.waiting,
+        obstacle: info.obstacle,
+        sentence,
+    }
+}
+
+fn holder(holder: v1::LockHolder) -> Holder {
+    let holder = HolderLine::from(holder);
+    let permit = holder.slot.map(|slot| format!("permit {slot}"));
+
+    Holder {
+        remarks: permit.into_iter().chain(holder.remarks()).collect(),
+        since_ms: holder.held_ms.map(|ms| Now::read().wall_ms.saturating_sub(ms)),
+        fence: holder.fence.to_string(),
+        name: holder.member,
+    }
+}
+
+fn sentence(state: State, info: &v1::LockInfo) -> String {
+    let lock = &info.lock;
+    let holders: BTreeSet<&str> =
+        info.holders.iter().map(|holder| holder.member.as_str()).collect();
+    let waiters: Vec<&str> = info.waiters.iter().map(|waiter| waiter.machine.as_str()).collect();
+
+    let mut parts = vec![match state {
+        State::Held => {
+            format!("{} the lock {lock}", with_verb(&Vec::from_iter(holders), "has", "have"))
+        }
+        State::Blocked => format!("The lock {lock} is blocked"),
+        State::Unknown => format!("The agent cannot know who has the lock {lock}"),
+        State::Wanted | State::Free => format!("Nobody has the lock {lock}"),
+    }];
+    parts.extend((!waiters.is_empty()).then(|| with_verb(&waiters, "is waiting", "are waiting")));
+    parts.extend((!info.obstacle.is_empty()).then(|| info.obstacle.clone()));
+    parts.join("; ")
+}
+
+fn with_verb(names: &[&str], singular: &str, plural: &str) -> String {
+    let verb = if names.len() == 1 { singular } else { plural };
+    let names = if names.len() > NAMED_MAX { first_names(names) } else { join_with_and(names) };
+    format!("{names} {verb}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn described(locks: Vec<v1::LockInfo>, quorum: bool) -> Locks {
+        let status = v1::StatusResponse { view: 1, quorum, ..<_>::default() };
+        describe(v1::LocksResponse { locks, ..<_>::default() }, &status)
+    }
+
+    fn idle(name: &str) -> v1::LockInfo {
+        v1::LockInfo { lock: name.into(), at: "web1".into(), ..<_>::default() }
+    }
+
+    #[test]
+    fn held_lock_precedes_idle_ones() {
+        let holders =
+            ["web2", "web3"].map(|name| v1::LockHolder { member: name.into(), ..<_>::default() });
+        let mut locks = vec![idle("a"); LOCKS_MAX];
+        locks.push(v1::LockInfo { holders: holders.into(), shared: true, ..idle("z") });
+
+        let Locks { list, total, .. } = described(locks, true);
+        assert_eq!((list.len(), total), (LOCKS_MAX, LOCKS_MAX + 1));
+        assert_eq!(list[0].sentence, "web2 and web3 have the lock z");
+        assert_eq!(list[0].at, None);
+    }
+
+    #[test]
+    fn no_lock_is_free_without_a_majority() {
+        assert_eq!(described(vec![idle("a")], true).list[0].state, State::Free);
+        assert_eq!(described(vec![idle("a")], false).list[0].state, State::Unknown);
+    }
+}

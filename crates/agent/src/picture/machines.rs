@@ -1,0 +1,86 @@
+//! The machines with their roles and states: the members first, then the others that need attention.
+
+use super::health::Level;
+use roundelay_client::api::v1::{self, Promotion, member::State};
+use roundelay_program::output::counted;
+use serde::Serialize;
+
+#[derive(Serialize)]
+pub(super) struct Machines {
+    /// The number of the view, if there is one.
+    view: Option<String>,
+    summary: String,
+    list: Vec<Machine>,
+}
+
+#[derive(Serialize)]
+struct Machine {
+    name: String,
+    role: &'static str,
+    state: &'static str,
+    level: Level,
+    address: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    zone: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    remark: &'static str,
+}
+
+pub(super) fn describe(
+    v1::MembersResponse { view, mut members, .. }: v1::MembersResponse,
+) -> Machines {
+    // Shorter names come first, so that web2 precedes web10.
+    members.sort_by_key(|node| {
+        (!node.member, !node.member && !needs_attention(node), node.name.len())
+    });
+
+    let count = |is_counted: fn(&v1::Member) -> bool| {
+        members.iter().filter(|node| is_counted(node)).count()
+    };
+    let counts = [
+        (count(|node| node.member), "member", ""),
+        (count(|node| node.observer && node.state() == State::Up), "observer", ""),
+        (count(|node| !node.member && node.state() == State::Down), "machine", " offline"),
+    ];
+    let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
+    let summary: Vec<String> =
+        counts.map(|(count, noun, state)| counted(count, noun) + state).collect();
+
+    Machines {
+        view: (view > 0).then(|| view.to_string()),
+        summary: summary.join(", "),
+        list: members.into_iter().map(machine).collect(),
+    }
+}
+
+fn needs_attention(node: &v1::Member) -> bool {
+    match node.state() {
+        State::Up => !node.member && !node.observer,
+        State::Left => false,
+        _ => true,
+    }
+}
+
+fn machine(node: v1::Member) -> Machine {
+    let (state, level) = match node.state() {
+        State::Up if needs_attention(&node) => ("online", Level::Wait),
+        State::Up => ("online", Level::Good),
+        State::Suspect => ("not responding", Level::Wait),
+        State::Left => ("has left", Level::Plain),
+        State::Down | State::Unspecified => ("offline", Level::Bad),
+    };
+    let role = match (node.member, node.observer) {
+        (true, _) => "member",
+        (false, true) => "observer",
+        (false, false) => "not in the group",
+    };
+    let remark = match node.promotion() {
+        _ if node.dispensable => "the group does not need it",
+        Promotion::Never => "never votes",
+        Promotion::NeedsDataDir => "needs --data-dir to be promoted",
+        Promotion::NeedsDurable => "needs --durable to be promoted",
+        Promotion::Possible | Promotion::Unspecified => "",
+    };
+
+    Machine { name: node.name, role, state, level, address: node.address, zone: node.zone, remark }
+}

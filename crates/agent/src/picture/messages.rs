@@ -1,0 +1,138 @@
+//! The topics with recent messages, the current values, and the subscribers with their lag.
+
+use crate::messages::{
+    rumor_log::{Now, Stored},
+    subscribers::{Lag, Place, Subscriber},
+};
+use roundelay_client::api::v1::listen_request::Topics;
+use roundelay_program::output::first_names;
+use serde::Serialize;
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
+
+/// The most topics on the page, and the most values.
+const LINES_MAX: usize = 100;
+/// The topics are those of this many of the last messages.
+const RECENT_MAX: usize = 5000;
+/// Longer texts are cut.
+const TEXT_BYTES_MAX: usize = 200;
+/// Finding the lag of a subscriber takes about as long as listing this many machines.
+pub(super) const SUBSCRIBER_ITEMS: usize = 100;
+
+#[derive(Serialize)]
+pub(super) struct Messages {
+    /// The position of the last ordered message.
+    position: String,
+    /// The one with the newest message first.
+    topics: Vec<Line>,
+    more_topics: bool,
+    values: Vec<Line>,
+    more_values: bool,
+    subscribers: Vec<Reader>,
+}
+
+/// The last message or the value of a topic.
+#[derive(Serialize)]
+struct Line {
+    topic: String,
+    origin: String,
+    time_ms: u64,
+    text: String,
+}
+
+#[derive(Serialize)]
+struct Reader {
+    name: String,
+    reads: String,
+    lag: u64,
+    /// Whether the lag may be larger.
+    at_least: bool,
+    /// The time of its last report, if it has stopped.
+    stopped_ms: Option<u64>,
+}
+
+pub(super) fn describe(
+    rumors: &Stored,
+    subscribers: &BTreeMap<String, Arc<Subscriber>>,
+    position: u64,
+) -> Messages {
+    let mut topics = recent_topics(rumors);
+    let mut values = values(rumors);
+    let more_topics =
+        topics.len() > LINES_MAX || rumors.starting_at(0).nth_back(RECENT_MAX).is_some();
+    let more_values = values.len() > LINES_MAX;
+    topics.truncate(LINES_MAX);
+    values.truncate(LINES_MAX);
+
+    let readers =
+        subscribers.iter().map(|(name, it)| reader(name, it, &it.place.lag(rumors, position)));
+    Messages {
+        position: position.to_string(),
+        topics,
+        more_topics,
+        values,
+        more_values,
+        subscribers: readers.collect(),
+    }
+}
+
+/// Returns one line more than the page shows, if there are that many. So does [`values`].
+fn recent_topics(rumors: &Stored) -> Vec<Line> {
+    let mut last = BTreeMap::new();
+    for (_, entry) in rumors.starting_at(0).rev().take(RECENT_MAX) {
+        last.entry(&entry.topic).or_insert(entry);
+    }
+
+    let mut last: Vec<_> = last.into_values().collect();
+    last.sort_by_key(|entry| Reverse(entry.time_ms));
+    let lines = last.into_iter().take(LINES_MAX + 1).map(|entry| Line {
+        topic: entry.topic.to_string(),
+        origin: entry.origin.name.clone(),
+        time_ms: entry.time_ms,
+        text: beginning(&entry.payload),
+    });
+    lines.collect()
+}
+
+fn values(rumors: &Stored) -> Vec<Line> {
+    let lines = rumors.values.after(None).filter_map(|value| {
+        Some(Line {
+            text: beginning(value.payload.as_ref()?),
+            topic: value.topic.to_string(),
+            origin: value.origin.to_string(),
+            time_ms: value.time_ms,
+        })
+    });
+    lines.take(LINES_MAX + 1).collect()
+}
+
+fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
+    let reads = match &subscriber.place {
+        Place::Order { .. } => "ordered messages".into(),
+        Place::Rumors { topics: None, .. } => "all topics".into(),
+        Place::Rumors { topics: Some(Topics::Topic(text) | Topics::Pattern(text)), .. } => {
+            text.clone()
+        }
+        Place::Rumors { topics: Some(Topics::List(list)), .. } => {
+            first_names(&[&list.topics[..], &list.patterns].concat())
+        }
+    };
+    let silent_ms = subscriber.reported.elapsed().as_millis() as u64;
+    let (Lag::Exactly(count) | Lag::AtLeast(count)) = *lag;
+
+    Reader {
+        name: name.into(),
+        reads,
+        lag: count,
+        at_least: matches!(lag, Lag::AtLeast(_)),
+        stopped_ms: subscriber.has_stopped().then(|| Now::read().wall_ms.saturating_sub(silent_ms)),
+    }
+}
+
+fn beginning(payload: &[u8]) -> String {
+    match payload.split_at_checked(TEXT_BYTES_MAX) {
+        Some((shown, [_, ..])) => {
+            format!("{}… ({} bytes)", String::from_utf8_lossy(shown), payload.len())
+        }
+        _ => String::from_utf8_lossy(payload).into_owned(),
+    }
+}

@@ -1,0 +1,285 @@
+//! When something breaks, the page tells the same as `doctor`, `locks` and `jobs`.
+//!
+//! With `SCREENSHOTS=1`, the tests save each page in `target/tmp`: light, dark and narrow.
+
+use crate::harness::{Group, Process, assert_contains, free_ports, ms, wait_until, web::Browser};
+use serde_json::{Value, json};
+use std::{env, thread, time::Instant};
+
+const PAGES: [&str; 7] = ["overview", "machines", "locks", "jobs", "messages", "events", "ring"];
+
+/// The page of one agent, and the commands at the same agent.
+struct Page {
+    browser: Browser,
+    index: usize,
+}
+
+impl Page {
+    fn start() -> Option<Self> {
+        Some(Self { browser: Browser::start()?, index: 0 })
+    }
+
+    fn open(&mut self, group: &Group, index: usize) {
+        self.index = index;
+        self.browser.open(&format!("http://{}/", group.address(index)));
+    }
+
+    /// Waits until the page lists the problems of `doctor`, and is green only without any. Times may differ.
+    fn matches_doctor(&self, group: &Group) {
+        let problems = || {
+            let findings = group.run(self.index, "doctor").stdout;
+            let problems = findings.lines().filter_map(|line| line.strip_prefix("WRONG  "));
+            problems.map(|line| line.replace('`', "")).collect::<Vec<_>>()
+        };
+        let without_digits = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
+        let shown = "return [...document.querySelectorAll('.findings .bad:has(b)')]
+            .map((item) => `${item.children[1].textContent}: ${item.children[2].textContent}`).join('|')";
+
+        self.browser.show("overview");
+        wait_until("the findings of doctor on the page", || {
+            let expected = problems().join("|");
+            let level = self.browser.run("return document.querySelector('#health').className");
+            let shown = self.browser.run(shown);
+
+            let is_same = without_digits(shown.as_str().unwrap()) == without_digits(&expected);
+            is_same
+                && if expected.is_empty() {
+                    level == "good" || level == "wait"
+                } else {
+                    level == "bad"
+                }
+        });
+    }
+
+    /// Waits until the first row has the holders and waiters that `locks` reports for this lock, and returns those.
+    fn matches_locks(&self, group: &Group, name: &str) -> [Vec<String>; 2] {
+        let names = |list: &Value, key: &str| -> Vec<String> {
+            let items = list.as_array().into_iter().flatten();
+            items.map(|item| item[key].as_str().unwrap().to_owned()).collect()
+        };
+        let shown = "const row = document.querySelector('.grid tbody tr');
+            const names = (list) => [...row.querySelectorAll(`${list} .chip`)].map((chip) => chip.textContent);
+            return row && [row.firstChild.textContent, names('.holders'), names('.waiters')]";
+
+        self.browser.show("locks");
+        let mut clients = [Vec::new(), Vec::new()];
+        wait_until("the clients of the lock on the page", || {
+            let answer = group.run(self.index, "locks --output json").stdout;
+            let answer: Value = serde_json::from_str(answer.lines().next().unwrap_or("0")).unwrap();
+            let locks = answer["locks"].as_array().into_iter().flatten();
+            let Some(lock) = locks.into_iter().find(|lock| lock["lock"] == name) else {
+                return false;
+            };
+
+            clients = [names(&lock["holders"], "member"), names(&lock["waiters"], "machine")];
+            self.browser.run(shown) == json!([name, clients[0], clients[1]])
+        });
+        clients
+    }
+
+    fn see(&self, view: &str, text: &str) {
+        self.browser.show(view);
+        self.browser.wait_text("main", text);
+    }
+
+    /// Checks that each page works, fits a phone, and is readable.
+    fn inspect(&self, situation: &str) {
+        let browser = &self.browser;
+        let saves = env::var_os("SCREENSHOTS").is_some();
+        let looks = [("light", 1280), ("dark", 1280), ("light", 390)];
+
+        for (scheme, width) in looks.into_iter().filter(|(_, width)| saves || *width == 390) {
+            let size =
+                json!({ "width": width, "height": 1000, "deviceScaleFactor": 1, "mobile": false });
+            browser.devtools("Emulation.setDeviceMetricsOverride", &size);
+            browser.prefer("prefers-color-scheme", scheme);
+
+            for view in PAGES {
+                browser.show(view);
+                thread::sleep(ms(if saves { 700 } else { 100 }));
+                let excess = "return document.documentElement.scrollWidth - innerWidth";
+                assert!(browser.run(excess).as_i64().unwrap() <= 0, "{view} is too wide");
+                if saves {
+                    browser.save_screenshot(&format!("{situation}-{view}-{scheme}-{width}"));
+                }
+            }
+        }
+        browser.devtools("Emulation.clearDeviceMetricsOverride", &json!({}));
+        browser.expect_no_errors();
+    }
+}
+
+/// The cases share a browser, because its start takes longer than most of them.
+#[test]
+fn page_agrees_with_the_commands() {
+    let Some(mut page) = Page::start() else { return };
+
+    for case in [
+        holders_and_waiters,
+        failed_jobs_and_drain,
+        suspended_holder,
+        lease_and_lost_majority,
+        frozen_agent,
+        fleet_of_observers,
+        subscribers_and_values,
+    ] {
+        case(&mut page);
+        page.browser.expect_no_errors();
+    }
+}
+
+fn hold_with(group: &Group, index: usize, flags: &str) -> Process {
+    let mut holder = group.spawn(index, &format!("lock {flags} -- sh -c echo held; read line"));
+    holder.wait_text("held");
+    holder
+}
+
+fn holders_and_waiters(page: &mut Page) {
+    let mut group = Group::joined(3, "");
+    group.observe(3);
+    page.open(&group, 0);
+    for number in 0..20 {
+        group.ok(0, &format!("lock idle{number} -- true"));
+    }
+
+    let readers = [0, 1, 2].map(|index| hold_with(&group, index, "report --shared"));
+    let mut writer = group.spawn(3, "lock report -- true");
+    page.see("ring", "web1, web2 and web3 have the lock report; web4 is waiting.");
+    page.browser.wait_count(".token.held", 3);
+    assert_eq!(page.matches_locks(&group, "report"), [vec!["web1", "web2", "web3"], vec!["web4"]]);
+    page.matches_doctor(&group);
+    page.inspect("healthy");
+
+    readers.into_iter().for_each(|mut reader| reader.release());
+    writer.expect_exit(0);
+    let _holders = [1, 3].map(|index| hold_with(&group, index, "slots --permits 2"));
+    page.see("locks", "2 of 2 permits");
+    assert_eq!(page.matches_locks(&group, "slots")[0], ["web2", "web4"]);
+}
+
+fn failed_jobs_and_drain(page: &mut Page) {
+    let group = Group::joined(2, "");
+    page.open(&group, 0);
+    group.ok(0, "lock backup --schedule @yearly -- true");
+    group.ok(0, "lock sync --every 1s -- true");
+    group.run(1, "lock report --every 1h -- false");
+
+    page.see("jobs", "overdue");
+    page.see("jobs", "on web2 failed with exit code 1");
+    let shown = page
+        .browser
+        .run("return [...document.querySelectorAll('.job .head')].map((it) => it.textContent)");
+    assert_eq!(shown, json!(["reportfailed", "syncoverdue", "backupsucceeded"]));
+    assert_contains(&group.ok(0, "jobs"), "on web2 failed with exit code 1");
+
+    let _holder = group.hold(1, "leader");
+    let _drain = group.spawn(1, "leave --drain 1h");
+    page.see("locks", "web2 is draining");
+    page.see("overview", "draining: it leaves");
+    page.matches_doctor(&group);
+    page.inspect("broken");
+}
+
+fn suspended_holder(page: &mut Page) {
+    let group = Group::joined(3, "");
+    page.open(&group, 0);
+    let mut holder = group.hold(1, "backup");
+    page.see("ring", "web2 has the lock backup.");
+
+    group[1].signal("STOP");
+    page.see("ring", "no answer from web2");
+    assert_ne!(holder.exit_code(), Some(0));
+    wait_until("the end of the hold", || !group.run(0, "locks").stdout.contains("held by"));
+
+    page.browser
+        .wait("return !document.querySelector('main').innerText.includes('web2 has the lock')");
+    page.browser.wait_count(".token.held", 0);
+    page.matches_doctor(&group);
+}
+
+fn lease_and_lost_majority(page: &mut Page) {
+    let mut group = Group::listed(4, "--data-dir $NAME");
+    page.open(&group, 0);
+    group.ok(0, "holds off");
+    let _holder = group.hold(3, "nightly");
+    let mut next = group.spawn(0, "lock nightly -- true");
+    page.see("locks", "web1");
+
+    group.kill(&[3]);
+    page.see("locks", "a lost member may hold it until its lease ends, in at most");
+    next.expect_exit(0);
+
+    group.kill(&[1, 2]);
+    page.browser.wait_health("No majority: locks and messages are waiting");
+    let waiter = group.spawn(0, "lock other -- true");
+    page.see("locks", "nobody gets it until the group has a majority again");
+    assert_eq!(page.matches_locks(&group, "other"), [vec![], vec!["web1"]]);
+    page.browser.wait_text(".old .doubt", "cannot reach a majority of the group; start web2");
+    assert_eq!(
+        page.browser.run("return document.querySelector('main').innerText.includes('free')"),
+        false
+    );
+
+    waiter.wait_stderr("start web2, web3, or check the network");
+    page.matches_doctor(&group);
+    page.inspect("cut-off");
+}
+
+fn frozen_agent(page: &mut Page) {
+    let group = Group::joined(2, "");
+    page.open(&group, 0);
+    page.browser.wait_health("All 2 members are online");
+
+    group[0].signal("STOP");
+    let since = Instant::now();
+    page.browser.wait_text("#health", "No answer from web1 since");
+    println!("the page noticed the silence after {:?}", since.elapsed());
+    page.browser.wait_count(".card:not(.old)", 0);
+    page.inspect("frozen");
+
+    group[0].signal("CONT");
+    page.browser.wait_health("All 2 members are online");
+    page.matches_doctor(&group);
+}
+
+fn fleet_of_observers(page: &mut Page) {
+    let mut group = Group::joined(3, "");
+    for index in 3..35 {
+        group.ports.extend(free_ports::<1>());
+        group.observe(index);
+    }
+    page.open(&group, 34);
+    page.see("machines", "3 members, 32 observers");
+    page.browser.wait_count(".badge.good", 35);
+    page.matches_doctor(&group);
+
+    group.kill(&[20]);
+    page.see("machines", "3 members, 31 observers, 1 machine offline");
+    page.browser.wait_text(".grid tbody tr:nth-child(4)", "web21\toffline");
+    page.browser.run("document.querySelector('.search').focus()");
+    page.browser.type_keys("web3");
+    page.browser.wait_count(".grid tbody tr", 7);
+    page.matches_doctor(&group);
+
+    // The events come from the agent, so a new page has them.
+    page.open(&group, 0);
+    page.see("events", "web21 is offline");
+}
+
+fn subscribers_and_values(page: &mut Page) {
+    let group = Group::joined(1, "");
+    page.open(&group, 0);
+    group.ok(0, "publish config v7 --retain");
+    let stuck =
+        group.spawn(0, "subscribe deploy --as deployer --state-dir state --exec sleep --arg 60");
+    stuck.wait_stderr("new subscription");
+    page.see("messages", "deployer\tdeploy\trunning\tnone");
+
+    for topic in ["deploy", "other", "deploy", "deploy"] {
+        group.ok(0, &format!("publish {topic} now"));
+    }
+    page.see("messages", "deployer\tdeploy\trunning\t3 messages");
+    page.see("messages", "config\tv7\tweb1");
+
+    page.inspect("messages");
+}
