@@ -58,7 +58,7 @@ pub(crate) enum Command {
     Client(client::Client),
     /// Chat with the group in the terminal
     Chat(tools::Chat),
-    /// Watch members, locks and messages, updated every second
+    /// Watch problems, locks, jobs and machines, updated every second
     Top(tools::Top),
     /// Run five processes on this machine and check the guarantees
     Demo(Demo),

@@ -150,8 +150,9 @@ fn reachability(
                 (None, Ok(_)) => "it responds, but is not in the group",
             };
             let forget = forget_command(name);
+            let effect = if status.quorum { "works without it" } else { "has removed it" };
             Err(format!(
-                "gone; the group works without it ({why}). Start it, or check the network. If it is not coming \
+                "gone; the group {effect} ({why}). Start it, or check the network. If it is not coming \
                  back: {forget}"
             ))
         }

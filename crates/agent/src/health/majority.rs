@@ -95,14 +95,19 @@ impl Evidence<'_> {
             members.iter().partition(|name| self.is_running(name) || is_listed_up(name));
         running.retain(|name| *name != self.status.node);
 
-        let names = dead.join(", ");
+        let verb = if dead.len() == 1 { "has" } else { "have" };
+        let start = format!("Start {}, which {verb} newer data than this agent", dead.join(", "));
         let cause = format!("not in a group, whose last members were {}", first_names(&members));
         match running.first() {
             Some(member) if 2 * dead.len() < members.len() => {
                 format!("{cause}. If this lasts, run `roundelay doctor` on {member}")
             }
             None if dead.is_empty() => format!("{cause}; its log shows why"),
-            survivor => format!("{cause}. Start {names}. {}", recovery(&dead, survivor.copied())),
+            // `force` fails at a member that has left, which a probe cannot tell from one that has crashed.
+            Some(member) if !self.has_view(member) => {
+                format!("{cause}. {start}. If that is impossible, run `roundelay doctor` on {member}")
+            }
+            survivor => format!("{cause}. {start}. {}", recovery(&dead, survivor.copied())),
         }
     }
 
@@ -112,9 +117,12 @@ impl Evidence<'_> {
             return "not in a group; the lines below show why".into();
         }
 
-        let cause = unanswered(self.status).unwrap_or_else(|| "check --join".into());
+        if let Some(cause) = unanswered(self.status) {
+            return format!("no group found: {cause}");
+        }
+
         format!(
-            "no group found: {cause}. Start all machines. A new fleet waits for all of them, and the log of \
+            "no group found. Start all machines, and check --join. A new fleet waits for all of them, and the log of \
              this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped fleet waits for its last member. Only \
              if all of its missing machines are switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}"
         )
@@ -227,6 +235,10 @@ impl Evidence<'_> {
         name == self.status.node
             || self.examined.failed_links.iter().any(|link| link.peer == name)
             || self.answers.iter().any(|answer| answer.name == name)
+    }
+
+    fn has_view(&self, name: &str) -> bool {
+        self.answers.iter().any(|answer| answer.name == name && answer.in_group)
     }
 
     fn is_observer(&self) -> bool {

@@ -40,7 +40,7 @@ pub(super) fn describe(
     let counts = [
         (count(|node| node.member), "member", ""),
         (count(|node| node.observer && node.state() == State::Up), "observer", ""),
-        (count(|node| !node.member && node.state() == State::Down), "machine", " offline"),
+        (count(|node| node.state() == State::Down), "machine", " offline"),
     ];
     let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
     let summary: Vec<String> =

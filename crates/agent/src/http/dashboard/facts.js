@@ -40,11 +40,10 @@ export class Facts {
    */
   doubt(name) {
     const fresh = this.freshness[name];
-    const date = fresh?.read_ms ? `As of ${this.clock(fresh.read_ms)}` : "Unknown";
+    const reason = this.isSilent ? "the agent does not answer" : fresh?.doubt;
 
-    if (this.isSilent) return `${date}: the agent does not answer.`;
-    if (!fresh) return "Asking the agent…";
-    return fresh.doubt ? `${date}: ${fresh.doubt}.` : "";
+    if (!reason) return fresh ? "" : "Asking the agent…";
+    return fresh?.read_ms ? `May be out of date: ${reason}. Read at ${this.clock(fresh.read_ms)}.` : `Unknown: ${reason}.`;
   }
 
   /** The state of the group in one line, with its color. */

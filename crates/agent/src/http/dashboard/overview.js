@@ -38,14 +38,16 @@ function health(group) {
   const passed = h("ul", { class: "findings" });
   const count = h("summary", {});
   const details = h("details", {}, count, passed);
-  const checks = h("div", {}, problems, details);
-  const frame = card(group, { part: "health", kind: "diagnosis", head: [title, age] }, checks);
+  const remedy = h("p", { class: "lead" }, "Check that the agent runs, and any tunnel to it. Every other agent of the group serves this page, too.");
+  const frame = card(group, { part: "health", kind: "diagnosis", head: [title, age] }, problems, details);
+  frame.append(remedy);
   const isGood = (/** @type {Finding} */ finding) => finding.level === "good";
 
   function fill() {
     const { level, text } = group.facts.summary();
     setText(title, text);
     set(frame, { "data-level": level });
+    set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
 
     // The advice for an earlier situation could be harmful.
     const { findings = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
