@@ -15,4 +15,5 @@ mod summary;
 pub use checks::{Facts, check_all};
 pub use doctor::diagnose;
 pub use fleet::MEMBERS_ADVISED_MAX;
+pub(crate) use summary::way_in;
 pub use summary::{embargo, obstacle};

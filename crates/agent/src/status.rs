@@ -76,7 +76,10 @@ impl StatusSource {
             through: String::new(),
             clock_ns: boot::nanos(boot::now()),
             missing,
-            order_wait: status.order.filter(|_| view > 0).and_then(|order| order_wait(node, order.waiting_for?)),
+            order_wait: status
+                .order
+                .filter(|_| view > 0)
+                .and_then(|order| order_wait(node, order.waiting_for?)),
             changing,
             draining: self.drain.status(),
             joins_other: self.group.stray.other_group(),

@@ -173,7 +173,9 @@ pub(crate) fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
 }
 
 pub(crate) fn no_member() -> Status {
-    unavailable("this agent is an observer and cannot reach any member of the group")
+    unavailable(
+        "this agent is an observer and cannot reach any member of the group; `roundelay doctor` says what to do",
+    )
 }
 
 #[cfg(test)]

@@ -2,10 +2,11 @@
 
 use super::{
     checks::{Facts, check_all},
+    finding::Check,
     summary::summarize,
 };
 use roundelay_client::{
-    api::v1::{Diagnosis, Finding, StatusResponse},
+    api::v1::{Diagnosis, Finding, Severity, StatusResponse},
     boot,
 };
 use std::{sync::Arc, time::Duration};
@@ -13,8 +14,8 @@ use tokio::{sync::Mutex, sync::watch, time::timeout};
 
 /// The checks are repeated at this age, even if the status is the same.
 const REPEAT_AFTER: Duration = Duration::from_secs(4);
-/// Older findings are outdated. This leaves time for a probe without an answer.
-const AGE_MAX: Duration = Duration::from_secs(10);
+/// Older findings are outdated. This leaves time for two rounds with a member that does not answer.
+const AGE_MAX: Duration = Duration::from_secs(15);
 /// How long a caller without current findings waits for them.
 const PATIENCE: Duration = Duration::from_millis(300);
 
@@ -66,7 +67,10 @@ impl Doctor {
         Diagnosis {
             summary,
             severity: severity.into(),
-            findings: last.as_ref().map(|round| round.findings.clone()).unwrap_or_default(),
+            findings: last
+                .as_ref()
+                .map(|round| round.findings(current.is_some()))
+                .unwrap_or_default(),
             age_ms: last.as_ref().map_or(0, |round| round.age().as_millis() as u64),
             outdated: current.is_none(),
         }
@@ -94,6 +98,13 @@ impl Doctor {
 }
 
 impl Round {
+    /// Of an outdated round, only problems and warnings remain, and no advice on recovery.
+    fn findings(&self, is_current: bool) -> Vec<Finding> {
+        let remains =
+            |it: &&Finding| it.severity() > Severity::Good && it.check != Check::Group.name();
+        self.findings.iter().filter(|it| is_current || remains(it)).cloned().collect()
+    }
+
     fn age(&self) -> Duration {
         boot::now().saturating_sub(self.began)
     }
@@ -125,7 +136,6 @@ fn situation(status: &StatusResponse) -> StatusResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::api::v1::Severity;
     use std::future::{pending, ready};
 
     #[tokio::test(start_paused = true)]

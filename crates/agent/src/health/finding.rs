@@ -48,7 +48,7 @@ impl Check {
     }
 
     /// Scripts rely on these names.
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Self::Group => "group",
             Self::Member => "member",

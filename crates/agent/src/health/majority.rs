@@ -105,7 +105,9 @@ impl Evidence<'_> {
             None if dead.is_empty() => format!("{cause}; its log shows why"),
             // `force` fails at a member that has left, which a probe cannot tell from one that has crashed.
             Some(member) if !self.has_view(member) => {
-                format!("{cause}. {start}. If that is impossible, run `roundelay doctor` on {member}")
+                format!(
+                    "{cause}. {start}. If that is impossible, run `roundelay doctor` on {member}"
+                )
             }
             survivor => format!("{cause}. {start}. {}", recovery(&dead, survivor.copied())),
         }

@@ -9,12 +9,7 @@ pub fn obstacle(status: &StatusResponse) -> Option<String> {
     let unheard = missing(status, true);
 
     if status.view == 0 {
-        let cause = if status.waiting_for.is_empty() {
-            unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
-        } else {
-            format!("it waits for {}, which must be running", first_names(&status.waiting_for))
-        };
-        Some(format!("the agent is not in a group yet; {cause}"))
+        Some(format!("the agent is not in a group yet; {}", way_in(status)))
     } else if status.quorum {
         None
     } else if unheard.is_empty() {
@@ -27,6 +22,15 @@ pub fn obstacle(status: &StatusResponse) -> Option<String> {
         Some(format!(
             "the agent cannot reach a majority of the group; start {names}, or check the network"
         ))
+    }
+}
+
+/// Says what an agent without a view waits for.
+pub(crate) fn way_in(status: &StatusResponse) -> String {
+    if status.waiting_for.is_empty() {
+        unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
+    } else {
+        format!("it waits for {}, which must be running", first_names(&status.waiting_for))
     }
 }
 

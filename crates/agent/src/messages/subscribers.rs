@@ -1,6 +1,6 @@
 //! The named subscribers of this machine, and how far each has got.
 
-use super::rumor_log::{AGE_MAX, Entry, Stored};
+use super::rumor_log::{AGE_MAX, Entry, Now, Stored};
 use roundelay_client::api::{
     cursor::Cursor,
     invalid, topic,
@@ -34,25 +34,39 @@ pub(crate) struct Subscriber {
 }
 
 pub(crate) enum Place {
-    Rumors { topics: Option<Topics>, cursor: Cursor },
-    Order { next: u64 },
+    Rumors {
+        topics: Option<Topics>,
+        cursor: Cursor,
+    },
+    /// `behind_ms` is the time of the first report that left the message at `next` unfinished.
+    Order {
+        next: u64,
+        behind_ms: Option<u64>,
+    },
 }
 
-/// The number of stored messages that a subscriber has not finished.
+/// The stored messages that a subscriber has not finished.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Lag {
-    Exactly(u64),
-    AtLeast(u64),
+pub(crate) struct Lag {
+    pub(crate) count: u64,
+    /// Whether there may be more.
+    pub(crate) at_least: bool,
+    /// Since when the oldest one has waited, in milliseconds since 1970.
+    pub(crate) since_ms: Option<u64>,
 }
 
 impl Subscribers {
-    pub(crate) fn note(&self, progress: v1::Progress) -> Result<(), Status> {
+    /// `position` is that of the last ordered message.
+    pub(crate) fn note(&self, progress: v1::Progress, position: u64) -> Result<(), Status> {
         let v1::Progress { name, listen, next } = progress;
         topic(&name)
             .map_err(|_| invalid("a name must have 1 to 255 bytes and no control characters"))?;
-        let place = listen.map_or(Ok(Place::Order { next }), Place::of_rumors)?;
+        let rumors = listen.map(Place::of_rumors).transpose()?;
 
         let mut all = self.by_name();
+        let place = rumors.unwrap_or_else(|| {
+            Place::of_order(next.max(1), position, all.get(&name).map(|it| &it.place))
+        });
         all.insert(name, Arc::new(Subscriber { place, reported: Instant::now() }));
         if all.len() > SUBSCRIBERS_MAX {
             let oldest = all.values().map(|subscriber| subscriber.reported).min();
@@ -93,11 +107,20 @@ impl Place {
         Ok(Self::Rumors { topics, cursor: Cursor { passed, ..Cursor::default() } })
     }
 
+    fn of_order(next: u64, position: u64, before: Option<&Self>) -> Self {
+        let behind_ms = match before {
+            Some(&Self::Order { next: last, behind_ms: Some(ms) }) if last == next => ms,
+            _ => Now::read().wall_ms,
+        };
+        Self::Order { next, behind_ms: (next <= position).then_some(behind_ms) }
+    }
+
     /// `position` is that of the last ordered message.
     pub(crate) fn lag(&self, rumors: &Stored, position: u64) -> Lag {
         let (topics, cursor) = match self {
-            Self::Order { next } => {
-                return Lag::Exactly((position + 1).saturating_sub(*next.max(&1)));
+            Self::Order { next, behind_ms } => {
+                let count = (position + 1).saturating_sub(*next);
+                return Lag { count, at_least: false, since_ms: *behind_ms };
             }
             Self::Rumors { topics, cursor } => (topics, cursor),
         };
@@ -109,10 +132,11 @@ impl Place {
             .rev()
             .map(|(_, it)| Some(it).filter(|it| !it.is_passed_by(cursor)));
         let examined = unpassed.by_ref().take(EXAMINED_MAX).flatten();
-        let count =
-            examined.filter(|entry| is_wanted(entry) && !entry.is_repetition).count() as u64;
+        let unfinished = examined.filter(|entry| is_wanted(entry) && !entry.is_repetition);
+        let times: Vec<u64> = unfinished.map(|entry| entry.time_ms).collect();
 
-        if unpassed.next().flatten().is_some() { Lag::AtLeast(count) } else { Lag::Exactly(count) }
+        let at_least = unpassed.next().flatten().is_some();
+        Lag { count: times.len() as u64, at_least, since_ms: times.into_iter().min() }
     }
 }
 
@@ -125,13 +149,14 @@ mod tests {
         let subscribers = Subscribers::default();
         for number in 0..=SUBSCRIBERS_MAX {
             subscribers
-                .note(v1::Progress { name: number.to_string(), listen: None, next: 3 })
+                .note(v1::Progress { name: number.to_string(), listen: None, next: 3 }, 10)
                 .unwrap();
         }
 
         let all = subscribers.list();
         assert!(all.len() <= SUBSCRIBERS_MAX && !all.contains_key("0"));
-        assert_eq!(all["200"].place.lag(&Stored::default(), 10), Lag::Exactly(8));
-        assert!(subscribers.note(v1::Progress::default()).is_err());
+        let lag = all["200"].place.lag(&Stored::default(), 10);
+        assert_eq!((lag.count, lag.since_ms.is_some()), (8, true));
+        assert!(subscribers.note(v1::Progress::default(), 0).is_err());
     }
 }

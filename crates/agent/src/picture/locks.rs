@@ -80,7 +80,7 @@ pub(super) fn describe(answer: v1::LocksResponse, status: &v1::StatusResponse) -
     );
     if !silent.is_empty() {
         notes.push(format!(
-            "no answer from {}; locks held there may be missing from the list",
+            "no answer from {}; holders and waiters there may be missing",
             first_names(&silent)
         ));
     }

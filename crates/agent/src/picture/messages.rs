@@ -1,5 +1,6 @@
 //! The topics with recent messages, the current values, and the subscribers with their lag.
 
+use super::health::Level;
 use crate::messages::{
     rumor_log::{Now, Stored},
     subscribers::{Lag, Place, Subscriber},
@@ -13,6 +14,8 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 const LINES_MAX: usize = 100;
 /// The topics are those of this many of the last messages.
 const RECENT_MAX: usize = 5000;
+/// A subscriber is behind if a message has waited for it this long.
+const BEHIND_MS: u64 = 60_000;
 /// Longer texts are cut.
 const TEXT_BYTES_MAX: usize = 200;
 /// Finding the lag of a subscriber takes about as long as listing this many machines.
@@ -43,9 +46,13 @@ struct Line {
 struct Reader {
     name: String,
     reads: String,
+    state: &'static str,
+    level: Level,
     lag: u64,
     /// Whether the lag may be larger.
     at_least: bool,
+    /// Since when its oldest unfinished message has waited.
+    since_ms: Option<u64>,
     /// The time of its last report, if it has stopped.
     stopped_ms: Option<u64>,
 }
@@ -117,14 +124,22 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
         }
     };
     let silent_ms = subscriber.reported.elapsed().as_millis() as u64;
-    let (Lag::Exactly(count) | Lag::AtLeast(count)) = *lag;
+    let now_ms = Now::read().wall_ms;
+    let (state, level) = match lag.since_ms {
+        _ if subscriber.has_stopped() => ("stopped", Level::Wait),
+        Some(since_ms) if since_ms + BEHIND_MS < now_ms => ("behind", Level::Bad),
+        _ => ("running", Level::Good),
+    };
 
     Reader {
         name: name.into(),
         reads,
-        lag: count,
-        at_least: matches!(lag, Lag::AtLeast(_)),
-        stopped_ms: subscriber.has_stopped().then(|| Now::read().wall_ms.saturating_sub(silent_ms)),
+        state,
+        level,
+        lag: lag.count,
+        at_least: lag.at_least,
+        since_ms: lag.since_ms,
+        stopped_ms: subscriber.has_stopped().then(|| now_ms.saturating_sub(silent_ms)),
     }
 }
 

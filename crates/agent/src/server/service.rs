@@ -112,7 +112,9 @@ impl Service {
         use v1::agent_server::Agent as _;
 
         let status = self.calls.status.agent().await;
-        let list = self.listed().await;
+        let lacks_member = status.observer && status.through.is_empty();
+        let list =
+            if lacks_member { self.listed_without_member().await } else { self.listed().await };
         let examined = self.calls.examiner.examine().await;
 
         let mut jobs = Ok(Vec::new());
@@ -130,19 +132,29 @@ impl Service {
 
         match self.route().call(Effect::Read, v1::MembersRequest {}, own, relayed).await {
             Ok(listed) => listed.into_inner(),
-            // Like any agent outside of its group, an observer without a member lists the nodes that it knows.
-            // View 0 tells clients that the list may be out of date.
-            Err(_) => v1::MembersResponse { view: 0, ..status.members().await },
+            Err(_) => self.listed_without_member().await,
         }
+    }
+
+    /// Like any agent outside of its group, an observer without a member lists the nodes that it knows. View 0 tells
+    /// clients that the list may be out of date.
+    async fn listed_without_member(&self) -> v1::MembersResponse {
+        v1::MembersResponse { view: 0, ..self.calls.status.members().await }
+    }
+
+    /// The refusal of an agent without a view, which does not know `what`.
+    async fn outside(&self, what: &str) -> Status {
+        let remedy = health::way_in(&self.calls.status.known_here().await);
+        unavailable(format!(
+            "the agent is not in a group yet, so it does not know {what}; {remedy}"
+        ))
     }
 
     async fn jobs_here(&self, request: v1::JobsRequest) -> Result<v1::JobsResponse, Status> {
         let Calls { node, group, table, .. } = &*self.calls;
 
         if node.view().is_none() && group.stray.problem().is_none() {
-            return Err(unavailable(
-                "the agent is not in a group yet, so it does not know the jobs",
-            ));
+            return Err(self.outside("the jobs").await);
         }
         jobs::list::answer(request, table).await
     }
@@ -152,9 +164,7 @@ impl Service {
 
         // An agent outside of its group knows no holds, so all locks would look free. A stray answers for its own group.
         if !request.own && node.view().is_none() && group.stray.problem().is_none() {
-            return Err(unavailable(
-                "the agent is not in a group yet, so it does not know who holds locks",
-            ));
+            return Err(self.outside("who holds locks").await);
         }
         if request.own {
             return Ok(table.own(&request).await);
@@ -434,7 +444,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {
-        self.calls.messages.subscribers.note(request.into_inner())?;
+        self.calls.messages.subscribers.note(request.into_inner(), self.calls.log.reached())?;
         Ok(Response::new(v1::ProgressResponse {}))
     }
 

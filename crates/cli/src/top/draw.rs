@@ -55,6 +55,11 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let height = usize::from(frame.area().height);
 
     let mut body = findings(snapshot, width, height / 3);
+    if !snapshot.status.quorum && snapshot.work.is_some() {
+        body.push(
+            Line::from("Without a majority, the locks and jobs below may be out of date").bold(),
+        );
+    }
     let tables = vec![locks(snapshot, &page.rates), jobs(snapshot.jobs()), machines(snapshot)];
     body.extend(table::stack(tables, width, height.saturating_sub(3 + body.len())));
 
@@ -101,26 +106,30 @@ fn colored(text: String, severity: Severity) -> Span<'static> {
 /// The problems and warnings, in at most `height` lines. A finding is shown whole or not at all, because a part of it
 /// could be a command without its condition.
 fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'static>> {
-    let current = snapshot.diagnosis.findings.iter().filter(|_| !snapshot.diagnosis.outdated);
-    let mut findings: Vec<_> = current.filter(|it| it.severity() > Severity::Good).collect();
-    findings.sort_by_key(|finding| Reverse(finding.severity));
+    let checked = snapshot.diagnosis.findings.iter().filter(|it| it.severity() > Severity::Good);
+    let mut findings: Vec<_> =
+        checked.map(|it| (it.severity(), format!("{}: {}", it.subject, it.text))).collect();
+    findings.sort_by_key(|(severity, _)| Reverse(*severity));
+
+    let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
+    findings.extend(
+        blocked.map(|lock| (Severity::Warning, format!("lock {}: {}", lock.lock, lock.obstacle))),
+    );
 
     let mut lines = Vec::new();
-    for (index, finding) in findings.iter().enumerate() {
-        let text = sanitize(&format!("{}: {}", finding.subject, finding.text));
+    for (index, (severity, text)) in findings.iter().enumerate() {
+        let text = sanitize(text);
         let wrapped =
             textwrap::wrap(&text, textwrap::Options::new(width.max(20)).subsequent_indent("  "));
 
         if lines.len() + wrapped.len() >= height {
             let left = findings.len() - index;
             lines.push(
-                Line::from(format!("… and {left} more; `roundelay doctor` explains all")).dim(),
+                Line::from(format!("… and {left} more; `roundelay top --once` explains all")).dim(),
             );
             break;
         }
-        lines.extend(
-            wrapped.into_iter().map(|line| Line::from(colored(line.into(), finding.severity()))),
-        );
+        lines.extend(wrapped.into_iter().map(|line| Line::from(colored(line.into(), *severity))));
     }
     lines
 }
@@ -300,7 +309,7 @@ mod tests {
         snapshot.diagnosis.findings = vec![problem("full"), problem(&"very long ".repeat(60))];
 
         let rows = drawn(&Page::new(snapshot), 80, 24);
-        assert_eq!(rows[2..4], ["disk: full", "… and 1 more; `roundelay doctor` explains all"]);
+        assert_eq!(rows[2..4], ["disk: full", "… and 1 more; `roundelay top --once` explains all"]);
         assert!(rows[6].starts_with("nightly web1"), "{rows:#?}");
         assert_eq!(rows[18], "… and 9 more; `roundelay top --once` lists all");
         assert!(rows[22].starts_with("web1 up"), "{rows:#?}");

@@ -870,7 +870,7 @@ pub struct Diagnosis {
     /// Time since the checks began, in milliseconds.
     #[prost(uint64, tag = "4")]
     pub age_ms: u64,
-    /// Whether the findings no longer describe the group. The agent is checking again.
+    /// Whether the group has changed since, or the checks take too long. Only earlier problems and warnings are listed then.
     #[prost(bool, tag = "5")]
     pub outdated: bool,
 }

@@ -27,7 +27,9 @@ export class Facts {
 
   /** @param {Update} update */
   take({ time_ms: time, freshness, parts }) {
-    Object.assign(this.parts, parts);
+    // A restarted agent may be unable to read a part that the page still has.
+    const kept = Object.entries(this.parts).filter(([name]) => freshness[/** @type {keyof Parts} */ (name)]?.read_ms != null);
+    this.parts = { ...Object.fromEntries(kept), ...parts };
     this.freshness = freshness;
     this.time = time;
     this.isSilent = false;

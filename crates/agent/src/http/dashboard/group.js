@@ -155,6 +155,6 @@ export class Group {
   mainLock() {
     const locks = this.locks();
     const last = this.grants.at(-1)?.lock;
-    return locks.find((lock) => lock.holders.length || lock.waiting) ?? locks.find((lock) => lock.name === last) ?? locks[0];
+    return locks.find((lock) => lock.waiting) ?? locks.find((lock) => lock.holders.length) ?? locks.find((lock) => lock.name === last) ?? locks[0];
   }
 }

@@ -7,12 +7,16 @@ import { chip, digits, h, setText } from "./draw.js";
 /** @import { Subscriber, TopicLine, View } from "./picture.d.ts" */
 
 /** @param {Subscriber} subscriber */
-function subscriberCells({ name, reads, lag, at_least: atLeast, stopped_ms: stopped }) {
+function subscriberCells({ name, reads, state, level, lag, at_least: atLeast, since_ms: since, stopped_ms: stopped }) {
+  // A subscriber may have finished further messages after its last report.
+  const bound = atLeast ? "at least " : stopped ? "up to " : "";
+  const count = `${bound}${digits(lag)} ${lag === 1 ? "message" : "messages"}`;
+
   return [
     h("b", { class: "text" }, name),
     h("span", { class: "text" }, reads),
-    stopped === null ? badge("good", "running") : h("span", {}, badge("wait", "stopped"), " ", moment(stopped)),
-    lag === 0 && !atLeast ? "none" : `${atLeast ? "at least " : ""}${digits(lag)} ${lag === 1 ? "message" : "messages"}`,
+    h("span", {}, badge(level, state), ...(stopped ? [" ", moment(stopped)] : [])),
+    lag === 0 && !atLeast ? "none" : h("span", {}, count, ...(since ? [", the oldest from ", moment(since)] : [])),
   ];
 }
 

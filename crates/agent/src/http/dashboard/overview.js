@@ -49,13 +49,13 @@ function health(group) {
     set(frame, { "data-level": level });
     set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
 
-    // The advice for an earlier situation could be harmful.
     const { findings = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
-    const current = outdated ? [] : findings;
-    setText(age, outdated ? "checking…" : current.length && !group.facts.isSilent ? `checked ${lasting(ageMs)} ago` : "");
+    const checked = findings.length && !group.facts.isSilent ? [`checked ${lasting(ageMs)} ago`] : [];
+    setText(age, [...checked, ...(outdated ? ["checking now…"] : [])].join("; "));
+    problems.classList.toggle("outdated", outdated);
 
-    const good = current.filter(isGood);
-    show(problems, current.filter((finding) => !isGood(finding)), findingItem);
+    const good = findings.filter(isGood);
+    show(problems, findings.filter((finding) => !isGood(finding)), findingItem);
     show(passed, good, findingItem);
     setText(count, `${good.length} ${good.length === 1 ? "check has" : "checks have"} passed`);
     set(details, { hidden: good.length ? null : "" });

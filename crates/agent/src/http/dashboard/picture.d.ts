@@ -61,7 +61,16 @@ export interface Job {
 
 export interface TopicLine { topic: string; origin: string; time_ms: number; text: string }
 
-export interface Subscriber { name: string; reads: string; lag: number; at_least: boolean; stopped_ms: number | null }
+export interface Subscriber {
+  name: string;
+  reads: string;
+  state: string;
+  level: Level;
+  lag: number;
+  at_least: boolean;
+  since_ms: number | null;
+  stopped_ms: number | null;
+}
 
 export interface Messages {
   position: string;

@@ -6,9 +6,11 @@ use roundelay_client::api::v1::{
     self,
     listen_request::{Start, Topics},
 };
-use std::{convert::Infallible, path::Path, time::Duration};
+use std::{convert::Infallible, mem, path::Path, time::Duration};
 use tokio::time::sleep;
 
+/// The subscription saves its first place within this time.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const INTERVAL: Duration = Duration::from_secs(3);
 
 /// Reports the place that is saved at `path`, again and again.
@@ -18,8 +20,9 @@ pub(super) async fn report(
     topics: Option<Topics>,
     path: &Path,
 ) -> Infallible {
+    let mut pause = FIRST_PAUSE;
     loop {
-        sleep(INTERVAL).await;
+        sleep(mem::replace(&mut pause, INTERVAL)).await;
 
         let mut progress = v1::Progress { name: name.into(), ..<_>::default() };
         match read_position(path) {

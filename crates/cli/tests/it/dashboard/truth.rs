@@ -150,7 +150,9 @@ fn holders_and_waiters(page: &mut Page) {
     page.matches_doctor(&group);
     page.inspect("healthy");
 
-    readers.into_iter().for_each(|mut reader| reader.release());
+    for mut reader in readers {
+        reader.release();
+    }
     writer.expect_exit(0);
     let _holders = [1, 3].map(|index| hold_with(&group, index, "slots --permits 2"));
     page.see("locks", "2 of 2 permits");
