@@ -13,7 +13,7 @@ mod probe;
 mod summary;
 
 pub use checks::{Facts, check_all};
-pub use doctor::diagnose;
+pub use doctor::{Doctor, diagnose};
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub(crate) use summary::way_in;
-pub use summary::{embargo, obstacle};
+pub use summary::{doubt, embargo, obstacle};

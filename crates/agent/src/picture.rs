@@ -13,6 +13,7 @@ pub(crate) mod parts;
 
 use crate::messages::{Messages, message_log::MessageLog};
 use events::EventLog;
+use futures_util::future::try_join_all;
 use parts::{Name, Parts, Reading};
 use roundelay_client::api::v1::{self, agent_server::Agent};
 use std::{sync::Arc, time::Duration};
@@ -106,7 +107,7 @@ impl<A: Agent> Picture<A> {
 
         let items = answer.locks.len();
         Ok(Reading {
-            doubt: doubt(&status),
+            doubt: crate::health::doubt(&status),
             ..Reading::new(&locks::describe(answer, &status), items)
         })
     }
@@ -120,14 +121,16 @@ impl<A: Agent> Picture<A> {
 
         let all = read(String::new()).await?;
         let total = all.len();
-        let mut shown = jobs::most_urgent(all);
-        for job in shown.iter_mut().filter(|job| !job.name.is_empty()) {
-            *job = read(job.name.clone()).await?.pop().unwrap_or_else(|| job.clone());
-        }
+        let with_history = async |job: v1::JobInfo| {
+            let whole =
+                if job.name.is_empty() { None } else { read(job.name.clone()).await?.pop() };
+            Ok::<_, Status>(whole.unwrap_or(job))
+        };
+        let shown = try_join_all(jobs::most_urgent(all).into_iter().map(with_history)).await?;
 
         let items = total + jobs::HISTORY_ITEMS * shown.len();
         Ok(Reading {
-            doubt: doubt(&self.status().await?),
+            doubt: crate::health::doubt(&self.status().await?),
             ..Reading::new(&jobs::describe(&shown, total), items)
         })
     }
@@ -145,12 +148,6 @@ impl<A: Agent> Picture<A> {
             ..Reading::new(&shown, messages::SUBSCRIBER_ITEMS * subscribers.len())
         })
     }
-}
-
-/// Says why locks and jobs may be other than the agent knows them.
-fn doubt(status: &v1::StatusResponse) -> Option<String> {
-    let provisional = || "the agent has just started, and is still looking for its group".into();
-    crate::health::obstacle(status).or_else(|| status.provisional.then(provisional))
 }
 
 fn pause_for(items: usize) -> Duration {

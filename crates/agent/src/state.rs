@@ -66,7 +66,7 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
             drain: drain.clone(),
-            relayed_waiters: <_>::default(),
+            waiters: <_>::default(),
         });
         let holds = Arc::new(MemberHolds {
             node: node.clone(),
@@ -87,10 +87,9 @@ impl AgentState {
             rumors,
             shutdown.clone(),
         ));
-        let listed = options.listed.iter().map(|peer| peer.name.id()).collect();
         let status = Arc::new(StatusSource {
             node: node.clone(),
-            roster: Roster::new(node.clone(), listed),
+            roster: Roster::new(node.clone(), &options.listed),
             group: group.clone(),
             drain: drain.clone(),
             holds: holds.clone(),

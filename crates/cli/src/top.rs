@@ -6,16 +6,20 @@ mod table;
 
 use crate::{
     args::{client::AgentTarget, tools::Top},
-    commands::calls::with_agent,
-    report::{Answer, Finding},
+    commands::{
+        calls::{self, with_agent},
+        doctor::diagnose,
+    },
+    report::{AgentStatus, Answer, Detail, Finding, MemberList},
     screen::Screen,
 };
 use anyhow::Context as _;
 use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
-use roundelay_client::connection::Agent;
+use roundelay_agent::health;
+use roundelay_client::{api::v1, connection::Agent};
 use roundelay_program::{Shutdown, log, output::Output};
-use snapshot::{Snapshot, Work};
+use snapshot::{Snapshot, Work, has_group, read_jobs};
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
@@ -33,28 +37,48 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
 }
 
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
-    let Snapshot { status, list, diagnosis, work, .. } = Snapshot::take(agent, false).await?;
-    let has_majority = status.quorum;
+    let status = calls::status(agent).await?;
+    let doubt = health::doubt(&status);
+    let status = AgentStatus::from(status);
+    let has_group = has_group(&status);
     output.report(Answer::AgentStatus(Box::new(status))).await;
+
+    let list = MemberList::new(calls::members(agent).await?, Detail::All);
     output.report(Answer::Members(list)).await;
 
-    // A script expects the list of locks in any case.
-    if work.is_some() || !output.is_human() {
-        let Work { locks, silent, draining, jobs } = work.unwrap_or_default();
+    // A script expects exactly three lines, of which the list of locks is the last.
+    if has_group || !output.is_human() {
+        let work = if has_group { Work::read_locks(agent).await? } else { Work::default() };
+        let Work { locks, silent, draining, .. } = work;
         output.report(Answer::Locks { locks, silent, draining }).await;
-        if !jobs.is_empty() {
-            output.report(Answer::Jobs { jobs }).await;
-        }
+    }
+    if output.is_human()
+        && let Err(error) = print_jobs_and_problems(agent, output, has_group).await
+    {
+        output.stderr_line(&format!("warning: jobs and problems are unknown: {error:#}")).await;
     }
 
-    let findings = diagnosis.findings.into_iter().map(Finding::from);
+    if let Some(doubt) = doubt {
+        output.stderr_line(&format!("warning: locks and jobs may be out of date: {doubt}")).await;
+    }
+    Ok(())
+}
+
+async fn print_jobs_and_problems(
+    agent: &Agent,
+    output: &Output,
+    has_group: bool,
+) -> anyhow::Result<()> {
+    let jobs = if has_group { read_jobs(agent).await? } else { Vec::new() };
+    if !jobs.is_empty() {
+        output.report(Answer::Jobs { jobs }).await;
+    }
+
+    let diagnosis = diagnose(agent, v1::DiagnoseRequest { brief: true, recent: false }).await?;
+    // The list of jobs has their problems already.
+    let findings = diagnosis.findings.into_iter().filter(|it| it.check != "job").map(Finding::from);
     for finding in findings.filter(|finding| finding.warning || !finding.ok) {
         output.report(Answer::Checked(finding)).await;
-    }
-    if !has_majority {
-        output
-            .stderr_line("warning: without a majority, the locks and jobs may be out of date")
-            .await;
     }
     Ok(())
 }
@@ -62,7 +86,7 @@ async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
 async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
     let agent = target.reach().await?;
-    let mut page = Page::new(Snapshot::take(&agent, true).await?);
+    let mut page = Page::new(Snapshot::take(&agent).await?);
 
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.
@@ -99,7 +123,7 @@ async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::R
         None => target.reach().await?,
     };
 
-    let snapshot = Snapshot::take(&agent, true).await?;
+    let snapshot = Snapshot::take(&agent).await?;
     *connection = Some(agent);
     Ok(snapshot)
 }

@@ -12,10 +12,13 @@ use roundelay_client::{
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Mutex, sync::watch, time::timeout};
 
-/// The checks are repeated at this age, even if the status is the same.
-const REPEAT_AFTER: Duration = Duration::from_secs(4);
-/// Older findings are outdated. This leaves time for two rounds with a member that does not answer.
-const AGE_MAX: Duration = Duration::from_secs(15);
+/// The checks are repeated at this age, even if the status is the same. A round costs more in a large fleet.
+const REPEAT_MIN: Duration = Duration::from_secs(4);
+const REPEAT_PER_MACHINE: Duration = Duration::from_millis(30);
+const REPEAT_MAX: Duration = Duration::from_mins(1);
+/// Findings are outdated when they are due for this long. That leaves time for a round with a member that does not
+/// answer.
+const GRACE: Duration = Duration::from_secs(11);
 /// How long a caller without current findings waits for them.
 const PATIENCE: Duration = Duration::from_millis(300);
 
@@ -28,16 +31,18 @@ pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
 }
 
 /// Shares one round of checks among all callers.
-#[derive(Default)]
-pub(crate) struct Doctor {
+#[derive(Debug, Default)]
+pub struct Doctor {
     last: watch::Sender<Option<Round>>,
     /// Locked while a round runs.
     turn: Arc<Mutex<()>>,
 }
 
+#[derive(Debug)]
 struct Round {
     /// On the clock that counts sleep.
     began: Duration,
+    repeat_after: Duration,
     situation: StatusResponse,
     members: usize,
     findings: Vec<Finding>,
@@ -45,23 +50,24 @@ struct Round {
 
 impl Doctor {
     /// Answers at once with the last findings. If they are due, reads the `facts` and checks them in the background.
-    pub(crate) async fn recent(
+    pub async fn recent(
         &self,
         status: &StatusResponse,
-        facts: impl Future<Output = Facts> + Send + 'static,
+        facts: impl Future<Output = Option<Facts>> + Send + 'static,
     ) -> Diagnosis {
         let situation = situation(status);
-        let fits = |last: &Option<Round>, age_max| {
-            last.as_ref().is_some_and(|it| it.situation == situation && it.age() < age_max)
+        let fits = |last: &Option<Round>, grace| {
+            last.as_ref()
+                .is_some_and(|it| it.situation == situation && it.age() < it.repeat_after + grace)
         };
 
-        if !fits(&self.last.borrow(), REPEAT_AFTER) {
+        if !fits(&self.last.borrow(), Duration::ZERO) {
             self.begin_round(facts);
         }
-        drop(timeout(PATIENCE, self.last.subscribe().wait_for(|last| fits(last, AGE_MAX))).await);
+        drop(timeout(PATIENCE, self.last.subscribe().wait_for(|last| fits(last, GRACE))).await);
 
         let last = self.last.borrow();
-        let current = last.as_ref().filter(|_| fits(&last, AGE_MAX));
+        let current = last.as_ref().filter(|_| fits(&last, GRACE));
         let members = current.map_or(0, |round| round.members);
         let (severity, summary) = summarize(status, members, current.map(|round| &*round.findings));
         Diagnosis {
@@ -76,18 +82,20 @@ impl Doctor {
         }
     }
 
-    fn begin_round(&self, facts: impl Future<Output = Facts> + Send + 'static) {
+    fn begin_round(&self, facts: impl Future<Output = Option<Facts>> + Send + 'static) {
         let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() else { return };
 
         let last = self.last.clone();
         tokio::spawn(async move {
             let began = boot::now();
-            let facts = facts.await;
+            let Some(facts) = facts.await else { return };
             let findings = check_all(&facts, true).await;
 
             let situation = situation(&facts.status);
+            let repeat_after = REPEAT_PER_MACHINE * facts.list.members.len() as u32;
             last.send_replace(Some(Round {
                 began,
+                repeat_after: repeat_after.clamp(REPEAT_MIN, REPEAT_MAX),
                 situation,
                 members: count_members(&facts),
                 findings,
@@ -149,7 +157,7 @@ mod tests {
             jobs: Ok(Vec::new()),
         };
 
-        let first = doctor.recent(&status, ready(facts)).await;
+        let first = doctor.recent(&status, ready(Some(facts))).await;
         assert_eq!((first.severity(), first.outdated), (Severity::Good, false));
         assert_eq!(doctor.recent(&status, pending()).await.findings, first.findings);
 

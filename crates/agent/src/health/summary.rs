@@ -34,6 +34,17 @@ pub(crate) fn way_in(status: &StatusResponse) -> String {
     }
 }
 
+/// Says why locks and jobs may be other than the agent knows them.
+pub fn doubt(status: &StatusResponse) -> Option<String> {
+    if status.joins_other.is_some() {
+        Some("the agent is in a group of its own, apart from the one that it should join".into())
+    } else if status.provisional && status.quorum {
+        Some("the agent has just started, and is still looking for its group".into())
+    } else {
+        obstacle(status)
+    }
+}
+
 /// Says how long a group that has forgotten its holders grants no locks.
 pub fn embargo(status: &StatusResponse) -> Option<String> {
     let wait_ms = status.holds.as_ref()?.wait_ms.filter(|ms| *ms > 0)?;

@@ -276,8 +276,7 @@ impl Acquirer {
 
     /// Requests the lock from the node. Gives up when the node observes, because it then gets no view.
     async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
-        let waiters = &self.table.relayed_waiters;
-        let _counted = call.request.relayed.then(|| waiters.add(&call.lock, &call.owner.machine));
+        let _listed = self.table.waiters.add(&call.lock, &call.owner.machine);
 
         tokio::select! {
             biased;

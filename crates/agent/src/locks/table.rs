@@ -5,7 +5,7 @@ use super::{
     grants::{Grants, slot},
     holds,
     pages::{infos_of_holds, join_pages, permits, remove_duplicates, selected, with_holds},
-    waiters::RelayedWaiters,
+    waiters::Waiters,
 };
 use crate::group::GroupState;
 use futures_util::future::join_all;
@@ -35,7 +35,7 @@ pub(crate) struct LockTable {
     pub(crate) group: Arc<GroupState>,
     pub(crate) grants: Arc<Grants>,
     pub(crate) drain: Arc<Drain>,
-    pub(crate) relayed_waiters: RelayedWaiters,
+    pub(crate) waiters: Waiters,
 }
 
 /// Whether other clients keep a new one from a lock.
@@ -222,7 +222,7 @@ impl LockTable {
             shared: lock.access == Access::Shared,
             permits: permits(lock.access),
             holders: holders.collect(),
-            waiters: self.relayed_waiters.divide(&lock.lock, node.name(), lock.waiters as u64),
+            waiters: self.waiters.divide(&lock.lock, node.name(), lock.waiters),
             obstacle: String::new(),
         }
     }

@@ -5,59 +5,68 @@ use roundelay_client::api::v1::{LockInfo, LockWaiter};
 use roundelay_program::output::first_names;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-type Counts = BTreeMap<LockName, BTreeMap<Name, u64>>;
-
-/// The clients of observers that wait at this member. Its node takes them for its own.
+/// The machines of the clients that wait at this member. Its node takes the clients of observers for its own.
 #[derive(Default)]
-pub(crate) struct RelayedWaiters(Mutex<Counts>);
+pub(crate) struct Waiters(Mutex<Queues>);
 
-/// Counts a client until it is dropped.
-pub(super) struct Entry<'a> {
-    waiters: &'a RelayedWaiters,
-    lock: &'a LockName,
-    machine: &'a Name,
+#[derive(Default)]
+struct Queues {
+    arrivals: u64,
+    /// For each lock, the machines by the numbers of their arrivals.
+    machines: BTreeMap<LockName, BTreeMap<u64, Name>>,
 }
 
-impl RelayedWaiters {
-    pub(super) fn add<'a>(&'a self, lock: &'a LockName, machine: &'a Name) -> Entry<'a> {
-        *self.counts().entry(lock.clone()).or_default().entry(machine.clone()).or_default() += 1;
-        Entry { waiters: self, lock, machine }
+/// Lists a client until it is dropped.
+pub(super) struct Entry<'a> {
+    waiters: &'a Waiters,
+    lock: &'a LockName,
+    arrival: u64,
+}
+
+impl Waiters {
+    pub(super) fn add<'a>(&'a self, lock: &'a LockName, machine: &Name) -> Entry<'a> {
+        let mut queues = self.queues();
+        queues.arrivals += 1;
+
+        let arrival = queues.arrivals;
+        queues.machines.entry(lock.clone()).or_default().insert(arrival, machine.clone());
+        Entry { waiters: self, lock, arrival }
     }
 
-    /// Divides the clients that wait at `member` among it and its observers.
-    pub(super) fn divide(&self, lock: &LockName, member: &Name, mut left: u64) -> Vec<LockWaiter> {
-        let counts = self.counts();
-        let relayed = counts.get(lock).into_iter().flatten();
+    /// Divides the `count` clients that wait at `member` among their machines, the next one first.
+    pub(super) fn divide(&self, lock: &LockName, member: &Name, count: usize) -> Vec<LockWaiter> {
+        let queues = self.queues();
+        let listed = queues.machines.get(lock).into_iter().flat_map(BTreeMap::values);
 
+        let mut places = BTreeMap::new();
         let mut waiters = Vec::new();
-        for (machine, count) in relayed.chain([(member, &u64::MAX)]) {
-            let count = left.min(*count);
-            left -= count;
-            waiters.extend((count > 0).then(|| LockWaiter { machine: machine.to_string(), count }));
+        for machine in listed.chain(iter::repeat(member)).take(count) {
+            let place = *places.entry(machine).or_insert_with(|| {
+                waiters.push(LockWaiter { machine: machine.to_string(), count: 0 });
+                waiters.len() - 1
+            });
+            waiters[place].count += 1;
         }
         waiters
     }
 
-    fn counts(&self) -> MutexGuard<'_, Counts> {
+    fn queues(&self) -> MutexGuard<'_, Queues> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        let mut counts = self.waiters.counts();
-        let machines = counts.get_mut(self.lock).expect("the entry is counted");
-        let count = machines.get_mut(self.machine).expect("the entry is counted");
+        let mut queues = self.waiters.queues();
+        let machines = queues.machines.get_mut(self.lock).expect("the entry is listed");
 
-        *count -= 1;
-        if *count == 0 {
-            machines.remove(self.machine);
-        }
+        machines.remove(&self.arrival);
         if machines.is_empty() {
-            counts.remove(self.lock);
+            queues.machines.remove(self.lock);
         }
     }
 }
@@ -86,20 +95,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_of_observers_keep_their_machine() {
-        let waiters = RelayedWaiters::default();
+    fn machines_are_listed_in_the_order_of_arrival() {
+        let waiters = Waiters::default();
         let lock = LockName::new("backup").unwrap();
-        let [member, observer] = ["web1", "edge"].map(|name| Name::new(name).unwrap());
+        let [member, observer] = ["web1", "web9"].map(|name| Name::new(name).unwrap());
         let divided = |count| {
             let all = waiters.divide(&lock, &member, count).into_iter();
             all.map(|it| format!("{} {}", it.machine, it.count)).collect::<Vec<_>>()
         };
 
-        let entries = [waiters.add(&lock, &observer), waiters.add(&lock, &observer)];
-        assert_eq!(divided(3), ["edge 2", "web1 1"]);
-        assert_eq!(divided(1), ["edge 1"]);
+        let entries = [&observer, &member, &observer].map(|machine| waiters.add(&lock, machine));
+        assert_eq!(divided(3), ["web9 2", "web1 1"]);
+        assert_eq!(divided(4), ["web9 2", "web1 2"]);
+        assert_eq!(divided(1), ["web9 1"]);
 
         drop(entries);
-        assert!(waiters.counts().is_empty());
+        assert!(waiters.queues().machines.is_empty());
     }
 }

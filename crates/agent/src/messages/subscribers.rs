@@ -10,7 +10,7 @@ use roundelay_client::api::{
     },
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -22,6 +22,8 @@ const SUBSCRIBERS_MAX: usize = 200;
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The lag is counted among this many of the last messages.
 const EXAMINED_MAX: usize = 5000;
+/// The reports that date the unfinished ordered messages of one subscriber.
+const ARRIVALS_MAX: usize = 100;
 
 type ByName = BTreeMap<String, Arc<Subscriber>>;
 
@@ -38,10 +40,10 @@ pub(crate) enum Place {
         topics: Option<Topics>,
         cursor: Cursor,
     },
-    /// `behind_ms` is the time of the first report that left the message at `next` unfinished.
+    /// `arrivals` are unfinished positions, each with the time of the first report that found it.
     Order {
         next: u64,
-        behind_ms: Option<u64>,
+        arrivals: VecDeque<(u64, u64)>,
     },
 }
 
@@ -65,7 +67,8 @@ impl Subscribers {
 
         let mut all = self.by_name();
         let place = rumors.unwrap_or_else(|| {
-            Place::of_order(next.max(1), position, all.get(&name).map(|it| &it.place))
+            let before = all.get(&name).map(|it| &it.place);
+            Place::of_order(next.max(1), position, Now::read().wall_ms, before)
         });
         all.insert(name, Arc::new(Subscriber { place, reported: Instant::now() }));
         if all.len() > SUBSCRIBERS_MAX {
@@ -107,42 +110,71 @@ impl Place {
         Ok(Self::Rumors { topics, cursor: Cursor { passed, ..Cursor::default() } })
     }
 
-    fn of_order(next: u64, position: u64, before: Option<&Self>) -> Self {
-        let behind_ms = match before {
-            Some(&Self::Order { next: last, behind_ms: Some(ms) }) if last == next => ms,
-            _ => Now::read().wall_ms,
+    fn of_order(next: u64, position: u64, now_ms: u64, before: Option<&Self>) -> Self {
+        let mut arrivals = match before {
+            Some(Self::Order { arrivals, .. }) => arrivals.clone(),
+            _ => VecDeque::new(),
         };
-        Self::Order { next, behind_ms: (next <= position).then_some(behind_ms) }
+        arrivals.retain(|(arrived, _)| (next..=position).contains(arrived));
+
+        let is_new = arrivals.back().map_or(next <= position, |(last, _)| *last < position);
+        if is_new && arrivals.len() < ARRIVALS_MAX {
+            arrivals.push_back((position, now_ms));
+        }
+        Self::Order { next, arrivals }
     }
 
     /// `position` is that of the last ordered message.
     pub(crate) fn lag(&self, rumors: &Stored, position: u64) -> Lag {
         let (topics, cursor) = match self {
-            Self::Order { next, behind_ms } => {
+            Self::Order { next, arrivals } => {
                 let count = (position + 1).saturating_sub(*next);
-                return Lag { count, at_least: false, since_ms: *behind_ms };
+                return Lag {
+                    count,
+                    at_least: false,
+                    since_ms: arrivals.front().map(|(_, ms)| *ms),
+                };
             }
             Self::Rumors { topics, cursor } => (topics, cursor),
         };
 
         let is_wanted =
             |entry: &Entry| topics.as_ref().is_none_or(|it| it.matches(entry.topic.as_str()));
-        let mut unpassed = rumors
-            .starting_at(0)
-            .rev()
-            .map(|(_, it)| Some(it).filter(|it| !it.is_passed_by(cursor)));
-        let examined = unpassed.by_ref().take(EXAMINED_MAX).flatten();
-        let unfinished = examined.filter(|entry| is_wanted(entry) && !entry.is_repetition);
-        let times: Vec<u64> = unfinished.map(|entry| entry.time_ms).collect();
+        let is_unfinished = |entry: &&Entry| {
+            !entry.is_passed_by(cursor) && is_wanted(entry) && !entry.is_repetition
+        };
+        let mut entries = rumors.starting_at(0).map(|(_, entry)| entry);
+        let examined = entries.by_ref().rev().take(EXAMINED_MAX).filter(is_unfinished);
+        let mut times: Vec<u64> = examined.map(|entry| entry.time_ms).collect();
 
-        let at_least = unpassed.next().flatten().is_some();
-        Lag { count: times.len() as u64, at_least, since_ms: times.into_iter().min() }
+        // Of a longer backlog, only the oldest message matters.
+        let is_longer = entries.next_back().is_some_and(|entry| !entry.is_passed_by(cursor));
+        let oldest = if is_longer { entries.find(is_unfinished) } else { None };
+        times.extend(oldest.map(|entry| entry.time_ms));
+
+        let count = times.len() as u64;
+        Lag { count, at_least: oldest.is_some(), since_ms: times.into_iter().min() }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn backlog_keeps_its_age_while_the_subscriber_works() {
+        let since = |place: &Place, position| place.lag(&Stored::default(), position).since_ms;
+
+        let first = Place::of_order(1, 100, 1000, None);
+        let second = Place::of_order(50, 120, 4000, Some(&first));
+        let third = Place::of_order(110, 120, 7000, Some(&second));
+        let last = Place::of_order(121, 120, 9000, Some(&third));
+
+        assert_eq!(
+            [&second, &third, &last].map(|it| since(it, 120)),
+            [Some(1000), Some(4000), None]
+        );
+    }
 
     #[test]
     fn subscribers_are_limited() {

@@ -69,7 +69,7 @@ pub(super) fn describe(answer: v1::LocksResponse, status: &v1::StatusResponse) -
     let v1::LocksResponse { mut locks, silent, draining, .. } = answer;
     let total = locks.len();
     let state_of = |lock: &v1::LockInfo| state(lock, status.quorum && silent.is_empty());
-    locks.sort_by_key(state_of);
+    locks.sort_by_key(|lock| (lock.obstacle.is_empty(), state_of(lock)));
     locks.truncate(LOCKS_MAX);
 
     let mut notes = Vec::from_iter(embargo(status));

@@ -407,7 +407,10 @@ impl v1::agent_server::Agent for Service {
         let facts = self.clone().facts();
 
         Ok(Response::new(if recent {
-            self.calls.doctor.recent(&self.calls.status.agent().await, facts).await
+            self.calls
+                .doctor
+                .recent(&self.calls.status.agent().await, async { Some(facts.await) })
+                .await
         } else {
             health::diagnose(&facts.await, brief).await
         }))

@@ -2,6 +2,7 @@
 //! data directory and keys.
 
 use crate::group::GroupState;
+use futures_util::future::OptionFuture;
 use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
 use roundelay_client::api::v1;
 use roundelay_program::args::Keys;
@@ -10,15 +11,17 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
 
 /// The file that tests the disk. Its name is fixed, so that leftovers do not accumulate.
 const PROBE: &str = "doctor.probe";
 /// The time limit for the disk when metrics are read.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time limit for the test of the disk.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(crate) struct Examiner {
     pub(crate) node: Node,
@@ -44,21 +47,46 @@ impl Examiner {
         let change = self.node.brief_status().await.change;
         let blank = change.is_none_or(|change| !change.member && !change.mute);
 
+        let disk =
+            OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
+        let certificate = self.read_certificate().await;
+        v1::ExamineResponse { disk, certificate, failed_links, last_members, blank }
+    }
+
+    /// Tests the disk on another thread, because this one serves all clients.
+    async fn test_disk(&self, dir: &Path) -> v1::Disk {
+        // Two tests at once would remove each other's file, and each would block a thread on a disk that hangs.
+        static TURN: Mutex<()> = Mutex::const_new(());
+
         let node = self.node.clone();
-        let dir = self.data_dir.clone();
-        let credentials = self.keys.credentials();
-        // A disk may be slow, and this thread serves all clients.
-        let examined = spawn_blocking(move || v1::ExamineResponse {
-            disk: dir.map(|dir| disk(&dir, node.check_data_dir().map_err(cause))),
-            certificate: credentials.map(|files| v1::Certificate {
-                in_use: node.credentials().map(|used| Box::new(certificate(&used, node.name()))),
-                ..certificate(&files, node.name())
-            }),
-            failed_links,
-            last_members,
-            blank,
+        let path = dir.to_owned();
+        let test = async {
+            let turn = TURN.lock().await;
+            spawn_blocking(move || {
+                let _turn = turn;
+                disk(&path, node.check_data_dir().map_err(cause))
+            })
+            .await
+        };
+
+        timeout(PROBE_TIMEOUT, test).await.ok().and_then(Result::ok).unwrap_or_else(|| v1::Disk {
+            directory: dir.display().to_string(),
+            problem: format!(
+                "the disk has not answered for {PROBE_TIMEOUT:?}; check the disk and its mount"
+            ),
+            ..<_>::default()
+        })
+    }
+
+    async fn read_certificate(&self) -> Option<v1::Certificate> {
+        let files = self.keys.credentials()?;
+        let node = self.node.clone();
+
+        let read = spawn_blocking(move || v1::Certificate {
+            in_use: node.credentials().map(|used| Box::new(certificate(&used, node.name()))),
+            ..certificate(&files, node.name())
         });
-        examined.await.unwrap_or_default()
+        read.await.ok()
     }
 }
 
@@ -76,6 +104,10 @@ fn free(dir: &Path) -> io::Result<u64> {
 
 /// Examines a data directory that no node has opened yet, and creates it if necessary.
 pub(crate) fn unused_disk(dir: &Path) -> v1::Disk {
+    // Two tests at once would remove each other's file.
+    static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let _turn = TURN.lock();
+
     disk(dir, roundelay::file::create_dir(dir))
 }
 
@@ -99,10 +131,6 @@ fn cause(error: StorageError) -> io::Error {
 
 /// Measures how long a small durable write takes, and the free bytes.
 fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
-    // Two tests at once would remove each other's file.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-
     let path = dir.join(PROBE);
     let started = Instant::now();
     let mut file = File::create(&path)?;

@@ -9,6 +9,7 @@ use roundelay::{
 };
 use roundelay_client::api::cursor::instance_bytes;
 use roundelay_client::api::v1::{self, Promotion, member::State};
+use roundelay_program::files::Peer;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -24,6 +25,8 @@ pub(crate) struct Roster {
     node: Node,
     /// The members that a file lists.
     listed: Vec<NodeId>,
+    /// Their addresses in that file.
+    addresses: BTreeMap<NodeId, String>,
     instance: OnceCell<Option<InstanceId>>,
     vacancies: Mutex<Vacancies>,
     expiry: Mutex<Expiry>,
@@ -42,12 +45,16 @@ pub(crate) struct Voters {
 type Records = BTreeMap<NodeId, Member>;
 
 impl Roster {
-    pub(crate) fn new(node: Node, listed: Vec<NodeId>) -> Self {
+    pub(crate) fn new(node: Node, peers: &[Peer]) -> Self {
+        let listed: Vec<NodeId> = peers.iter().map(|peer| peer.name.id()).collect();
+        let addresses =
+            peers.iter().map(|peer| (peer.name.id(), peer.address.to_string())).collect();
         let mut vacancies = Vacancies::default();
         vacancies.expect(listed.iter().copied());
         Self {
             node,
             listed,
+            addresses,
             instance: OnceCell::new(),
             vacancies: Mutex::new(vacancies),
             expiry: Mutex::default(),
@@ -275,6 +282,7 @@ impl<'a> Census<'a> {
     fn line(&self, id: NodeId, state: State, is_missing: bool, roster: &Roster) -> v1::Member {
         let record = self.records.get(&id);
         let announced = record.filter(|record| record.is_announced());
+        let address = record.map(|record| &record.address).filter(|address| !address.is_empty());
         let member = self.is_member(id);
         let plan = self.plan.filter(|_| member);
         let voter = plan.and_then(|plan| plan.voters.iter().find(|voter| voter.name.id() == id));
@@ -289,7 +297,7 @@ impl<'a> Census<'a> {
             name: record.map_or_else(|| roster.name_of(id), |record| record.name.to_string()),
             member,
             state: state.into(),
-            address: record.map(|record| record.address.clone()).unwrap_or_default(),
+            address: address.or(roster.addresses.get(&id)).cloned().unwrap_or_default(),
             observer: observer.is_some(),
             promotion: promotion.into(),
             zone: voter.and_then(|it| Some(it.zone.as_ref()?.to_string())).unwrap_or_default(),

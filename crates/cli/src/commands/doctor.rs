@@ -12,7 +12,7 @@ use roundelay_client::{
     connection::{Agent, Unsupported},
 };
 use roundelay_program::output::Output;
-use std::{process::ExitCode, time::Duration};
+use std::{process::ExitCode, sync::LazyLock, time::Duration};
 use tokio::time::timeout;
 
 /// The time limit for the checks, which include a test of the disk.
@@ -54,11 +54,27 @@ pub(crate) async fn diagnose(
     request: v1::DiagnoseRequest,
 ) -> anyhow::Result<v1::Diagnosis> {
     match slow_call(agent, agent.calls.clone().diagnose(request)).await {
+        Err(error) if error.is::<Unsupported>() && request.recent => Box::pin(recent(agent)).await,
         Err(error) if error.is::<Unsupported>() => {
             Ok(health::diagnose(&facts(agent).await?, request.brief).await)
         }
         answer => answer,
     }
+}
+
+/// Answers at once, and repeats the checks in the background when they are due.
+async fn recent(agent: &Agent) -> anyhow::Result<v1::Diagnosis> {
+    static DOCTOR: LazyLock<health::Doctor> = LazyLock::new(health::Doctor::default);
+
+    let status = calls::status(agent).await?;
+    let agent = Agent {
+        address: agent.address.clone(),
+        calls: agent.calls.clone(),
+        socket: agent.socket.try_clone()?,
+        ..*agent
+    };
+    let examine = Box::pin(async move { facts(&agent).await.ok() });
+    Ok(DOCTOR.recent(&status, examine).await)
 }
 
 async fn facts(agent: &Agent) -> anyhow::Result<Facts> {

@@ -14,7 +14,7 @@ use ratatui::{
     text::{Line, Span},
     widgets::Paragraph,
 };
-use roundelay_client::api::v1::Severity;
+use roundelay_client::api::v1::{self, Severity};
 use roundelay_program::output::{PeerState, first_names, grouped, lasting};
 use std::{
     cmp::Reverse,
@@ -55,9 +55,14 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let height = usize::from(frame.area().height);
 
     let mut body = findings(snapshot, width, height / 3);
-    if !snapshot.status.quorum && snapshot.work.is_some() {
+    if snapshot.doubt.is_some() && snapshot.work.is_some() {
+        let cause = if snapshot.status.quorum {
+            "Until the agent is in its group"
+        } else {
+            "Without a majority"
+        };
         body.push(
-            Line::from("Without a majority, the locks and jobs below may be out of date").bold(),
+            Line::from(format!("{cause}, the locks and jobs below may be out of date")).bold(),
         );
     }
     let tables = vec![locks(snapshot, &page.rates), jobs(snapshot.jobs()), machines(snapshot)];
@@ -106,9 +111,18 @@ fn colored(text: String, severity: Severity) -> Span<'static> {
 /// The problems and warnings, in at most `height` lines. A finding is shown whole or not at all, because a part of it
 /// could be a command without its condition.
 fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'static>> {
-    let checked = snapshot.diagnosis.findings.iter().filter(|it| it.severity() > Severity::Good);
+    let v1::Diagnosis { findings, outdated, age_ms, .. } = &snapshot.diagnosis;
+    let describe = |it: &v1::Finding| {
+        let text = format!("{}: {}", it.subject, it.text);
+        if *outdated {
+            (Severity::Unknown, format!("{} ago, {text}", lasting(*age_ms)))
+        } else {
+            (it.severity(), text)
+        }
+    };
     let mut findings: Vec<_> =
-        checked.map(|it| (it.severity(), format!("{}: {}", it.subject, it.text))).collect();
+        findings.iter().filter(|it| it.severity() > Severity::Good).map(describe).collect();
+    findings.extend(snapshot.embargo.clone().map(|text| (Severity::Warning, text)));
     findings.sort_by_key(|(severity, _)| Reverse(*severity));
 
     let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
@@ -138,7 +152,7 @@ fn locks(snapshot: &Snapshot, rates: &Rates) -> Table {
     let mut locks: Vec<&LockLine> = snapshot.locks().iter().collect();
     locks.sort_by_key(|lock| (lock.obstacle.is_empty(), lock.is_idle()));
     let is_certain =
-        snapshot.status.quorum && snapshot.work.as_ref().is_some_and(|it| it.silent.is_empty());
+        snapshot.doubt.is_none() && snapshot.work.as_ref().is_some_and(|it| it.silent.is_empty());
 
     let row = |lock: &&LockLine| -> Row {
         let holders: Vec<&str> = lock.holders.iter().map(|holder| holder.member.as_str()).collect();
@@ -239,7 +253,6 @@ fn rate(rate: Option<f64>) -> String {
 mod tests {
     use super::{super::snapshot::Work, *};
     use crate::report::{Detail, MemberList};
-    use roundelay_client::api::v1;
     use std::time::Instant;
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
@@ -261,7 +274,7 @@ mod tests {
         };
         let diagnosis = v1::Diagnosis { summary: "Not responding: web2".into(), ..<_>::default() };
         let work = Some(Work { locks: vec![lock.into()], ..Work::default() });
-        Snapshot { at, status: status.into(), list, diagnosis, work }
+        Snapshot { at, status: status.into(), list, diagnosis, doubt: None, embargo: None, work }
     }
 
     /// The words of each row.

@@ -4,6 +4,7 @@ use crate::{
     commands::{calls, doctor::diagnose, jobs},
     report::{AgentStatus, Detail, JobLine, LockLine, MemberList, Role},
 };
+use roundelay_agent::health;
 use roundelay_client::{
     api::v1,
     connection::{Agent, Unsupported},
@@ -19,6 +20,10 @@ pub(super) struct Snapshot {
     pub(super) status: AgentStatus,
     pub(super) list: MemberList,
     pub(super) diagnosis: v1::Diagnosis,
+    /// Why locks and jobs may be other than the agent knows them.
+    pub(super) doubt: Option<String>,
+    /// Why the group grants no locks yet.
+    pub(super) embargo: Option<String>,
     /// None if the agent reaches no group, and so knows neither locks nor jobs.
     pub(super) work: Option<Work>,
 }
@@ -33,21 +38,23 @@ pub(super) struct Work {
 }
 
 impl Snapshot {
-    /// Requests the state from an agent. With `recent`, the findings may be some seconds old.
-    pub(super) async fn take(agent: &Agent, recent: bool) -> anyhow::Result<Self> {
-        let status: AgentStatus = calls::status(agent).await?.into();
-        let lacks_member = status.role == Role::Observer && status.through.is_none();
-        let has_group = status.view.is_some() && !lacks_member;
+    /// Requests the state from an agent. The findings may be some seconds old.
+    pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
+        let status = calls::status(agent).await?;
+        let doubt = health::doubt(&status);
+        let embargo = health::embargo(&status);
+        let status = AgentStatus::from(status);
+        let has_group = has_group(&status);
 
         let (list, diagnosis, work) = tokio::try_join!(
             calls::members(agent),
-            Box::pin(diagnose(agent, v1::DiagnoseRequest { brief: true, recent })),
+            Box::pin(diagnose(agent, v1::DiagnoseRequest { brief: true, recent: true })),
             async {
                 if has_group { Box::pin(Work::read(agent)).await.map(Some) } else { Ok(None) }
             },
         )?;
         let list = MemberList::new(list, Detail::All);
-        Ok(Self { at: Instant::now(), status, list, diagnosis, work })
+        Ok(Self { at: Instant::now(), status, list, diagnosis, doubt, embargo, work })
     }
 
     pub(super) fn locks(&self) -> &[LockLine] {
@@ -59,16 +66,32 @@ impl Snapshot {
     }
 }
 
+/// Whether the agent reaches a group that can tell its locks and jobs.
+pub(super) fn has_group(status: &AgentStatus) -> bool {
+    let lacks_member = status.role == Role::Observer && status.through.is_none();
+    status.view.is_some() && !lacks_member
+}
+
 impl Work {
-    async fn read(agent: &Agent) -> anyhow::Result<Self> {
+    /// Reads the locks, and leaves out the jobs.
+    pub(super) async fn read_locks(agent: &Agent) -> anyhow::Result<Self> {
         let v1::LocksResponse { locks, silent, draining, .. } =
             calls::ask(agent, agent.calls.clone().locks(v1::LocksRequest::default())).await?;
-        let jobs = match jobs::list(agent, "").await {
-            Err(error) if error.is::<Unsupported>() => Vec::new(),
-            jobs => jobs?,
-        };
 
-        Ok(Self { locks: locks.into_iter().map(LockLine::from).collect(), silent, draining, jobs })
+        let locks = locks.into_iter().map(LockLine::from).collect();
+        Ok(Self { locks, silent, draining, jobs: Vec::new() })
+    }
+
+    async fn read(agent: &Agent) -> anyhow::Result<Self> {
+        let jobs = read_jobs(agent).await?;
+        Ok(Self { jobs, ..Self::read_locks(agent).await? })
+    }
+}
+
+pub(super) async fn read_jobs(agent: &Agent) -> anyhow::Result<Vec<JobLine>> {
+    match jobs::list(agent, "").await {
+        Err(error) if error.is::<Unsupported>() => Ok(Vec::new()),
+        jobs => jobs,
     }
 }
 

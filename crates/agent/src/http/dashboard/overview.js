@@ -109,7 +109,8 @@ function locks(group) {
   const rest = h("p", { class: "note lead" });
   const rows = table(["Lock", "Holder", "Waiting"], (/** @type {Lock} */ { name, level, state, holders, waiters }) => [
     h("span", { class: "text" }, name),
-    holders.length ? chips(group, holders.map((holder) => holder.name), NAMES_MAX) : badge(level, state),
+    h("span", {}, ...holders.length ? [chips(group, holders.map((holder) => holder.name), NAMES_MAX)] : [],
+      ...holders.length && level !== "bad" ? [] : [badge(level, holders.length ? "blocked" : state)]),
     waiters.length ? chips(group, waiters.map((waiter) => waiter.name), NAMES_MAX) : "",
   ], withoutTimes);
   const frame = card(group, { part: "locks", head: heading("Locks", "locks") }, rows, rest);
