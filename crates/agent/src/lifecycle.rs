@@ -17,6 +17,7 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use departure::{end_locks, flush_rumors, postpone_kill};
+use rejoin::Destination;
 use reload::{ReadSettings, Reload};
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
@@ -108,7 +109,7 @@ pub async fn run(
         exit.clear(dir, &plan.name, &context).await?;
     }
     match exit.conclude(&context).await? {
-        Some(addresses) => rejoin::restart(&addresses),
+        Some(destination) => rejoin::restart(&destination),
         None => Ok(()),
     }
 }
@@ -143,7 +144,7 @@ enum Exit {
     /// The previous group of the agent still runs, with a member at this address.
     Rejoin(Address),
     /// The agent is a stray, and the operator has chosen the group at this address (V13).
-    Join(String),
+    Join { address: String, given_up: u64 },
     /// The group exists already, and its fencing tokens are too low.
     FencesTooLow(Usage),
     /// The node has given way to the branch at these addresses (V12).
@@ -155,7 +156,7 @@ impl Exit {
     async fn clear(&self, dir: &Path, name: &Name, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Rejoin(_) => roundelay::forget_group(dir, name)?,
-            Self::Join(address) => {
+            Self::Join { address, .. } => {
                 let aside = roundelay::set_group_aside(dir, name)?;
                 let text = format!(
                     "the former data is in {}; joining the group at {address}…",
@@ -169,23 +170,25 @@ impl Exit {
         Ok(())
     }
 
-    /// Returns the addresses to rejoin through after a restart, or None if the agent should stop.
-    async fn conclude(self, context: &Context) -> Result<Option<Vec<String>>, Usage> {
+    /// Returns the group to join after a restart, or None if the agent should stop.
+    async fn conclude(self, context: &Context) -> Result<Option<Destination>, Usage> {
         let Context { output, shutdown } = context;
-        let addresses = match self {
-            Self::Rejoin(address) => vec![address.to_string()],
-            Self::Join(address) => vec![address],
+        let destination = match self {
+            Self::Rejoin(address) => {
+                Destination { addresses: vec![address.to_string()], given_up: 0 }
+            }
+            Self::Join { address, given_up } => Destination { addresses: vec![address], given_up },
             Self::FencesTooLow(reason) => return Err(reason),
             Self::GaveWay { addresses, reason } => {
                 let next = if shutdown.is_requested() { "" } else { "; restarting…" };
                 output.error(reason + next).await;
                 output.flush().await;
-                addresses
+                Destination { addresses, given_up: 0 }
             }
         };
 
         // The next instance would not know that the agent was asked to stop.
-        if shutdown.is_requested() { Ok(None) } else { Ok(Some(addresses)) }
+        if shutdown.is_requested() { Ok(None) } else { Ok(Some(destination)) }
     }
 }
 
@@ -233,7 +236,9 @@ impl Program for Daemon<'_> {
                     self.context.output.report(Report::Loss { after }).await;
                 }
             }
-            Step::Join(address) => self.exit = Some(Exit::Join(address)),
+            Step::Join(address) => {
+                self.exit = Some(Exit::Join { address, given_up: self.node.origin() });
+            }
             Step::FencesTooLow => self.refuse_low_fences(),
             Step::Reload => match self.reload.run() {
                 Ok(text) => self.context.output.line(text).await,
@@ -360,7 +365,7 @@ impl Daemon<'_> {
     async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
         let Self { context, node, state, exit, mut deliveries, .. } = self;
         let rejoins = winning_branch(&node).is_some()
-            || matches!(exit, Some(Exit::Rejoin(_) | Exit::Join(_)));
+            || matches!(exit, Some(Exit::Rejoin(_) | Exit::Join { .. }));
         let restarts = rejoins && !context.shutdown.is_requested();
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
@@ -418,7 +423,10 @@ mod tests {
         let context = Context { output, shutdown: Shutdown::new() };
         let exit = || Exit::GaveWay { addresses: vec!["web2".into()], reason: "gave way".into() };
 
-        assert_eq!(exit().conclude(&context).await, Ok(Some(vec!["web2".into()])));
+        assert_eq!(
+            exit().conclude(&context).await,
+            Ok(Some(Destination { addresses: vec!["web2".into()], given_up: 0 }))
+        );
         context.shutdown.request();
         assert_eq!(exit().conclude(&context).await, Ok(None));
 

@@ -75,6 +75,7 @@ pub(crate) struct GroupOptions {
     pub(crate) automatic: bool,
     pub(crate) expected: usize,
     pub(crate) join_delay: Duration,
+    pub(crate) avoided: Option<u64>,
 }
 
 /// The neighbors for gossip.

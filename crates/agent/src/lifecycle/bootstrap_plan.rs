@@ -158,6 +158,7 @@ impl Plan {
             .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
             .open(true)
             .automatic(can_observe(args, reached) && !must_be_found)
+            .avoid(rejoin::given_up())
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
 

@@ -10,11 +10,30 @@ use std::{env, os::unix::process::CommandExt as _, process::Command};
 /// Passes the addresses to the next instance. `--join` cannot combine them with a file or DNS name.
 const ADDRESSES: &str = "_ROUNDELAY_REJOIN";
 
-/// Replaces this process by one that joins the group at these addresses. Returns only on failure.
-pub(super) fn restart(addresses: &[String]) -> anyhow::Result<()> {
-    let mut command = Command::new(own_program()?);
-    let error = command.args(env::args_os().skip(1)).env(ADDRESSES, addresses.join(" ")).exec();
+/// Passes the origin of the group that the operator has made this agent give up.
+const GIVEN_UP: &str = "_ROUNDELAY_GIVEN_UP";
+
+/// The group that the next instance joins.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Destination {
+    pub(super) addresses: Vec<String>,
+    /// The origin of a group that must not take the agent back, or 0.
+    pub(super) given_up: u64,
+}
+
+/// Replaces this process by one that joins a group. Returns only on failure.
+pub(super) fn restart(destination: &Destination) -> anyhow::Result<()> {
+    let error = Command::new(own_program()?)
+        .args(env::args_os().skip(1))
+        .env(ADDRESSES, destination.addresses.join(" "))
+        .env(GIVEN_UP, destination.given_up.to_string())
+        .exec();
     Err(error).context("cannot restart to rejoin the group")
+}
+
+/// The origin of the group that the previous instance has given up, or 0.
+pub(super) fn given_up() -> u64 {
+    env::var(GIVEN_UP).ok().and_then(|origin| origin.parse().ok()).unwrap_or(0)
 }
 
 /// The addresses to join, if this agent has restarted itself. It must not create a group then.

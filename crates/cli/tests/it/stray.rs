@@ -179,6 +179,27 @@ fn members_of_a_stray_group_follow_one_by_one() {
 }
 
 #[test]
+fn former_group_does_not_take_back_a_stray_that_joins() {
+    let mut group = Group::new(3);
+    group.join(1, DATA);
+    group.join(2, DATA);
+    group.start(0, DATA).wait_view_size(1);
+    group.remove(1).stop();
+    start_with_join(&mut group, 1, &[0]);
+    expect_stray(&group, 1);
+
+    // The chosen group answers later than the former one calls.
+    group[0].signal("STOP");
+    let mut join = group.spawn(1, "join");
+    group[1].wait_stderr("has given up the group of web3");
+    group[0].signal("CONT");
+
+    join.finish().ok();
+    group[0].wait_view(&["web1", "web2"]);
+    group.stop();
+}
+
+#[test]
 fn agent_resumes_when_the_other_one_becomes_its_observer() {
     let mut group = Group::new(2);
     run_alone(&mut group, 0, "");

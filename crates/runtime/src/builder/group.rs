@@ -78,6 +78,7 @@ impl Group {
             automatic: false,
             expected: 0,
             join_delay: Duration::ZERO,
+            avoided: None,
         };
 
         Self { entry, next: None, fences_above: 0, zone: None, options }
@@ -116,6 +117,15 @@ impl Group {
     /// A joiner that is not answered within 5 seconds calls again.
     pub fn delay_joins(mut self, delay: Duration) -> Self {
         self.options.join_delay = delay;
+        self
+    }
+
+    /// Refuses the calls of the group with this [origin](crate::Node::origin). Default: none.
+    ///
+    /// This is for a node that has given up its group to join another one. The former group keeps calling it, and
+    /// would otherwise take it back if the chosen group answers later.
+    pub fn avoid(mut self, origin: u64) -> Self {
+        self.options.avoided = Some(origin).filter(|origin| *origin != 0);
         self
     }
 

@@ -25,12 +25,7 @@ use crate::{
     transport::{Identity, admission::Admission},
 };
 use roundelay_core::{InstanceId, roles, rules, stack, stray::JoinCheck};
-use std::{
-    io,
-    sync::Arc,
-    thread,
-    time::{Duration, SystemTime},
-};
+use std::{io, sync::Arc, thread, time::SystemTime};
 use tokio::{runtime, sync::oneshot};
 
 /// Starts a node on a new thread, and returns once it listens.
@@ -125,9 +120,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let shared = Arc::new(Shared::new(&plan, address, clock, dir_check, tls.clone(), waker));
     start_join_check(&plan, &data_dir, &shared.strays).map_err(StartError::System)?;
 
-    let wants_group = plan.group.as_ref().is_some_and(|group| group.options.open);
-    let join_delay = plan.group.as_ref().map_or(Duration::ZERO, |group| group.options.join_delay);
-    let admission = Admission::new(wants_group, join_delay, Arc::clone(&shared.strays));
+    let group = plan.group.as_ref().map(|group| &group.options);
+    let admission = Admission::new(group, Arc::clone(&shared.strays));
     let me = Identity { name: plan.name.clone(), instance, listen: advertised, admission, tls };
     let (links, link_events, sockets) = sockets::connect(&plan, me, listener, &shared);
 

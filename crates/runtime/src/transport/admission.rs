@@ -1,6 +1,6 @@
 //! Decides which nodes may connect to this one.
 
-use crate::{stray::Strays, sync::lock, wire::Hello};
+use crate::{plan::GroupOptions, stray::Strays, sync::lock, wire::Hello};
 use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
     collections::BTreeMap,
@@ -16,6 +16,8 @@ pub(crate) struct Admission {
     group_changed: Notify,
     /// The start of this node, and how long joiners have to wait after it.
     join_delay: Option<(Instant, Duration)>,
+    /// The origin of the group that this node has given up.
+    avoided: Option<u64>,
     pub(crate) strays: Arc<Strays>,
 }
 
@@ -41,10 +43,16 @@ struct Reached {
 }
 
 impl Admission {
-    pub(crate) fn new(wants_group: bool, join_delay: Duration, strays: Arc<Strays>) -> Self {
-        let state = Mutex::new(State { wants_group, ..State::default() });
-        let join_delay = Some((Instant::now(), join_delay));
-        Self { state, group_changed: Notify::new(), join_delay, strays }
+    pub(crate) fn new(group: Option<&GroupOptions>, strays: Arc<Strays>) -> Self {
+        let wants_group = group.is_some_and(|group| group.open);
+
+        Self {
+            state: Mutex::new(State { wants_group, ..State::default() }),
+            group_changed: Notify::new(),
+            join_delay: group.map(|group| (Instant::now(), group.join_delay)),
+            avoided: group.and_then(|group| group.avoided),
+            strays,
+        }
     }
 
     /// Waits until this caller may be answered. Only a joiner without a group has to wait.
@@ -159,6 +167,13 @@ impl Admission {
         }
 
         let state = lock(&self.state);
+        if state.group.is_none() && self.avoided == Some(hello.origin) {
+            return Some(format!(
+                "this node has given up the group of {}, and joins another one",
+                hello.name
+            ));
+        }
+
         // A caller may take over a name if it has the same address as the earlier instance, or if
         // that instance is silent. A caller that wants to join waits until the link to the earlier
         // instance is gone.
