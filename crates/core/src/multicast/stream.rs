@@ -147,7 +147,9 @@ impl Partial {
 
 /// The size of a table of fragments, beyond its first entry.
 fn table_bytes(fragments: usize) -> usize {
-    (fragments - 1) * size_of::<Option<Bytes>>()
+    // An entry has this size on 64-bit machines. Smaller machines count the same, so that runs are equal on all.
+    const ENTRY_BYTES: usize = 32;
+    (fragments - 1) * ENTRY_BYTES
 }
 
 /// The messages of one sender.
