@@ -152,7 +152,7 @@ pub(crate) struct Identity {
     node: Option<String>,
 
     /// File that lists all nodes
-    #[arg(long, value_name = "FILE", default_value = "machines.txt")]
+    #[arg(long, visible_alias = "peers", value_name = "FILE", default_value = "machines.txt")]
     pub(crate) machines: PathBuf,
 
     /// Name of this node in the file [default: ask for it]
@@ -298,12 +298,16 @@ it receives what it missed.
 http://127.0.0.1:PORT/ shows the messages in a browser, and `roundelay chat --agent 127.0.0.1:PORT` \
 joins from another terminal. PORT is that of a node on this machine.")]
 pub(crate) struct Multicast {
+    /// Name of this node in the file, as with --name
+    #[arg(value_name = "NAME", conflicts_with = "name")]
+    node: Option<String>,
+
     /// Name of this node in the file [default: ask for it]
-    #[arg(value_name = "NAME")]
-    pub(crate) name: Option<String>,
+    #[arg(long)]
+    name: Option<String>,
 
     /// File that lists all nodes
-    #[arg(long, value_name = "FILE", default_value = "peers.json")]
+    #[arg(long, visible_alias = "machines", value_name = "FILE", default_value = "peers.json")]
     pub(crate) peers: PathBuf,
 
     /// Send this many random messages per second, until /stop; 1/30 is one in 30 seconds
@@ -338,6 +342,12 @@ pub(crate) struct Multicast {
 
     #[command(flatten)]
     pub(crate) shared: Shared,
+}
+
+impl Multicast {
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.name.as_deref().or(self.node.as_deref())
+    }
 }
 
 /// The command line, extended by the settings of the environment and the configuration file.

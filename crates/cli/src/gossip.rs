@@ -15,7 +15,7 @@ use roundelay::{Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors,
 use roundelay_client::address::Address;
 use roundelay_program::{
     files::Peers,
-    generator::Generator,
+    generator::{Generator, Texts},
     node::{Monitor, Program, Timer},
     output::{PeerState, Report, Rumor},
 };
@@ -36,6 +36,8 @@ TEXT              send TEXT to all nodes as a rumor
 /quit             leave
 The words help, ?, quit and exit work without a slash, too.";
 
+/// The original program sends one of its words every 30 seconds.
+const CLASSIC_RATE: f64 = 1.0 / 30.0;
 /// How many rumors `/rumors` shows.
 const RUMORS_MAX: usize = 100;
 /// How often an exiting program checks whether a neighbor has confirmed its last rumors.
@@ -52,7 +54,14 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
     console.hint(HINT).await;
     let publisher = node.clone();
     let shutdown = console.shutdown.clone();
-    let generator = Generator::new(args.generate, texts);
+
+    let has_agreed_to_words = args.words.is_none() && matches!(texts, Texts::Listed(_));
+    let rate = args.generate.or(has_agreed_to_words.then_some(CLASSIC_RATE));
+    if rate != args.generate {
+        console.hint("sending a random text about every 30 seconds; /stop ends that").await;
+    }
+
+    let generator = Generator::new(rate, texts);
     let outbox = Outbox::new("rumor", args.shared.stay, generator, move |text| {
         let publisher = publisher.clone();
         async move { Ok(publisher.publish(Topic::default(), text).await.map(drop)?) }

@@ -18,7 +18,7 @@ use roundelay::{
 use roundelay_agent::{AgentState, GUESTS, Options, accept};
 use roundelay_program::{
     files::Peers,
-    generator::Generator,
+    generator::{Generator, Texts},
     node::{Monitor, Program, maybe, member_names, with_data_dir},
     output::{Message, Report},
 };
@@ -46,19 +46,22 @@ const TOO_SLOW: &str = "this node was too slow, and the others continue without 
 
 /// Runs the program until the user ends it.
 pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result<()> {
-    let peers = Peers::read(&args.peers, args.name.as_deref())?;
+    let peers = Peers::read(&args.peers, args.name())?;
     peers.check_group()?;
-    check_name(&peers, args.name.as_deref(), &args.shared)?;
-    if args.name.is_none() {
+    check_name(&peers, args.name(), &args.shared)?;
+    if args.name().is_none() {
         console.introduce(&peers).await;
     }
-    let name = console.ask_name(&peers, args.name.as_deref(), "name").await?;
+    let name = console.ask_name(&peers, args.name(), "name").await?;
     let rate = if args.generate.is_some() || args.no_generate {
         args.generate
     } else {
         console.ask("generate messages? (y, n, or how many per second)", generate_answer).await?
     };
-    let texts = console.ask_texts(args.words.as_deref()).await?;
+    let needs_texts = rate.is_some() || args.words.is_some();
+    let texts =
+        if needs_texts { console.ask_texts(args.words.as_deref()).await? } else { Texts::Plain };
+
     let members = peers.list.iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);
     let (guests, incoming) = mpsc::channel(GUESTS);

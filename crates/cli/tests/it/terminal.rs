@@ -126,6 +126,7 @@ fn python_sessions_work_unchanged() {
         ("number of neighbours: ", "1\r"),
         ("name of neighbour 1: ", "n2\r"),
         ("take random texts from words.txt? (y, n): ", "y\r"),
+        ("sending a random text about every 30 seconds", ""),
         ("n2 is up", "hello\r"),
         ("hello", "/generate 20\r"),
         ("generating 20 per second", ""),
@@ -146,4 +147,20 @@ fn python_sessions_work_unchanged() {
     ];
     converse(&dir, "multicast --peers machines.txt", &keys, 0);
     other.wait("the message", |event| event["event"] == "delivered" && event["text"] == "hello");
+}
+
+#[test]
+fn programs_accept_the_flags_of_each_other() {
+    if !has_terminal() {
+        return;
+    }
+    let (dir, _) = Dir::listing(["n1"]);
+    dir.write("words.txt", "1\nalpha\n");
+
+    let keys = [("generate messages?", "n\r"), ("all nodes are connected", "quit\r")];
+    let shown = converse(&dir, "multicast --name n1 --machines machines.txt", &keys, 0);
+    assert!(!shown.contains("words.txt"), "{shown}");
+
+    dir.start("gossip n1 --peers machines.txt --neighbors ''").pipe("quit\n").ok();
+    dir.start("tokenring n1 --peers machines.txt --next n1").pipe("quit\n").ok();
 }

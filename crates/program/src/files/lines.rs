@@ -12,6 +12,10 @@ use std::net::IpAddr;
 /// Quotes that spreadsheets and word processors put around a value.
 const QUOTES: [char; 12] = ['"', '\'', '`', '“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 
+/// Words that end a title, and are unlikely names of hosts.
+const LIST_WORDS: [&str; 8] =
+    ["computers", "hosts", "list", "machines", "members", "nodes", "peers", "servers"];
+
 /// A header must be among this many first lines.
 const HEADER_LINE_MAX: usize = 5;
 
@@ -30,7 +34,8 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
     };
     let lines: Vec<&str> = lines.filter(is_node).collect();
 
-    let (header, lines) = split_header(&lines[caption_lines(&lines)..], own);
+    let lines = &lines[usize::from(begins_with_title(&lines, own))..];
+    let (header, lines) = split_header(&lines[caption_lines(lines)..], own);
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
@@ -52,6 +57,33 @@ struct Header<'a> {
     separator: Option<char>,
     labels: Vec<&'a str>,
     columns: Columns,
+}
+
+/// Whether the first line is a title of two words, such as `Lab machines`, and not a node with its host. It has to
+/// differ from all other lines twice: they have ports, and it has a capital letter or a word for a list.
+fn begins_with_title(lines: &[&str], own: Option<&str>) -> bool {
+    let [first, others @ ..] = lines else { return false };
+    let [name, host] = words(first)[..] else { return false };
+
+    let is_word = |word: &str| word.chars().all(char::is_alphabetic) && word != "localhost";
+    let has_port = |line: &&str| {
+        words(line).iter().any(|word| port(word).is_ok() || Address::is_complete(word))
+    };
+    if !is_word(name)
+        || !is_word(host)
+        || own == Some(name)
+        || others.is_empty()
+        || !others.iter().all(has_port)
+    {
+        return false;
+    }
+
+    let is_capitalized = |line: &&str| line.trim_start().starts_with(char::is_uppercase);
+    let is_only_capital = is_capitalized(first) && !others.iter().any(is_capitalized);
+    let is_header = split_header(lines, own).0.is_some();
+    !is_header
+        && !name.eq_ignore_ascii_case(host)
+        && (is_only_capital || LIST_WORDS.contains(&host.to_lowercase().as_str()))
 }
 
 /// The number of lines above the header, such as the caption of a spreadsheet. The first release
@@ -363,6 +395,17 @@ mod tests {
         ] {
             assert_eq!(shown(text), same, "{text:?}");
         }
+    }
+
+    #[test]
+    fn title_is_no_node() {
+        for title in ["Lab machines", "our nodes", "Token ring", "Gruppe Zwei"] {
+            assert_eq!(shown(&format!("{title}\np1 h 7001\np2 h:7002")), "p1 h:7001, p2 h:7002");
+        }
+
+        assert_eq!(shown("ana laptop\nbo desktop 7002"), "ana laptop:7464, bo desktop:7002");
+        assert_eq!(shown("Ana laptop\nBo desktop 7002"), "Ana laptop:7464, Bo desktop:7002");
+        assert_eq!(shown("Ana laptop\nbo desktop"), "Ana laptop:7464, bo desktop:7464");
     }
 
     #[test]
