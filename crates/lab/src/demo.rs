@@ -192,13 +192,16 @@ impl Supervisor {
             let text = "\nEnd of the tour. The group keeps running; press Ctrl-C to stop it.";
             self.output.note(text).await;
         }
+
+        // Lines of progress would push the end of the tour off the screen.
+        let shows_progress = !args.tour || !self.output.is_human();
         let mut progress = interval(PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         progress.tick().await;
         loop {
             tokio::select! {
                 ended = self.watch(|_| false, end, shutdown) => return Ok(matches!(ended?, Ended::Early)),
-                _ = progress.tick() => self.progress().await,
+                _ = progress.tick(), if shows_progress => self.progress().await,
             }
         }
     }

@@ -9,6 +9,20 @@ use roundelay_program::{Usage, output::grouped};
 use roundelay_sim::{attempt, run::Report, trace};
 use std::{collections::BTreeSet, process::ExitCode};
 
+/// Explains the lines of a run.
+const LEGEND: &str = "
+Each line is one step: the virtual time in seconds, the node, its input, and after → what it does.
+  ← p2 …      a message from p2 arrives       p2 p3: …    a message leaves for p2 and p3
+  timer: …    a timer of that protocol fires  #4          the number of a request and of its answer
+  heartbeat, beat, stamp, claim   signs of life, which also renew leases
+  view        the numbered list of members; prepare, promise, accept and decided agree on the next one
+  walk        a message that goes around the ring to create the group
+  pass        the token of a lock moves; a fence is the growing number of a grant
+  data, clock an ordered message with its Lamport time; a promise that nothing earlier follows
+  rumor       a published message; hash, digest and want find and fetch missed ones
+  saves, appends   the node writes to its disk
+";
+
 /// Runs one scenario and prints its events.
 pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
     let case = case(args)?;
@@ -48,7 +62,8 @@ fn case(args: &Run) -> Result<Case, Usage> {
 
 fn print_heading(case: &Case, out: &mut Stdout) {
     if !out.is_json {
-        return out.line(trace::heading(&case.unreduced(), &case.remaining()));
+        out.line(trace::heading(&case.unreduced(), &case.remaining()).trim_end());
+        return out.line(LEGEND);
     }
     let nodes: Vec<_> = case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect();
     let parts: Vec<_> =
