@@ -24,6 +24,12 @@ TRIPLE = $(shell uname -m)-unknown-linux-gnu
 ENGINE ?= podman
 IMAGE ?= roundelay
 
+# The folder of `make lecture`. WASM_TOOLCHAIN names the directory of another Rust toolchain that has the target.
+LECTURE = $(TARGET_DIR)/lecture
+WASM = wasm32-unknown-unknown
+WASM_PATH = PATH="$(if $(WASM_TOOLCHAIN),$(WASM_TOOLCHAIN)/bin:)$$PATH"
+HAS_WASM = [ -d "$$($(WASM_PATH) rustc --print target-libdir --target $(WASM))" ]
+
 PYTHON ?= python3
 PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients
 PYTEST = $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python python/tests packaging/tests
@@ -35,21 +41,27 @@ LINT_MODULES = mypy, ruff
 
 .PHONY: help test model ci fix fmt clippy doc deny proto demo fleet sim chaos fuzz upgrade released before instructions
 .PHONY: debug-program test-rust test-dashboard test-python lint-python lint-browser test-packages
-.PHONY: test-slow-links program wheel deb image crates
+.PHONY: test-slow-links test-lecture lecture program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-test: test-rust test-dashboard test-python ## all tests
+test: test-rust test-dashboard test-lecture test-python ## all tests
 
 # Most tests wait for processes, so more of them run at once than a small machine has cores.
 THREADS ?= 4
 
 test-rust:                           ## the protocols, the simulator, the library, the agent and the commands
-	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked --no-fail-fast -- --skip dashboard::
+	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked --no-fail-fast -- --skip dashboard:: --skip lecture::
 
 test-dashboard:                      ## the dashboard, in one browser at a time
 	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
+
+test-lecture:                        ## the lecture in a browser, from the program and from its folder
+	@if $(HAS_WASM); then $(MAKE) lecture; \
+	elif [ -n "$$CI" ]; then echo 'the target $(WASM) is missing in CI'; exit 1; \
+	else rm -rf '$(LECTURE)'; fi
+	LECTURE='$(abspath $(LECTURE))' RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --test it -- lecture::
 
 test-python: $(if $(PROGRAM),,debug-program) ## the Python client, the wheel and the Debian package
 	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
@@ -85,10 +97,11 @@ clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	$(CARGO) check -p roundelay --no-default-features --locked
 
-# The dashboard's files that begin with `// @ts-check`, and the settings of the linter.
-TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js) browser/eslint.config.js
+# The dashboard's files that begin with `// @ts-check`, those of the lecture, and the settings of the linter.
+TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js) \
+  $(wildcard crates/lecture/*/*.js) browser/eslint.config.js
 
-lint-browser:                        ## the linter and the type checker for the dashboard (needs Node.js)
+lint-browser:                        ## the linter and the type checker for the dashboard and the lecture (needs Node.js)
 	@if command -v npm >/dev/null; then \
 	  npm ci --prefix browser --silent --ignore-scripts && \
 	  browser/node_modules/.bin/eslint --config browser/eslint.config.js $(TYPED_SCRIPTS) && \
@@ -164,6 +177,14 @@ instructions:                        ## counts the instructions of common operat
 	elif [ -n "$$CI" ]; then echo 'valgrind is missing in CI'; exit 1; \
 	else echo 'skipped: valgrind is not installed'; fi
 
+lecture:                             ## the lecture as a folder for any web server (needs the WebAssembly target)
+	@$(HAS_WASM) || { echo 'the WebAssembly target is missing; run `rustup target add $(WASM)`'; exit 1; }
+	$(WASM_PATH) $(CARGO) build --package roundelay-lecture-wasm --locked --target $(WASM) --profile wasm
+	rm -rf '$(LECTURE)' && mkdir -p '$(LECTURE)'
+	cp $(filter-out %.ts,$(wildcard crates/lecture/page/*)) '$(LECTURE)'
+	cp '$(TARGET_DIR)/$(WASM)/wasm/roundelay_lecture_wasm.wasm' '$(LECTURE)/simulator.wasm'
+	@echo 'copy $(LECTURE) to a web server, or try it: python3 -m http.server --bind 127.0.0.1 --directory $(LECTURE)'
+
 program:                             ## the program for all packages, for an old glibc (needs cargo-zigbuild)
 ifeq ($(PROGRAM),)
 	@command -v cargo-zigbuild >/dev/null || \
@@ -186,5 +207,5 @@ image: program                       ## the container image (ENGINE=docker for D
 	$(ENGINE) build --tag $(IMAGE) --file deploy/Containerfile '$(DIST)'
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --exclude roundelay-fuzz --locked
+	$(CARGO) package --workspace --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --locked
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

@@ -5,8 +5,10 @@
 //! The story then ends with the violated property.
 
 mod draw;
+pub mod film;
 mod known;
 mod play;
+mod rule;
 mod script;
 mod transcript;
 
@@ -16,6 +18,7 @@ pub use draw::draw;
 pub use known::{KNOWN, Known, comment_of, find, script_of};
 pub use play::play;
 use roundelay_core::{id::NodeId, stack::Stack, time::Time};
+pub use rule::{Rule, Topic};
 pub use script::Script;
 pub use transcript::clock;
 

@@ -7,21 +7,10 @@ pub fn file(path: &str) -> Option<(&'static str, &'static str)> {
     FILES.iter().find(|(name, ..)| *name == path).map(|&(_, kind, text)| (kind, text))
 }
 
-/// Like [`file()`], for the playground. It replaces the data source by a simulation.
-pub fn playground_file(path: &str) -> Option<(&'static str, &'static str)> {
-    match path {
-        "/source.js" => Some((SCRIPT, PLAY)),
-        "/simulation.js" => Some((SCRIPT, SIMULATION)),
-        _ => file(path),
-    }
-}
-
 const HTML: &str = "text/html; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const IMAGE: &str = "image/svg+xml";
-const PLAY: &str = include_str!("dashboard/play.js");
-const SIMULATION: &str = include_str!("dashboard/simulation.js");
 
 /// The path, content type and text of each file.
 const FILES: &[(&str, &str, &str)] = &[
@@ -57,10 +46,8 @@ mod tests {
     #[test]
     fn page_is_small_and_self_contained() {
         let bytes: usize = FILES.iter().map(|(.., text)| text.len()).sum();
-        assert!(bytes + PLAY.len() + SIMULATION.len() <= 200 << 10, "{bytes} bytes");
-        for (name, _, text) in
-            FILES.iter().chain(&[("play.js", SCRIPT, PLAY), ("simulation.js", SCRIPT, SIMULATION)])
-        {
+        assert!(bytes <= 200 << 10, "{bytes} bytes");
+        for (name, _, text) in FILES {
             // The SVG namespace looks like an address, but is never loaded.
             let text = text.replace("http://www.w3.org/2000/svg", "");
             for foreign in ["http://", "https://", "innerHTML", "eval(", " style=\""] {

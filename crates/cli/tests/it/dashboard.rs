@@ -6,7 +6,6 @@ mod conversation;
 mod cost;
 mod health;
 mod pictures;
-mod playground;
 mod truth;
 
 use crate::harness::{

@@ -22,6 +22,7 @@ mod harness;
 mod holds;
 mod input;
 mod joining;
+mod lecture;
 mod links;
 mod maelstrom;
 mod messages;

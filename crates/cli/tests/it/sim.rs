@@ -201,6 +201,17 @@ fn story_page_is_written() {
 }
 
 #[test]
+fn story_without_a_rule_describes_its_own_run() {
+    let ended = sim("story duplicate-pass --without number-passes")
+        .prints(1, "p1 and p3 both hold the lock.");
+    assert_contains(&ended.stdout, "# A member ignores a pass whose number it has already seen.");
+    assert!(!ended.stdout.contains("So p3 only acknowledges it"), "{}", ended.stdout);
+
+    sim("story two-holders --without keep-the-token").prints(1, "p2 and p3 both hold the lock.");
+    sim("story overtaken --without waiting").reports(2, "wait-for-clocks, wait-for-majority");
+}
+
+#[test]
 fn sweep_page_is_written() {
     let parts = ["<td>all guarantees held", "<td>exclusion", "deliveries</text>"];
     check_page(&Dir::new(), "sweep --seeds 0..20", &parts);

@@ -43,7 +43,7 @@ pub enum SimCommand {
     Fleet(Fleet),
     /// Run a scripted scenario with a few nodes, and print what they do
     Story(Story),
-    /// Open a playground in the browser: kill, pause and disconnect nodes, and rewind
+    /// Open the lecture in a browser: watch the algorithms, leave out a rule, kill and disconnect nodes
     Play(Play),
     /// `roundelay trace export`
     #[command(skip)]
@@ -81,6 +81,8 @@ Examples:
       run one of them
   roundelay sim story lost-holder --html a.html
       write a space-time diagram, too
+  roundelay sim story overtaken --without wait-for-clocks
+      leave out a rule; an unknown name lists them all
   roundelay sim story my.txt
       run a script of your own, such as:
 
@@ -120,31 +122,32 @@ pub struct Story {
 #[command(after_help = "\
 Examples:
   roundelay sim play --open
+      begin with the first lesson
   roundelay sim play --seed 7 --nodes 3
+      begin with a random story
   roundelay sim play my.txt
-      start with a script, as for `roundelay sim story`
+      begin with a script, as for `roundelay sim story`
 
-The playground has the pages of the dashboard, and controls to pause, rewind and speed up time. Select a \
-member to kill, pause or disconnect it. The address of the page contains the whole run, so a link to it \
-shows the same run in any other playground.")]
+At any step, select a member to kill, freeze or disconnect it. The address of the page contains the whole \
+run. `make lecture` builds the same page as a folder for a web server.")]
 pub struct Play {
-    /// Name of a story, or a file with a script [default: a random story from the seed]
+    /// Name of a story, or a file with a script [default: the first lesson]
     #[arg(value_name = "STORY")]
     pub story: Option<String>,
 
-    /// Seed of the random story
-    #[arg(long, value_name = "S", default_value_t = 1)]
-    pub seed: u64,
+    /// Begin with the random story of this seed [default: 1]
+    #[arg(long, value_name = "S")]
+    pub seed: Option<u64>,
 
-    /// Number of members in the random story
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..=9))]
-    pub nodes: u16,
+    /// Number of members in the random story [default: 5]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(2..=9))]
+    pub nodes: Option<u16>,
 
     /// Port on this machine; 0 chooses a free one
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     pub port: u16,
 
-    /// Open the playground in a browser
+    /// Open the page in a browser
     #[arg(long)]
     pub open: bool,
 }

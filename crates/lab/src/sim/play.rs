@@ -1,8 +1,6 @@
-//! `roundelay sim play`: the dashboard with simulated nodes.
+//! `roundelay sim play`: serves the page of the lecture, and answers its requests with the native simulator.
 //!
-//! The page requests a whole run at once and plays it at any speed, forwards and backwards. Each
-//! intervention of the user adds a line to the script and repeats the run. So the server keeps no
-//! state, and the address of the page contains the whole run.
+//! `/api/stories`, `/api/draw` and `/api/run` belong to the page of earlier releases. They stay for programs that use them.
 
 mod frames;
 
@@ -10,13 +8,15 @@ use super::stories;
 use crate::{args::sim::Play, web};
 use axum::{
     Json, Router,
+    body::Bytes,
     extract::{DefaultBodyLimit, State},
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use roundelay_agent::{dashboard, guarded};
+use roundelay_agent::guarded;
 use roundelay_core::mutation::Mutation;
+use roundelay_lecture::{NODES_MAX, REQUEST_BYTES_MAX};
 use roundelay_program::{
     Shutdown, Usage,
     output::{escape, print_line},
@@ -27,37 +27,44 @@ use serde_json::{Value, json};
 use std::{net::Ipv4Addr, process::ExitCode, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::Semaphore};
 
-/// The longest script in bytes.
-const SCRIPT_BYTES_MAX: usize = 64 << 10;
 /// The number of concurrent simulations. Other requests wait.
 const RUNS_MAX: usize = 2;
-/// Maximum number of members in a random story.
-const NODES_MAX: usize = 9;
 
 /// The state of the server.
 struct Playground {
-    /// The script that the page shows first.
+    /// The script that the command line names.
     first: String,
+    /// The same as the parameters of a link. Without any, the page begins with the first lesson.
+    link: Value,
     runs: Semaphore,
 }
 
-/// Serves the playground until it is stopped.
+/// Serves the page until it is stopped.
 pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
+    let (seed, nodes) = (args.seed.unwrap_or(1), args.nodes.unwrap_or(5));
     let first = match &args.story {
         Some(name) => stories::find(name)?,
-        None => story::draw(args.seed, args.nodes.into(), false),
+        None => story::draw(seed, nodes.into(), false),
     };
+    let link = match &args.story {
+        Some(name) if story::find(name).is_some() => json!({ "story": name }),
+        Some(_) => json!({ "script": first }),
+        None if args.seed.is_none() && args.nodes.is_none() => json!({}),
+        None => json!({ "seed": seed.to_string(), "nodes": nodes }),
+    };
+
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(|error| {
         Usage(format!("cannot listen on port {}: {error}; choose another --port", args.port))
     })?;
     let page = format!("http://{}/", listener.local_addr()?);
-    print_line(&format!("open the playground in a browser: {page} (Ctrl-C stops it)"))?;
+    print_line(&format!("open the lecture in a browser: {page} (Ctrl-C stops it)"))?;
     if args.open
         && let Err(why) = web::open(&page)
     {
         print_line(&escape(&why))?;
     }
-    let routes = routes(Arc::new(Playground { first, runs: Semaphore::new(RUNS_MAX) }));
+
+    let routes = routes(Arc::new(Playground { first, link, runs: Semaphore::new(RUNS_MAX) }));
     tokio::spawn(web::serve(listener, routes, Duration::MAX));
     shutdown.requested().await;
     Ok(ExitCode::SUCCESS)
@@ -65,19 +72,32 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
 
 fn routes(playground: Arc<Playground>) -> Router {
     let routes = Router::new()
+        .route("/api/lecture", get(first_link).post(answer))
         .route("/api/stories", get(catalog))
         .route("/api/draw", post(draw))
         .route("/api/run", post(simulate))
         .fallback(get(page))
-        .layer(DefaultBodyLimit::max(SCRIPT_BYTES_MAX))
+        .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
         .with_state(playground);
     guarded(routes)
 }
 
 async fn page(address: Uri) -> Response {
-    match dashboard::playground_file(address.path()) {
+    match roundelay_lecture::page::file(address.path()) {
         Some((kind, text)) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
         None => (StatusCode::NOT_FOUND, "page not found\n").into_response(),
+    }
+}
+
+async fn first_link(State(playground): State<Arc<Playground>>) -> Json<Value> {
+    Json(playground.link.clone())
+}
+
+async fn answer(State(playground): State<Arc<Playground>>, request: Bytes) -> Response {
+    let _permit = playground.runs.acquire().await;
+    match tokio::task::spawn_blocking(move || roundelay_lecture::answer(&request)).await {
+        Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 

@@ -3,15 +3,24 @@
 use super::{diagram::diagram, stdout::Stdout};
 use crate::{args::sim::Story, json::Object, page::Page};
 use roundelay_core::id::Name;
+use roundelay_lecture::lesson::Lesson;
 use roundelay_program::{Usage, files};
-use roundelay_sim::story::{self, KNOWN, Played, Script, play};
-use std::process::ExitCode;
+use roundelay_sim::story::{
+    self, KNOWN, Played, Script,
+    film::{Ending, Film},
+    play,
+};
+use std::{path::Path, process::ExitCode};
 
-/// The built-in script of this name, or the script in this file.
+/// The built-in script of this name, the script in this file, or that of this lesson.
 pub(super) fn find(name: &str) -> Result<String, Usage> {
     if let Some(known) = story::find(name) {
         return Ok(known.script().to_owned());
     }
+    if let Some(lesson) = Lesson::find(name).filter(|_| !Path::new(name).is_file()) {
+        return Ok(lesson.script.to_owned());
+    }
+
     let text = files::read_text(name.as_ref()).map_err(|error| {
         Usage(format!(
             "{name:?} is neither a story nor a readable file ({error}); `roundelay sim story` lists the stories"
@@ -33,15 +42,31 @@ pub(super) fn run(args: &Story) -> anyhow::Result<ExitCode> {
         script = script.without(rule).map_err(Usage)?;
     }
     let outcome = play(&script, &mut |_| ()).map_err(Usage)?;
+
+    // The comment of a story describes its run with all rules.
+    let comment = match script.missing_rule().filter(|_| args.without.is_some()) {
+        Some(rule) => format!("# This run of {name} leaves out a rule.\n# {}", rule.statement),
+        None => story::comment_of(&text),
+    };
+    let harm = outcome.failure.as_ref().and_then(|_| harm(&script));
+
     if out.is_json {
         print_json(&outcome, out);
     } else {
-        out.line(format!("{}\n\n{outcome}", story::comment_of(&text)));
+        out.line(format!("{comment}\n\n{outcome}"));
+        if let Some(harm) = &harm {
+            out.line(format!("  result   {harm}"));
+        }
     }
     if let Some(path) = &args.html {
-        page(name, &text, script.nodes(), &outcome).write(path)?;
+        page(name, &comment, &text, script.nodes(), &outcome, harm).write(path)?;
     }
     Ok(super::exit_code(outcome.failure.is_none()))
+}
+
+/// Says in plain words what a violation leads to.
+fn harm(script: &Script) -> Option<String> {
+    Some(Film::of(script, Ending::AtHarm).ok()?.harm?.text)
 }
 
 fn list(out: &mut Stdout) {
@@ -76,14 +101,27 @@ fn print_json(outcome: &Played, out: &mut Stdout) {
 }
 
 /// Creates a page with the description, the diagram and the script of a story.
-fn page(name: &str, script: &str, nodes: &[Name], outcome: &Played) -> Page {
-    let comment = script.lines().map_while(|line| line.strip_prefix('#'));
-    let mut page = Page::new(name, &comment.map(str::trim).collect::<Vec<_>>().join(" "));
+fn page(
+    name: &str,
+    comment: &str,
+    script: &str,
+    nodes: &[Name],
+    outcome: &Played,
+    harm: Option<String>,
+) -> Page {
+    let lines = comment.lines().map(|line| line.trim_start_matches('#').trim());
+    let mut page = Page::new(name, &lines.collect::<Vec<_>>().join(" "));
     if let Some(failure) = &outcome.failure {
-        page.alarm(&format!("A guarantee is violated: {failure}"));
+        page.alarm(&format!(
+            "A guarantee is violated: {}",
+            harm.unwrap_or_else(|| failure.to_string())
+        ));
     }
+
     page.charts(&[diagram(nodes, outcome)]);
     page.heading("Script");
-    page.code(script.trim_end());
+    let instructions = script.lines().skip_while(|line| line.starts_with('#'));
+    let code: Vec<&str> = comment.lines().chain(instructions).collect();
+    page.code(code.join("\n").trim_end());
     page
 }

@@ -9,15 +9,15 @@ use crate::{
     CrashPoint, Dice, Fault,
     attempt::guard,
     dice::ms,
-    invariant::{Instance, Invariants},
+    invariant::{Instance, Invariants, Violation},
     network::{Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness, Verdict},
     run::Failure,
     scenario::closed_ring,
-    sim::{Clock, Settings, Simulator},
+    sim::{Clock, Settings, Simulator, Step},
     words::NodeNames as _,
     work::{acquire, unlock},
 };
-use core::{cell::RefCell, fmt::Write as _, time::Duration};
+use core::{cell::RefCell, fmt::Write as _, ops::ControlFlow, time::Duration};
 use roundelay_core::{
     bootstrap, change, detector, gossip,
     id::{InstanceId, Name, NodeId},
@@ -36,19 +36,59 @@ use std::{
 /// The number of grants in one turn.
 const TURN: usize = 1;
 
+/// The lease of the group.
+pub(super) const LEASE: Duration = ms(2000);
+
 /// A process goes on sending for this long after it has left.
 const LINGER: Duration = ms(100);
 
 /// Runs a script until it ends, or until a property is violated. `watch` receives every step and
 /// every end of an instance. Returns an error if the script cannot be executed.
 pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played, String> {
+    observe(script, &mut |sight| {
+        match sight {
+            Sight::Step { step, .. } => watch(Moment::Step(step)),
+            Sight::End { time, node } => watch(Moment::End { time, node }),
+            Sight::Line(_) => {}
+        }
+
+        let is_violated = matches!(sight, Sight::Step { violation: Some(_), .. });
+        if is_violated { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })
+}
+
+/// Like [`Moment`], with all that a film needs.
+#[derive(Clone, Copy)]
+pub(super) enum Sight<'a> {
+    Step {
+        step: &'a Step<'a, Stack>,
+        /// The copies of the step's messages that the network has not lost.
+        delivered: &'a [(NodeId, stack::Message)],
+        /// The first violation of the run, if it happened in this step.
+        violation: Option<&'a Violation>,
+    },
+    /// A line of the script is about to take effect.
+    Line(&'a Timed),
+    End {
+        time: Time,
+        node: NodeId,
+    },
+}
+
+/// An observer of a run. It can end the run after a step.
+type Watch<'a> = dyn FnMut(Sight<'_>) -> ControlFlow<()> + 'a;
+
+/// Runs a script until it ends, or until `watch` ends it. Nothing is checked after the first violation.
+pub(super) fn observe(script: &Script, watch: &mut Watch<'_>) -> Result<Played, String> {
     let mut transcript = Transcript::default();
-    let failure = match guard(|| Play::new(script, &mut transcript, watch).play()) {
-        Ok(Ok(())) => None,
+    let mut failure = None;
+
+    match guard(|| Play::new(script, &mut transcript, &mut failure, watch).play()) {
+        Ok(Ok(()) | Err(Stop::Requested)) => {}
         Ok(Err(Stop::Impossible(why))) => return Err(why.into()),
-        Ok(Err(Stop::Violated(failure))) => Some(*failure),
-        Err(panic) => Some(panic),
-    };
+        Err(panic) => failure = failure.or(Some(panic)),
+    }
+
     let Transcript { text: transcript, arrows, .. } = transcript;
     Ok(Played { transcript, arrows, failure })
 }
@@ -57,13 +97,13 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played
 enum Stop {
     /// The script contains an impossible instruction.
     Impossible(&'static str),
-    /// A property is violated.
-    Violated(Box<Failure>),
+    /// The observer has seen enough.
+    Requested,
 }
 
 struct Play<'a> {
     script: &'a Script,
-    watch: &'a mut dyn FnMut(Moment<'_>),
+    watch: &'a mut Watch<'a>,
     sim: Simulator<Stack>,
     invariants: Invariants,
     instances: BTreeMap<NodeId, Instance>,
@@ -79,13 +119,15 @@ struct Play<'a> {
     /// Nodes whose processes have ended.
     gone: BTreeSet<NodeId>,
     transcript: &'a mut Transcript,
+    failure: &'a mut Option<Failure>,
 }
 
 impl<'a> Play<'a> {
     fn new(
         script: &'a Script,
         transcript: &'a mut Transcript,
-        watch: &'a mut dyn FnMut(Moment<'_>),
+        failure: &'a mut Option<Failure>,
+        watch: &'a mut Watch<'a>,
     ) -> Self {
         let settings = Settings {
             batch_max: Duration::from_nanos(1),
@@ -107,6 +149,7 @@ impl<'a> Play<'a> {
             leaving: BTreeMap::new(),
             gone: BTreeSet::new(),
             transcript,
+            failure,
         };
         play.prepare_network();
         for (index, name) in script.nodes.iter().enumerate() {
@@ -167,20 +210,31 @@ impl<'a> Play<'a> {
 
     fn step(&mut self, limit: Time) -> Result<bool, Stop> {
         let Some(step) = self.sim.step_until(limit) else { return Ok(false) };
-        (self.watch)(Moment::Step(&step));
         let (node, ended) = (step.node, step.ended.is_some());
-        let checked = self.invariants.check(self.instances[&node], &step);
         let delivered = self.delivered.take();
+
+        let violation = match self.failure {
+            None => self.invariants.check(self.instances[&node], &step).err(),
+            Some(_) => None,
+        };
+        let sight =
+            Sight::Step { step: &step, delivered: &delivered, violation: violation.as_ref() };
+        let next = (self.watch)(sight);
+
         if let Input::Message { from, message } = &step.input {
             self.transcript.arrive(*from, step.node, message, step.time);
         }
         if step.time >= self.script.from {
             TranscriptWriter::new(self.script, &step, delivered).write(self.transcript);
         }
-        checked.map_err(|violation| {
+        if let Some(violation) = violation {
             let name = self.script.nodes.name(violation.node);
-            Stop::Violated(Box::new(Failure::Violation { violation, name }))
-        })?;
+            *self.failure = Some(Failure::Violation { violation, name });
+        }
+        if next.is_break() {
+            return Err(Stop::Requested);
+        }
+
         for event in step.events().cloned().collect::<Vec<_>>() {
             if event == stack::Event::LeaveDone {
                 self.leaving.insert(node, self.sim.now() + LINGER);
@@ -203,6 +257,8 @@ impl<'a> Play<'a> {
         if now >= self.script.from {
             self.announce(line);
         }
+        let _ = (self.watch)(Sight::Line(line));
+
         match &line.action {
             Action::Command(node, Command::Status) => self.write_status(*node)?,
             Action::Command(node, command) => {
@@ -288,7 +344,7 @@ impl<'a> Play<'a> {
     /// Lets the other nodes notice the end of a node.
     fn report_end(&mut self, node: NodeId) {
         self.gone.insert(node);
-        (self.watch)(Moment::End { time: self.sim.now(), node });
+        let _ = (self.watch)(Sight::End { time: self.sim.now(), node });
         let at = self.sim.now() + self.script.latency;
         for peer in self.others(node) {
             self.sim.input_at(at, peer, Input::LinkDown(node));
@@ -310,7 +366,7 @@ fn config(script: &Script, index: usize, life: InstanceId) -> stack::Config {
         next: (!script.open).then(|| script.nodes[script.next[index]].clone()),
         trigger: bootstrap::Trigger::Command,
         mode: script.mode,
-        lease: ms(2000),
+        lease: LEASE,
         first_view: 1,
         open: script.open,
     };

@@ -1,4 +1,4 @@
-//! The script language of `roundelay sim story` and the playground, with one instruction per line.
+//! The script language of `roundelay sim story` and the lecture, with one instruction per line.
 //!
 //! ```text
 //! # What the story shows.                  a comment; every script begins with one
@@ -6,7 +6,7 @@
 //! parts lock order gossip                  protocols that the nodes run, besides creating a group
 //! next p1 -> p3                            next node on the ring, if it is not the next in the list
 //! open                                     no list of members: each node joins the group that it finds
-//! break NoMajority                         leave out a rule
+//! without wait-for-majority                leave out a rule
 //! mode circulate                           let the token circulate; by default it moves on demand
 //! neighbors p1-p2 p2-p3                    neighbors for gossip; by default all nodes
 //! gossip rumor 2                           rumor mongering with k = 2; by default a tree
@@ -26,6 +26,7 @@
 //! until 3s                                 end of the run
 //! ```
 
+use super::rule::Rule;
 use roundelay_core::{
     gossip::Strategy,
     id::{Name, NodeId},
@@ -38,6 +39,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// The longest duration of a story.
 const LONGEST: Duration = Duration::from_mins(10);
+/// A group has recovered from a fault of a few seconds after this time.
+const AFTERMATH: Duration = Duration::from_secs(10);
 const NO_COMMENT: &str =
     "a script begins with a comment about what it shows, like \"# The holder of the lock dies\"";
 const NO_END: &str = "the end is missing, or before the beginning; add a line like: until 10s";
@@ -85,6 +88,16 @@ pub(super) enum Action {
     Fault(NetworkFault, Duration),
 }
 
+impl Action {
+    /// Whether this is only possible while the node runs, or only while it does not.
+    fn relies_on_state_of(&self, subject: NodeId) -> bool {
+        match self {
+            Self::Restart { node, .. } | Self::Command(node, Command::Status) => *node == subject,
+            _ => false,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) enum Command {
     Start,
@@ -126,7 +139,41 @@ impl Script {
 
     /// Leaves out a rule.
     pub fn without(self, rule: &str) -> Result<Self, String> {
-        Ok(Self { mutation: Some(mutation(rule)?), ..self })
+        Ok(Self { mutation: Some(Rule::find(rule)?.mutation), ..self })
+    }
+
+    /// Returns the rule that is left out.
+    pub fn missing_rule(&self) -> Option<Rule> {
+        self.mutation.map(Rule::of)
+    }
+
+    /// Adds a line like `at 2s p1 crashes`, and makes the story long enough to show its effect.
+    ///
+    /// A line that kills or restarts a node replaces the later lines that rely on its state.
+    pub fn with_action(mut self, line: &str) -> Result<Self, String> {
+        let locate = |reason| format!("{line}: {reason}");
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let ["at", at, words @ ..] = &words[..] else {
+            return Err(locate("an action begins with its time, like: at 2s p1 crashes".into()));
+        };
+        let added = self.timed(at, words).map_err(locate)?;
+
+        if let Action::Crash(node) | Action::Restart { node, .. } = added.action {
+            self.timeline
+                .retain(|line| line.at <= added.at || !line.action.relies_on_state_of(node));
+        }
+
+        self.until = self.until.max(added.at + AFTERMATH);
+        self.timeline.push(added);
+        self.timeline.sort_by_key(|line| line.at);
+        Ok(self)
+    }
+
+    /// Whether messages of this protocol and kind are shown.
+    pub(super) fn shows(&self, protocol: &str, kind: &str) -> bool {
+        // Messages that accompany heartbeats are shown only by their kind.
+        let is_routine = matches!(kind, "stamp" | "beat" | "claim");
+        !is_routine && self.show.contains(protocol) || self.show.contains(kind)
     }
 
     /// Parses a script. An error names the line and the reason.
@@ -190,7 +237,7 @@ impl Script {
                 self.next[from] = to;
             }
             ["open"] => self.open = true,
-            ["break", rule] => self.mutation = Some(mutation(rule)?),
+            ["without" | "break", rule] => self.mutation = Some(Rule::find(rule)?.mutation),
             ["mode", "circulate"] => self.mode = Mode::Circulate,
             ["neighbors", pairs @ ..] => {
                 let pair = |pair: &&str| {
@@ -210,13 +257,14 @@ impl Script {
             }
             ["from", at] => self.from = time(at)?,
             ["until", at] => self.until = time(at)?,
-            ["at", at, words @ ..] => {
-                let (at, action) = (time(at)?, self.action(words)?);
-                self.timeline.push(Timed { at, text: words.join(" "), action });
-            }
+            ["at", at, words @ ..] => self.timeline.push(self.timed(at, words)?),
             _ => return Err("unknown instruction".into()),
         }
         Ok(())
+    }
+
+    fn timed(&self, at: &str, words: &[&str]) -> Result<Timed, String> {
+        Ok(Timed { at: time(at)?, text: words.join(" "), action: self.action(words)? })
     }
 
     fn action(&self, words: &[&str]) -> Result<Action, String> {
@@ -300,14 +348,6 @@ fn current_kind(kind: &str) -> String {
         current => current,
     }
     .into()
-}
-
-/// Finds a mutation by its name.
-fn mutation(name: &str) -> Result<Mutation, String> {
-    let mutation = Mutation::ALL.iter().find(|mutation| format!("{mutation:?}") == name);
-    mutation
-        .copied()
-        .ok_or_else(|| format!("there is no rule {name}; the rules are {:?}", Mutation::ALL))
 }
 
 fn time(text: &str) -> Result<Time, String> {

@@ -124,7 +124,7 @@ impl<'a> TranscriptWriter<'a> {
         let is_copy = |(to, copy): &mut (NodeId, stack::Message)| *to == peer && copy == message;
         let copies = self.delivered.extract_if(.., is_copy).count();
         let text = self.wording.message(message);
-        if !self.is_shown(protocol(message), kind(&text)) {
+        if !self.script.shows(protocol(message), kind(&text)) {
             return;
         }
         let text = match copies {
@@ -151,12 +151,6 @@ impl<'a> TranscriptWriter<'a> {
             }
             let _ = writeln!(transcript, "{prefix} > {}: {text}", self.wording.nodes(peers));
         }
-    }
-
-    fn is_shown(&self, protocol: &str, kind: &str) -> bool {
-        // Messages that accompany heartbeats are shown only by their kind.
-        let is_routine = matches!(kind, "stamp" | "beat" | "claim");
-        !is_routine && self.script.show.contains(protocol) || self.script.show.contains(kind)
     }
 }
 

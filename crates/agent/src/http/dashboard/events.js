@@ -2,7 +2,6 @@
 
 import { card as factsCard, show } from "./cards.js";
 import { digits, h, s, set, setText } from "./draw.js";
-import { metrics } from "./source.js";
 
 /** The interval between requests for metrics, and the time span of the charts, in milliseconds. */
 const PAUSE = 2000;
@@ -61,17 +60,16 @@ export function eventList(group, limit) {
 
 function open(root, group) {
   const news = eventList(group, Infinity);
-  const frame = factsCard(group, { part: "events", kind: metrics ? "narrow" : "wide", head: [h("h1", {}, "Events")] }, news);
+  const frame = factsCard(group, { part: "events", kind: "narrow", head: [h("h1", {}, "Events")] }, news);
   const charts = h("div", { class: "charts" }, ...CHARTS.map(([title, unit]) =>
     h("figure", {}, h("figcaption", {}, title, h("span", { class: "note" }, unit), h("b")), s("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img" }, s("path")))));
   const card = h("section", { class: "card half" }, h("div", { class: "head" }, h("h2", {}, "This agent"), h("span", { class: "note" }, "last five minutes")), charts);
-  root.append(frame);
-  if (metrics) root.append(card);
+  root.append(frame, card);
   const samples = [];
 
   async function poll() {
     if (!card.isConnected) return;
-    const answer = document.hidden ? null : await fetch(metrics).catch(() => null);
+    const answer = document.hidden ? null : await fetch("/metrics").catch(() => null);
     const text = answer?.ok ? await answer.text().catch(() => "") : "";
     // A fixed pause, because two answers at the same moment would have no rate.
     setTimeout(poll, PAUSE);
@@ -80,7 +78,7 @@ function open(root, group) {
     while (samples[0].at < samples.at(-1).at - WINDOW) samples.shift();
     CHARTS.forEach((_, chart) => drawChart(charts.children[chart], samples, chart));
   }
-  if (metrics) poll();
+  poll();
 
   return () => {
     news.update();

@@ -13,10 +13,9 @@ import gossip from "./gossip.js";
 import chat from "./chat.js";
 import events from "./events.js";
 import { storyCard } from "./story.js";
-import { begin, views, without } from "./source.js";
+import { begin } from "./source.js";
 
-const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat, ...views };
-for (const name of without) delete VIEWS[name];
+const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat };
 const group = new Group();
 const main = document.getElementById("main");
 const nav = document.querySelector("nav");
@@ -73,5 +72,5 @@ theme.addEventListener("click", () => {
   localStorage.setItem("theme", root.dataset.theme);
 });
 
-begin({ group, main, redraw, open });
+begin({ group, redraw });
 open();

@@ -1,13 +1,6 @@
-// The source of all data: the agent that serves the page. The playground replaces this file.
+// The source of all data: the agent that serves the page.
 
 import { watchdog } from "./facts.js";
-
-/** Additional views, and the names of those without data. */
-export const views = {};
-export const without = [];
-
-/** The address of the metrics. */
-export const metrics = "/metrics";
 
 /** Sends a text through the agent and returns its position. */
 export async function send(path, text) {

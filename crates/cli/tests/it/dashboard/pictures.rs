@@ -1,41 +1,19 @@
-//! The screenshots of the documentation, made from simulated members so that they are reproducible.
-//! With `UPDATE_DOCS=1`, the test writes them. Otherwise it checks that they can still be made.
+//! The screenshots of the documentation. With `UPDATE_DOCS=1`, the test writes them. Otherwise it checks that they
+//! can still be made.
 
-use super::playground::Player;
-use crate::harness::{Dir, web::Browser};
-use serde_json::json;
-use std::{env, fmt::Write as _, fs, path::Path};
-
-/// Five members that compete for a lock, and further events.
-fn contended(more: &str) -> String {
-    let mut script = String::from(
-        "# Five members take turns with a lock.\n\
-         nodes n1 n2 n3 n4 n5\nparts lock order gossip\nfounded by n1\n",
-    );
-    for turn in 0..40 {
-        let (at, node, span) = (2000 + 820 * turn, 1 + 3 * turn % 5, 620 + 120 * (2 * turn % 5));
-        let _ = writeln!(script, "at {at}ms n{node}: lock default for {span}ms");
-    }
-    script + more + "until 40s\n"
-}
-
-/// The address of a playground that shows this script at this time in milliseconds.
-fn address(playground: &str, script: &str, at: u32, view: &str) -> String {
-    let escaped = script.bytes().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "%{byte:02X}");
-        text
-    });
-    format!("{playground}?script={escaped}&at={at}#{view}")
-}
+use crate::{
+    harness::{Dir, Group, ms, web::Browser},
+    lecture::{Reader, serve_by_program},
+};
+use std::{collections::VecDeque, env, fs, path::Path, thread};
 
 /// Takes a screenshot, or compares its size with the existing one.
-fn picture(browser: &Browser, name: &str, (width, height): (u32, u32)) {
-    let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
-    browser.devtools("Emulation.setDeviceMetricsOverride", &size);
-    browser.devtools("Emulation.setScrollbarsHidden", &json!({ "hidden": true }));
+fn picture(browser: &Browser, name: &str, size: (u32, u32)) {
+    browser.resize(size);
     // Stops animations at their start, and draws everything for this size.
     browser.run(
-        "document.documentElement.style.scrollbarGutter = 'auto';
+        "window.still = false;
+         document.documentElement.style.scrollbarGutter = 'auto';
          requestAnimationFrame(() => requestAnimationFrame(() => {
            document.getAnimations().forEach((one) => one.cancel());
            requestAnimationFrame(() => { window.still = true; });
@@ -59,32 +37,45 @@ fn picture(browser: &Browser, name: &str, (width, height): (u32, u32)) {
 }
 
 #[test]
-fn documentation_pictures() {
-    let Some(player) = Player::start("--seed 3") else { return };
-    let (browser, playground) = (&player.browser, &player.address);
-    let prefer = |scheme| browser.prefer("prefers-color-scheme", scheme);
+fn picture_of_the_dashboard() {
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::joined(5, "");
+    browser.open(&format!("http://{}/#ring", group.address(0)));
+    browser.wait_health("All 5 members are online");
 
-    // The dashboard of an agent looks the same, without the playback controls.
-    for scheme in ["light", "dark"] {
-        prefer(scheme);
-        browser.open(&address(playground, &contended(""), 32_000, "ring"));
-        browser.wait_text("main", "has the lock default;");
-        browser.wait("return document.querySelectorAll('.score rect[width]').length > 30");
-        browser.run(
-            "document.querySelectorAll('.player, .transport, nav a[href=\"#script\"]').forEach((one) => one.remove())",
-        );
-        picture(browser, &format!("dashboard-{scheme}"), (1180, 905));
+    // Three members at a time want the lock. The chart of the holders covers 30 seconds.
+    let turns = if env::var_os("UPDATE_DOCS").is_some() { 32 } else { 3 };
+    let mut queue = VecDeque::from([group.hold(0, "backup")]);
+    for turn in 1..=turns {
+        queue.push_back(group.spawn(turn % 5, "lock backup -- sh -c read line"));
+        thread::sleep(ms(600 + 150 * (turn as u64 % 4)));
+        if queue.len() > 3 {
+            queue.pop_front().unwrap().release();
+        }
     }
+    browser.wait_text("main", "has the lock backup;");
+    thread::sleep(ms(600));
 
-    prefer("light");
-    let script = contended("at 9s n2 crashes\n");
-    browser.open(&address(playground, &script, 15_000, "overview"));
-    browser.wait_text("main", "not in the group");
-    picture(browser, "playground", (1265, 857));
+    for scheme in ["light", "dark"] {
+        browser.prefer("prefers-color-scheme", scheme);
+        picture(&browser, &format!("dashboard-{scheme}"), (1180, 905));
+    }
+    drop(queue);
+    group.stop();
+}
 
+#[test]
+fn pictures_of_the_guide() {
+    let Some(browser) = Browser::start() else { return };
     let dir = Dir::new();
+    let (mut play, address) = serve_by_program(&dir, "");
+    let reader = Reader::new(browser, address);
+
+    reader.open("#lesson=cut-off&step=8");
+    picture(&reader.browser, "lecture", (1280, 800));
+    play.stop();
+
     dir.run("sim story lost-holder --html story.html").ok();
-    browser.open(&format!("file://{}", dir.join("story.html").display()));
-    picture(browser, "story", (1185, 660));
-    player.end();
+    reader.browser.open(&format!("file://{}", dir.join("story.html").display()));
+    picture(&reader.browser, "story", (1185, 660));
 }

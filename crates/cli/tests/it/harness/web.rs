@@ -209,6 +209,14 @@ impl Browser {
         self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
+    /// Sets the size of the page, without scroll bars.
+    pub(crate) fn resize(&self, (width, height): (u32, u32)) {
+        let size =
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        self.devtools("Emulation.setDeviceMetricsOverride", &size);
+        self.devtools("Emulation.setScrollbarsHidden", &json!({ "hidden": true }));
+    }
+
     /// Types into the focused field. `\u{e007}` is the return key.
     pub(crate) fn type_keys(&self, text: &str) {
         let active = self.call("GET", &format!("{}/element/active", self.session), &Value::Null);

@@ -1,4 +1,4 @@
-//! Records a simulated run as the dashboard displays it: the status of each member over time.
+//! Records a simulated run for `/api/run`: the status of each member over time, in the format of the dashboard's feed.
 
 use roundelay_agent::dashboard::update::{Delivered, Happened, Rumor, State, Update, text};
 use roundelay_core::{

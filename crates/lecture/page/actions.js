@@ -1,0 +1,72 @@
+// @ts-check
+// The reader takes over. Each action is a line that is added to the script, and the run is computed again.
+
+import { html } from "./dom.js";
+
+/** @import { Scene } from "./types.d.ts" */
+
+const DURATION = "5s";
+const WORDS = ["apple", "bread", "cheese", "dates", "eggs", "figs", "grapes", "honey"];
+
+/**
+ * Returns the buttons for one member.
+ * @param {Scene} scene
+ * @param {number} selected
+ * @param {number} count The number of actions so far.
+ * @param {{ select: (member: number) => void, act: (line: string) => void }} handlers
+ */
+export function actionButtons(scene, selected, count, { select, act }) {
+  const members = scene.film.members.map((name, member) => {
+    const attributes = { id: `member-${member}`, class: "chip", member, "aria-pressed": String(member === selected) };
+    return button(attributes, name, () => select(member));
+  });
+
+  // Nothing can happen after the film has stopped.
+  const actions = choices(scene, selected, count).map(([id, text, line]) =>
+    button({ id, disabled: !line || scene.harm !== null }, text, () => act(`at ${Math.ceil(scene.time)}ms ${line}`)));
+
+  return [html("span", { class: "note" }, "Take over:"), html("span", { class: "picker" }, ...members), ...actions];
+}
+
+/**
+ * @param {import("./dom.js").Attributes} attributes
+ * @param {string} text
+ * @param {() => void} onClick
+ */
+export function button(attributes, text, onClick) {
+  const element = html("button", { type: "button", ...attributes }, text);
+  element.addEventListener("click", onClick);
+  return element;
+}
+
+/**
+ * Returns the id, the text and the line of each action. An impossible action has no line.
+ * @param {Scene} scene
+ * @param {number} member
+ * @param {number} count
+ * @returns {[string, string, string | false][]}
+ */
+function choices({ film, states, topic }, member, count) {
+  const name = film.members[member];
+  const others = film.members.filter((other) => other !== name).join(" ");
+  const { process, holds, waits } = states[member];
+
+  const runs = process === "running";
+  const word = WORDS[count % WORDS.length];
+
+  /** @type {Record<string, [string, string]>} */
+  const commands = {
+    lock: holds || waits ? ["Unlock", `unlock ${film.lock}`] : ["Lock", `lock ${film.lock}`],
+    gossip: ["Start a rumor", `publish ${word}`],
+    order: ["Send", `send ${word}`],
+    group: ["Start the group", "start"],
+  };
+  const [text, command] = commands[topic];
+
+  return [
+    ["command", text, runs && `${name}: ${command}`],
+    process === "stopped" ? ["kill", "Restart", `${name} restarts`] : ["kill", "Kill", `${name} crashes`],
+    ["pause", "Freeze", runs && `${name} pauses ${DURATION}`],
+    ["cut", "Cut off", others !== "" && `split ${name} | ${others} for ${DURATION}`],
+  ];
+}

@@ -1,0 +1,260 @@
+// @ts-check
+// Draws a scene: the members, the links between them, and the messages on those.
+
+import { classes, seconds, svg } from "./dom.js";
+import { Circle } from "./geometry.js";
+
+/** @import { Flight, Obstacle, Scene } from "./types.d.ts" */
+/** @import { Point } from "./geometry.js" */
+
+const LINE_HEIGHT = 24;
+/** The average width of a letter on a message. */
+const LETTER = 10.5;
+const LABEL_MAX = 14;
+
+/**
+ * @param {Scene} scene
+ * @param {number} selected The member that the reader's actions concern.
+ */
+export function picture(scene, selected) {
+  const { film, topic } = scene;
+  const circle = new Circle(film.members.length, topic === "lock");
+  const description = film.members.map((name, member) => [name, ...notes(scene, member)].join(", ")).join("; ");
+
+  return svg("svg", { viewBox: circle.frame, role: "img", "aria-label": description },
+    ...links(scene, circle),
+    ...obstacles(scene, circle),
+    ...film.members.map((_, member) => drawMember(scene, circle, member, member === selected)),
+    ...flights(scene, circle));
+}
+
+/** @param {Point & { degrees?: number }} place */
+function moved({ x, y, degrees = 0 }) {
+  return `translate(${x.toFixed(1)} ${y.toFixed(1)}) rotate(${degrees.toFixed(1)})`;
+}
+
+/**
+ * @param {Scene} scene
+ * @returns {[number, number][]}
+ */
+function pairs({ film, topic }) {
+  if (topic === "gossip") return film.links;
+  return film.members.flatMap((_, to) => Array.from({ length: to }, (_, from) => /** @type {[number, number]} */ ([from, to])));
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Circle} circle
+ */
+function links(scene, circle) {
+  if (!circle.isRing) {
+    return pairs(scene).map(([from, to]) => {
+      const [start, end] = [circle.place(from), circle.place(to)];
+      return svg("line", { class: "link", x1: start.x, y1: start.y, x2: end.x, y2: end.y });
+    });
+  }
+
+  const arrows = scene.film.members.map((_, member) => {
+    const place = circle.along(member, (member + 1) % circle.count, 0.5);
+    return scene.film.circulates && svg("path", { class: "link", d: "M-7 -10 L7 0 L-7 10", transform: moved(place) });
+  });
+  return [svg("circle", { class: "link", r: circle.radius }), ...arrows];
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Circle} circle
+ */
+function obstacles(scene, circle) {
+  return pairs(scene).map(([a, b]) => {
+    const found = scene.obstacles.filter(({ from, to }) => (from === a && to === b) || (from === b && to === a));
+    const walls = found.filter(({ label }) => label === null);
+    if (walls.length > 0) return wall(circle, walls);
+    if (found.length === 0) return null;
+
+    const { x, y } = circle.along(found[0].from, found[0].to, 0.5, -34);
+    return svg("text", { class: "obstacle", x, y }, found[0].label);
+  });
+}
+
+/**
+ * A wall that stops only one direction stands on the lane of that direction.
+ * @param {Circle} circle
+ * @param {Obstacle[]} cuts
+ */
+function wall(circle, cuts) {
+  const [{ from, to }] = cuts;
+  const rows = circle.count <= 5 ? 3 : 2;
+  const first = cuts.some((cut) => cut.from === to) ? -rows : 0;
+
+  const bricks = [];
+  for (let row = first; row < rows; row++) {
+    bricks.push(svg("rect", { x: -11, y: row * 18, width: 11, height: 18 }), svg("rect", { x: 0, y: row * 18 + 6, width: 11, height: 18 }));
+  }
+  return svg("g", { class: "wall", transform: moved(circle.along(from, to, 0.5)) }, ...bricks);
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Circle} circle
+ * @param {number} member
+ * @param {boolean} isSelected
+ */
+function drawMember(scene, circle, member, isSelected) {
+  const state = scene.states[member];
+  const isLock = scene.topic === "lock";
+  const hasHeard = scene.topic === "gossip" && (scene.rumors.at(-1)?.counts[member] ?? 0) > 0;
+
+  const kind = classes(
+    "member", state.process, isSelected && "selected", scene.harm?.members.includes(member) && "harmed",
+    ((isLock && state.holds) || hasHeard) && "filled", isLock && state.waits && !state.holds && "waits");
+  const coin = circle.place(member, -circle.size - 24);
+
+  return svg("g", { class: kind, member, transform: moved(circle.place(member)) },
+    isLock && lease(scene, member, circle.size + 8),
+    svg("circle", { class: "body", r: circle.size }),
+    svg("text", { class: "name" }, scene.film.members[member]),
+    isLock && state.has_token && token(coin),
+    labels(circle, member, notes(scene, member)));
+}
+
+/** @param {Point} place */
+function token(place) {
+  return svg("g", { class: "token", transform: moved({ x: place.x, y: place.y }) }, svg("circle", { r: 16 }), svg("circle", { class: "rim", r: 10 }));
+}
+
+/**
+ * @param {Scene} scene
+ * @param {number} member
+ */
+function leaseLeft({ film, states, time }, member) {
+  const { lease_until, process, holds } = states[member];
+  if (film.lease === null || lease_until === null || (process === "stopped" && !holds)) return null;
+  return Math.min(Math.max(lease_until - time, 0), film.lease);
+}
+
+/**
+ * @param {Scene} scene
+ * @param {number} member
+ * @param {number} radius
+ */
+function lease(scene, member, radius) {
+  const left = leaseLeft(scene, member);
+  if (!left) return null;
+  return svg("circle", { class: "lease", r: radius, pathLength: scene.film.lease, "stroke-dasharray": `${left} ${scene.film.lease}`, transform: "rotate(-90)" });
+}
+
+/**
+ * Describes a member in at most two short lines.
+ * @param {Scene} scene
+ * @param {number} member
+ */
+function notes(scene, member) {
+  const state = scene.states[member];
+  const hasGroup = scene.topic !== "gossip";
+  const condition = { running: hasGroup && state.is_outside && "in no group", paused: "frozen", stopped: "dead" }[state.process];
+
+  const lines = [condition];
+  if (scene.topic === "lock") lines.push(...lockNotes(scene, member));
+  if (scene.topic === "order" && state.process !== "stopped") lines.push(`clock ${state.clock}`);
+  if (scene.topic === "gossip" && (scene.rumors.at(-1)?.counts[member] ?? 0) > 1) lines.push("heard twice");
+  return lines.filter((line) => typeof line === "string").slice(0, 2);
+}
+
+/**
+ * @param {Scene} scene
+ * @param {number} member
+ */
+function lockNotes(scene, member) {
+  const state = scene.states[member];
+  const left = leaseLeft(scene, member);
+  const embargo = state.has_token && state.waits && !state.holds && state.embargo_until - scene.time;
+
+  if (embargo && embargo > 0) return ["wants the lock", `rests ${seconds(embargo)} more`];
+  return [
+    state.holds ? "holds the lock" : state.waits && "wants the lock",
+    left !== null && (left > 0 ? `lease ${seconds(left)}` : "no lease"),
+  ];
+}
+
+/**
+ * Places lines of text outside the circle.
+ * @param {Circle} circle
+ * @param {number} member
+ * @param {string[]} lines
+ */
+function labels(circle, member, lines) {
+  const outward = circle.place(member, 1);
+  const gap = circle.size + 14;
+  const height = (lines.length - 1) * LINE_HEIGHT;
+
+  const isBeside = circle.count > 3 && Math.abs(outward.x) > 0.75;
+  const x = isBeside ? Math.sign(outward.x) * gap : outward.x * 30;
+  const y = isBeside ? -height / 2 : outward.y < 0 ? -gap - 10 - height : gap + 10;
+  const anchor = !isBeside ? "middle" : outward.x > 0 ? "start" : "end";
+
+  const texts = lines.map((line, index) => svg("text", { x, y: y + index * LINE_HEIGHT, "text-anchor": anchor }, line));
+  return svg("g", { class: "notes" }, ...texts);
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Circle} circle
+ */
+function flights(scene, circle) {
+  /** @type {{ flight: Flight, progress: number }[]} */
+  const drawn = [];
+  const hasCopies = scene.film.obstacles.some(({ label }) => label === "doubles");
+
+  return scene.flights.map((flight) => {
+    const share = Math.min((scene.time - flight.sent) / (flight.due - flight.sent || 1), 1);
+    const hasCrashed = flight.is_lost && share > 0.499;
+    const reach = flight.kind === "token" ? 34 : 58;
+    const start = Math.min(circle.share(flight.from, flight.to, circle.size + reach), 0.4);
+
+    // A lost message stops in front of the wall, when half of its time has passed.
+    const end = flight.is_lost ? 0.5 - circle.share(flight.from, flight.to, reach - 10) : 1 - start;
+    const progress = flight.is_lost ? end - Math.max(end - start, 0.05) * Math.max(1 - 2 * share, 0) : start + (end - start) * share;
+
+    // Messages that would cover each other use further lanes.
+    const isNear = (/** @type {typeof drawn[0]} */ other) =>
+      other.flight.from === flight.from && other.flight.to === flight.to && Math.abs(other.progress - progress) < 0.2;
+    const lane = drawn.filter(isNear).length;
+    drawn.push({ flight, progress });
+
+    const aside = (flight.kind === "token" ? 0 : 19) + 36 * Math.min(lane, 3);
+    return drawFlight(flight, circle.along(flight.from, flight.to, progress, aside), hasCrashed, hasCopies);
+  });
+}
+
+/**
+ * @param {Flight} flight
+ * @param {Point & { degrees: number }} place
+ * @param {boolean} isLost
+ * @param {boolean} hasCopies Whether the number of a pass matters.
+ */
+function drawFlight(flight, { x, y, degrees }, isLost, hasCopies) {
+  const text = flight.label.length > LABEL_MAX ? `${flight.label.slice(0, LABEL_MAX - 1)}…` : flight.label;
+  const stamp = flight.time === null ? "" : String(flight.time);
+  const stampWidth = stamp && stamp.length * LETTER + 16;
+  const width = flight.kind === "token" ? 32 : text.length * LETTER + 18 + Number(stampWidth);
+
+  const inward = -50 / (Math.hypot(x, y) || 1);
+  const number = hasCopies && svg("text", { class: "number", x: x * inward, y: y * inward * 0.7 }, text);
+
+  const shapes = flight.kind === "token" ? [token({ x: 0, y: 0 }), number] : [
+    svg("rect", { class: "envelope", x: -width / 2, y: -15, width, height: 30, rx: 8 }),
+    svg("text", { x: -stampWidth / 2 }, text),
+    stampWidth && svg("rect", { class: "stamp", x: width / 2 - stampWidth, y: -15, width: stampWidth, height: 30, rx: 8 }),
+    stampWidth && svg("text", { class: "time", x: (width - stampWidth) / 2 }, stamp),
+  ];
+
+  // The tip stands where the direction leaves the outline.
+  const angle = (degrees * Math.PI) / 180;
+  const reach = Math.min(width / 2 / Math.abs(Math.cos(angle)), 17 / Math.abs(Math.sin(angle))) + 5;
+  const tip = svg("path", { class: "tip", d: `M${reach} -7 l11 7 l-11 7 z`, transform: `rotate(${degrees})` });
+  const cross = svg("path", { class: "cross", d: `M${reach - 4} -9 l18 18 m0 -18 l-18 18`, transform: `rotate(${degrees})` });
+
+  return svg("g", { class: classes("flight", flight.kind, isLost && "lost"), member: flight.from, transform: moved({ x, y }) },
+    ...shapes.map((shape) => shape || null), isLost ? cross : tip);
+}

@@ -1,0 +1,97 @@
+// @ts-check
+// Asks the simulator for the run that a link names, and divides it into steps.
+
+import { exchange } from "./engine.js";
+
+/** @import { Catalog, Film, Link, Show, Step, Topic } from "./types.d.ts" */
+
+/** @param {Record<string, unknown>} request */
+async function ask(request) {
+  const answer = JSON.parse(await exchange(JSON.stringify(request)));
+  if ("error" in answer) throw new Error(answer.error);
+  return answer.ok;
+}
+
+/** @returns {Promise<Catalog>} */
+export function loadCatalog() {
+  return ask({ ask: "catalog" });
+}
+
+/**
+ * @param {Link} link
+ * @param {Catalog} catalog
+ * @returns {Promise<Show>}
+ */
+export async function loadShow(link, catalog) {
+  const lesson = catalog.lessons.find(({ name }) => name === link.lesson) ?? null;
+  const script = await scriptOf(link, catalog);
+
+  if (lesson && link.at === undefined && link.without === undefined && link.actions.length === 0) {
+    /** @type {{ film: Film, steps: { at: number, text: string }[] }[]} */
+    const acts = await ask({ ask: "lesson", name: lesson.name });
+    const steps = acts.flatMap(({ film, steps }) => steps.map((step) => ({ film, ...step })));
+    return { link, lesson, isFree: false, topic: lesson.chapter, script, steps };
+  }
+
+  const film = await play({ ask: "play", script, without: link.without, actions: link.actions });
+  const topic = topicOf(film, link);
+  return { link, lesson, isFree: true, topic, script, steps: eventsOf(film, topic) };
+}
+
+/**
+ * @param {Link} link
+ * @param {Catalog} catalog
+ * @returns {Promise<string>}
+ */
+async function scriptOf(link, catalog) {
+  if (link.script !== undefined) return link.script;
+  if (link.seed !== undefined) {
+    return ask({ ask: "draw", seed: link.seed, nodes: Math.abs(parseInt(link.nodes ?? "")) || 5, trouble: link.trouble === "1" });
+  }
+
+  const [kind, name, known] = link.lesson === undefined ? ["story", link.story, catalog.stories] : ["lesson", link.lesson, catalog.lessons];
+  const found = known.find((one) => one.name === name);
+  if (!found) throw new Error(`there is no ${kind} ${name}; choose one above`);
+  return found.script;
+}
+
+/**
+ * @param {Record<string, unknown>} request
+ * @returns {Promise<Film>}
+ */
+async function play(request) {
+  try {
+    return await ask({ ...request, cautious: false });
+  } catch (error) {
+    // Without one of its rules, a protocol may panic before the harm is visible.
+    if (error instanceof WebAssembly.RuntimeError) return ask({ ...request, cautious: true });
+    throw error;
+  }
+}
+
+/**
+ * @param {Film} film
+ * @param {Link} link
+ * @returns {Topic}
+ */
+function topicOf(film, link) {
+  const wishes = [link.topic, film.harm?.topic, film.without?.topic];
+  const wanted = wishes.map((wish) => film.topics.find((topic) => topic === wish)).find(Boolean);
+  return wanted ?? film.topics[0] ?? "group";
+}
+
+/**
+ * @param {Film} film
+ * @param {Topic} topic
+ * @returns {Step[]}
+ */
+function eventsOf(film, topic) {
+  const captions = film.captions.filter((caption) => caption.topic === topic || caption.topic === "group");
+  const last = film.harm?.text ?? "The run ends here, and every guarantee has held after every step.";
+
+  return [
+    { film, at: film.begin, text: "The run begins. Step through it, or take over below." },
+    ...captions.map(({ at, text }) => ({ film, at, text })),
+    { film, at: film.end, text: last },
+  ];
+}

@@ -1,0 +1,365 @@
+//! Records a run: the state of each member after each step, and the events that no step reports.
+
+use super::{
+    Caption, Delivery, Ending, Film, Frame, Harm, Message, Process, Rumor, State,
+    captions::Narrator,
+    faults,
+    flights::{Flights, Traffic},
+    harm::{self, Witness},
+    index, millis,
+};
+use crate::{
+    Step,
+    invariant::Violation,
+    story::{
+        Script, Topic,
+        play::Sight,
+        script::{Action, Timed},
+    },
+};
+use core::{mem, ops::ControlFlow};
+use roundelay_core::{
+    gossip::{self, Origin},
+    id::NodeId,
+    multicast::{self, HeadWait},
+    stack::{self, Stack},
+    time::Time,
+};
+use std::collections::BTreeMap;
+
+/// The distance between two events of the same virtual time.
+const INSTANT: f64 = 1e-5;
+/// A longer run would keep a browser busy for seconds.
+const STEPS_MAX: usize = 200_000;
+
+pub(super) struct Camera<'a> {
+    script: &'a Script,
+    film: Film,
+    ending: Ending,
+    /// The time of the last event.
+    now: f64,
+    steps: usize,
+    states: Vec<State>,
+    /// The end of each member's last pause.
+    pauses: Vec<f64>,
+    /// Events that happen without a step, each with its time.
+    planned: Vec<(f64, Planned)>,
+    /// The index of each rumor in the film.
+    rumors: BTreeMap<(Origin, u64), usize>,
+    flights: Flights<'a>,
+    witness: Witness,
+    is_violated: bool,
+}
+
+enum Planned {
+    Wake(usize),
+    /// The lease of a member ends while it cannot notice that.
+    LeaseEnd(usize),
+    Caption(Topic, String),
+}
+
+impl<'a> Camera<'a> {
+    pub(super) fn new(script: &'a Script, mut film: Film, ending: Ending) -> Self {
+        let count = script.nodes.len();
+        film.frames.extend((0..count).map(|member| Frame {
+            at: 0.0,
+            member,
+            state: State::default(),
+        }));
+
+        Self {
+            script,
+            film,
+            ending,
+            now: 0.0,
+            steps: 0,
+            states: vec![State::default(); count],
+            pauses: vec![0.0; count],
+            planned: Vec::new(),
+            rumors: BTreeMap::new(),
+            flights: Flights::new(script),
+            witness: Witness::default(),
+            is_violated: false,
+        }
+    }
+
+    pub(super) fn record(&mut self, sight: Sight<'_>) -> ControlFlow<()> {
+        match sight {
+            Sight::Step { step, delivered, violation } => self.on_step(step, delivered, violation),
+            Sight::Line(line) => self.on_line(line),
+            Sight::End { time, node } => self.on_end(time, index(self.script, node)),
+        }
+
+        let is_over = self.film.harm.is_some() || self.steps > STEPS_MAX;
+        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    pub(super) fn finish(mut self) -> Result<Film, String> {
+        if self.steps > STEPS_MAX {
+            return Err("the run is too long to show; use fewer nodes, or an earlier end".into());
+        }
+
+        if self.film.harm.is_none() {
+            self.advance(self.script.until);
+            self.film.end = self.now;
+            self.film.harm = harm::unheard_rumor(&self.film);
+        }
+
+        self.film.begin = self.film.begin.min(self.film.end);
+        self.film.flights = self.flights.finish(self.film.begin, self.film.end);
+        Ok(self.film)
+    }
+
+    fn on_step(
+        &mut self,
+        step: &Step<'_, Stack>,
+        delivered: &[(NodeId, stack::Message)],
+        violation: Option<&Violation>,
+    ) {
+        self.steps += 1;
+        self.advance(step.time);
+        let member = index(self.script, step.node);
+
+        let traffic = self.flights.record(step, delivered, self.now, &self.states);
+        let harm = self.witness.see(step, member, &self.film, self.script);
+        for event in step.events() {
+            self.on_event(member, event);
+        }
+        let had_token = self.states[member].has_token;
+        self.set_state(member, self.state_after(step, member));
+        self.narrate(step, member, &traffic, had_token);
+
+        self.is_violated |= violation.is_some();
+        let harm = harm.filter(|_| self.is_violated);
+        let cause = violation.filter(|_| self.ending == Ending::AtViolation);
+        if let Some(harm) = harm.or_else(|| Some(harm::of_violation(cause?, member, &self.film))) {
+            self.end_with(harm);
+        }
+    }
+
+    fn on_event(&mut self, member: usize, event: &stack::Event) {
+        let at = self.now;
+        match event {
+            stack::Event::Order(multicast::Event::Delivered(delivery)) => {
+                let message = self.message(delivery.sender, delivery.time, &delivery.payload);
+                self.film.deliveries.push(Delivery {
+                    at,
+                    member,
+                    position: delivery.position,
+                    message,
+                });
+            }
+            stack::Event::Gossip(gossip::Event::Heard(heard)) => {
+                let id = (heard.origin, heard.sequence);
+                if heard.hops == 0 && at >= self.film.begin {
+                    self.rumors.insert(id, self.film.rumors.len());
+                    self.film.rumors.push(Rumor { text: text(&heard.payload), heard: Vec::new() });
+                }
+                if let Some(rumor) = self.rumors.get(&id) {
+                    self.film.rumors[*rumor].heard.push((at, member));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn narrate(
+        &mut self,
+        step: &Step<'_, Stack>,
+        member: usize,
+        traffic: &Traffic,
+        had_token: bool,
+    ) {
+        let has_token = (had_token, self.states[member].has_token);
+        let narrator =
+            Narrator { script: self.script, film: &self.film, step, member, traffic, has_token };
+        let (captions, losses) = (narrator.captions(), narrator.losses());
+
+        for (topic, text) in captions {
+            self.caption(topic, text);
+        }
+
+        let halfway = self.now + millis(Time::ZERO + self.script.latency) / 2.0;
+        self.planned.extend(
+            losses.into_iter().map(|(topic, text)| (halfway, Planned::Caption(topic, text))),
+        );
+    }
+
+    fn on_line(&mut self, line: &Timed) {
+        self.advance(line.at);
+
+        match &line.action {
+            Action::Pause(node, span) => {
+                self.pause(index(self.script, *node), millis(line.at + *span));
+            }
+            Action::Restart { node, .. } => {
+                let member = index(self.script, *node);
+                self.witness.forget(member);
+                self.set_state(member, State { started: self.now, ..State::default() });
+            }
+            Action::Crash(node) => self.stop(index(self.script, *node)),
+            Action::Fault(fault, span) => {
+                let until = millis(line.at + *span);
+                self.film.obstacles.extend(faults::obstacles(self.script, fault, self.now, until));
+                let end =
+                    faults::end(fault).map(|text| Planned::Caption(Topic::Group, text.into()));
+                self.planned.extend(end.map(|end| (until, end)));
+            }
+            Action::Command(..) | Action::CannotSave(_) => {}
+        }
+
+        if let Some(text) = faults::caption(self.script, &self.film, &line.action) {
+            self.caption(Topic::Group, text);
+        }
+    }
+
+    fn on_end(&mut self, time: Time, member: usize) {
+        if self.states[member].process != Process::Stopped {
+            self.advance(time);
+            self.stop(member);
+            self.caption(Topic::Group, format!("{} stops.", self.film.members[member]));
+        }
+    }
+
+    fn pause(&mut self, member: usize, until: f64) {
+        let state = self.states[member].clone();
+        if state.process == Process::Stopped {
+            return;
+        }
+
+        self.pauses[member] = self.pauses[member].max(until);
+        self.planned.push((until, Planned::Wake(member)));
+        self.freeze(member, State { process: Process::Paused, ..state });
+    }
+
+    fn stop(&mut self, member: usize) {
+        let State { started, holds, lease_until, .. } = self.states[member];
+        self.pauses[member] = 0.0;
+        self.flights.lose_all_to(member, self.now);
+        self.freeze(
+            member,
+            State { process: Process::Stopped, started, holds, lease_until, ..State::default() },
+        );
+    }
+
+    /// Sets the state of a member that takes no steps for now.
+    fn freeze(&mut self, member: usize, state: State) {
+        if let Some(end) = state.lease_until.filter(|_| state.holds) {
+            self.planned.push((end, Planned::LeaseEnd(member)));
+        }
+        self.set_state(member, state);
+    }
+
+    /// Records the planned events up to this time, and begins a new event.
+    fn advance(&mut self, time: Time) {
+        let time = millis(time);
+        let mut due: Vec<_> = self.planned.extract_if(.., |(at, _)| *at <= time).collect();
+        due.sort_by(|a, b| a.0.total_cmp(&b.0));
+
+        for (at, planned) in due {
+            self.tick(at);
+            self.perform(at, planned);
+        }
+        self.tick(time);
+    }
+
+    fn perform(&mut self, at: f64, planned: Planned) {
+        match planned {
+            Planned::Wake(member) => {
+                let state = self.states[member].clone();
+                if state.process == Process::Paused && self.pauses[member] <= at {
+                    self.flights.note_wake(member, at);
+                    self.set_state(member, State { process: Process::Running, ..state });
+                    self.caption(Topic::Group, format!("{} wakes up.", self.film.members[member]));
+                }
+            }
+            Planned::LeaseEnd(member) => {
+                let state = self.states[member].clone();
+                let has_ended = state.lease_until.is_some_and(|end| end <= at);
+                if state.process != Process::Running && state.holds && has_ended {
+                    self.witness.release_all(member);
+                    self.set_state(member, State { holds: false, ..state });
+
+                    let name = &self.film.members[member];
+                    self.caption(
+                        Topic::Lock,
+                        format!("The lease of {name} runs out, so its program has to stop."),
+                    );
+                }
+            }
+            Planned::Caption(topic, text) => self.caption(topic, text),
+        }
+    }
+
+    fn tick(&mut self, time: f64) {
+        self.now = time.max(self.now + INSTANT);
+    }
+
+    fn caption(&mut self, topic: Topic, text: String) {
+        let is_repeated = self
+            .film
+            .captions
+            .last()
+            .is_some_and(|last| last.text == text && self.now - last.at < 1.0);
+        if self.now >= self.film.begin && !is_repeated {
+            self.tick(self.now);
+            self.film.captions.push(Caption { at: self.now, topic, text });
+        }
+    }
+
+    fn end_with(&mut self, harm: Harm) {
+        self.tick(self.now);
+        self.film.end = self.now;
+        self.film.harm = Some(harm);
+    }
+
+    fn set_state(&mut self, member: usize, state: State) {
+        if mem::replace(&mut self.states[member], state.clone()) != state {
+            self.film.frames.push(Frame { at: self.now, member, state });
+        }
+    }
+
+    fn state_after(&self, step: &Step<'_, Stack>, member: usize) -> State {
+        let status = step.machine.status();
+        let mut state = State {
+            started: self.states[member].started,
+            is_outside: !status.change.is_some_and(|change| change.member),
+            holds: self.witness.holds(member),
+            ..State::default()
+        };
+
+        if let (Some(status), Some(machine)) = (status.lock, step.machine.lock()) {
+            let lease = machine.lease_until(step.clock.shows);
+            state.has_token = status.locks.iter().any(|lock| lock.token);
+            state.waits = status.locks.iter().any(|lock| lock.waiters > 0);
+            state.lease_until = (status.lease_until != Time::MAX).then(|| millis(lease));
+            state.embargo_until = millis(status.embargo_until);
+        }
+
+        if let Some(order) = status.order {
+            let queue = order.queue.iter().map(|it| self.message(it.sender, it.time, &it.payload));
+            state.clock = order.clock;
+            state.queue = queue.collect();
+            state.queue_waits_for = order.head.and_then(|head| self.describe_wait(&head));
+        }
+        state
+    }
+
+    fn describe_wait(&self, head: &HeadWait) -> Option<String> {
+        let names = self.film.names(head.clocks.iter().map(|node| index(self.script, *node)));
+        match head.clocks.len() {
+            0 if head.receipts.is_empty() => None,
+            0 => Some("a majority".into()),
+            1 => Some(format!("the clock of {names}")),
+            _ => Some(format!("the clocks of {names}")),
+        }
+    }
+
+    fn message(&self, sender: NodeId, time: u64, payload: &[u8]) -> Message {
+        Message { sender: index(self.script, sender), time, text: text(payload) }
+    }
+}
+
+pub(super) fn text(payload: &[u8]) -> String {
+    String::from_utf8_lossy(payload).into_owned()
+}

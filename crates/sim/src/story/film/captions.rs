@@ -1,0 +1,229 @@
+//! Describes a step in one sentence for each protocol: what the member has received, done and sent.
+
+use super::{
+    DEFAULT_LOCK, Film, Flight, Kind, enumerate,
+    flights::{Traffic, Transfer},
+    index,
+};
+use crate::{
+    Step,
+    story::{Script, Topic},
+    words::quoted,
+};
+use roundelay_core::{
+    change, gossip, multicast,
+    protocol::Input,
+    stack::{Command, Event, Stack},
+    tokenring::{self, Access, LockName, Loss},
+};
+
+const TOPICS: [Topic; 4] = [Topic::Group, Topic::Lock, Topic::Order, Topic::Gossip];
+
+/// The part of a sentence that follows the name of the member, such as "gets the lock".
+type Deed = (Topic, String);
+
+pub(super) struct Narrator<'a> {
+    pub(super) script: &'a Script,
+    pub(super) film: &'a Film,
+    pub(super) step: &'a Step<'a, Stack>,
+    pub(super) member: usize,
+    pub(super) traffic: &'a Traffic,
+    /// Whether the member had a token before the step, and whether it has one now.
+    pub(super) has_token: (bool, bool),
+}
+
+impl Narrator<'_> {
+    pub(super) fn captions(&self) -> Vec<(Topic, String)> {
+        let mut deeds: Vec<Deed> = Vec::new();
+        deeds.extend(self.command());
+        deeds.extend(self.traffic.arrived.as_ref().and_then(|arrived| self.arrival(arrived)));
+        deeds.extend(self.creation());
+        deeds.extend(self.step.events().filter_map(|event| self.event(event)));
+        deeds.extend(self.deliveries());
+        deeds.extend(
+            self.broadcasts(|_| true).into_iter().map(|(first, to)| self.sending(first, &to)),
+        );
+
+        let sentence = |topic| {
+            let deeds: Vec<String> =
+                deeds.iter().filter(|deed| deed.0 == topic).map(|deed| deed.1.clone()).collect();
+            let name = &self.film.members[self.member];
+            (!deeds.is_empty()).then(|| (topic, format!("{name} {}.", enumerate(deeds))))
+        };
+        TOPICS.into_iter().filter_map(sentence).collect()
+    }
+
+    /// Describes the loss of the step's messages. The loss of a repetition is not worth a sentence.
+    pub(super) fn losses(&self) -> Vec<(Topic, String)> {
+        let is_news =
+            |it: &Transfer| it.flight.is_lost && !it.is_repeated && it.flight.kind != Kind::Control;
+        let sentence = |(Transfer { flight, .. }, to): (&Transfer, String)| {
+            let what =
+                if flight.kind == Kind::Token { "The token".into() } else { content(flight) };
+            (flight.topic, format!("{what} is lost on the way to {to}."))
+        };
+        self.broadcasts(is_news).into_iter().map(sentence).collect()
+    }
+
+    /// Returns each distinct message that was sent, with the names of its receivers.
+    fn broadcasts(&self, is_wanted: impl Fn(&Transfer) -> bool) -> Vec<(&Transfer, String)> {
+        let mut all: Vec<(&Transfer, Vec<usize>)> = Vec::new();
+        for sent in self.traffic.sent.iter().filter(|sent| is_wanted(sent)) {
+            let is_same = |other: &Flight| {
+                (other.topic, &other.label) == (sent.flight.topic, &sent.flight.label)
+            };
+            match all.iter_mut().find(|(first, _)| is_same(&first.flight)) {
+                Some((_, receivers)) => receivers.push(sent.flight.to),
+                None => all.push((sent, vec![sent.flight.to])),
+            }
+        }
+
+        let names = |mut receivers: Vec<usize>| {
+            receivers.sort_unstable();
+            receivers.dedup();
+            self.film.names(receivers)
+        };
+        all.into_iter().map(|(first, receivers)| (first, names(receivers))).collect()
+    }
+
+    fn command(&self) -> Option<Deed> {
+        let Input::Command(command) = &self.step.input else { return None };
+        Some(match command {
+            Command::Start => (Topic::Group, "starts the group".into()),
+            Command::Leave => (Topic::Group, "asks to leave".into()),
+            Command::Force(_) => (Topic::Group, "is told to continue without a majority".into()),
+            Command::Lock(tokenring::Command::Lock { lock, .. }) => {
+                (Topic::Lock, format!("wants {}", the(lock)))
+            }
+            Command::Order(multicast::Command::Send { payload, .. })
+                if self.traffic.sent.is_empty() =>
+            {
+                (Topic::Order, format!("wants to send {}", quoted(payload)))
+            }
+            _ => return None,
+        })
+    }
+
+    fn arrival(&self, Transfer { flight, is_repeated }: &Transfer) -> Option<Deed> {
+        let from = &self.film.members[flight.from];
+
+        let deed = match flight.kind {
+            Kind::Token if *is_repeated => {
+                format!("receives {} from {from} a second time", flight.label)
+            }
+            Kind::Token => format!("receives the token from {from}"),
+            Kind::Data if *is_repeated => format!("receives {} a second time", content(flight)),
+            Kind::Data => format!("receives {}", content(flight)),
+            Kind::Rumor if self.has_heard() => return None,
+            Kind::Rumor => format!("already knows {}", content(flight)),
+            Kind::Control => format!("learns that the clock of {from} is at {}", flight.time?),
+        };
+        Some((flight.topic, deed))
+    }
+
+    /// A token that rests is created when it is first needed, and no event says so.
+    fn creation(&self) -> Option<Deed> {
+        let is_token = |it: &Transfer| it.flight.kind == Kind::Token;
+        let passes = self.traffic.sent.iter().any(|sent| is_token(sent) && !sent.is_repeated);
+        let (before, after) = self.has_token;
+
+        let is_new =
+            !before && (after || passes) && !self.traffic.arrived.as_ref().is_some_and(is_token);
+        is_new.then(|| (Topic::Lock, "creates a token".into()))
+    }
+
+    fn sending(&self, Transfer { flight, is_repeated }: &Transfer, to: &str) -> Deed {
+        let deed = match (flight.kind, flight.topic, flight.label.as_str(), flight.time) {
+            (Kind::Token, ..) if *is_repeated => format!("repeats the pass to {to}"),
+            (Kind::Token, ..) => format!("passes the token to {to}"),
+            (Kind::Data, ..) if *is_repeated => format!("sends {} to {to} again", content(flight)),
+            (Kind::Data, _, _, Some(time)) => format!("sends {} with time {time}", content(flight)),
+            (Kind::Rumor, ..) if self.has_heard() => format!("tells {to}"),
+            (Kind::Rumor, ..) => format!("tells {to} {}", content(flight)),
+            (_, _, _, Some(time)) => format!("announces that its clock is at {time}"),
+            (_, Topic::Lock, "request", _) => format!("sends a request to {to}"),
+            (_, Topic::Lock, "ack", _) => format!("confirms the pass of {to}"),
+            (_, _, "checksum", _) => format!("sends {to} a checksum of its rumors"),
+            (_, _, "list", _) => format!("sends {to} the list of its rumors"),
+            (_, _, "request", _) => format!("asks {to} for what it is missing"),
+            (_, _, "prune", _) => format!("asks {to} to stop using this link"),
+            (_, _, "known", _) => format!("says so to {to}"),
+            (_, _, label, _) => format!("sends “{label}” to {to}"),
+        };
+        (flight.topic, deed)
+    }
+
+    fn has_heard(&self) -> bool {
+        self.step.events().any(|event| matches!(event, Event::Gossip(gossip::Event::Heard(_))))
+    }
+
+    fn deliveries(&self) -> Option<Deed> {
+        let texts = self.step.events().filter_map(|event| match event {
+            Event::Order(multicast::Event::Delivered(delivery)) => Some(quoted(&delivery.payload)),
+            _ => None,
+        });
+        let texts: Vec<String> = texts.collect();
+        if !texts.is_empty() {
+            return Some((Topic::Order, format!("delivers {}", texts.join(", then "))));
+        }
+
+        let arrived = self.traffic.arrived.as_ref()?;
+        (arrived.flight.kind == Kind::Data && !arrived.is_repeated)
+            .then(|| (Topic::Order, "holds it back".into()))
+    }
+
+    fn event(&self, event: &Event) -> Option<Deed> {
+        let group = |text: &str| (Topic::Group, text.to_owned());
+
+        Some(match event {
+            Event::Lock(event) => (Topic::Lock, lock_event(event)?),
+            Event::Gossip(gossip::Event::Heard(heard)) if heard.hops == 0 => {
+                (Topic::Gossip, format!("starts the rumor {}", quoted(&heard.payload)))
+            }
+            Event::Gossip(gossip::Event::Heard(heard)) => {
+                (Topic::Gossip, format!("hears {}", quoted(&heard.payload)))
+            }
+            Event::View { view, .. } => {
+                let members = view.members.iter().map(|member| index(self.script, member.id));
+                group(&format!("is now in a group of {}", self.film.names(members)))
+            }
+            Event::Out { left: true, .. } => group("has left the group"),
+            Event::Out { .. } => group("learns that the group continues without it"),
+            Event::Change(change::Event::Quorum { regained: true }) => {
+                group("reaches a majority again")
+            }
+            Event::Change(change::Event::Quorum { regained: false }) => {
+                group("no longer reaches a majority")
+            }
+            _ => return None,
+        })
+    }
+}
+
+fn lock_event(event: &tokenring::Event) -> Option<String> {
+    use tokenring::Event as E;
+    Some(match event {
+        E::Granted { lock, access: Access::Shared, .. } => {
+            format!("gets {} for reading", the(lock))
+        }
+        E::Granted { lock, .. } => format!("gets {}", the(lock)),
+        E::Released { lock, .. } => format!("releases {}", the(lock)),
+        E::Refused { lock, .. } => format!("does not get {}", the(lock)),
+        E::Lost { lock, reason: Loss::LeaseEnded, .. } => {
+            format!("gives up {} because its lease has run out", the(lock))
+        }
+        E::Lost { lock, .. } => format!("loses {}", the(lock)),
+        E::Regenerated { .. } | E::Token { .. } | E::WaitingFor(_) | E::FencesUsedUp => {
+            return None;
+        }
+    })
+}
+
+/// Most stories have one lock, whose name would only distract.
+pub(super) fn the(lock: &LockName) -> String {
+    if lock.as_str() == DEFAULT_LOCK { "the lock".into() } else { format!("the lock {lock}") }
+}
+
+fn content(flight: &Flight) -> String {
+    quoted(&flight.label.clone().into())
+}
