@@ -13,8 +13,19 @@ use std::net::IpAddr;
 const QUOTES: [char; 12] = ['"', '\'', '`', '“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 
 /// Words that end a title, and are unlikely names of hosts.
-const LIST_WORDS: [&str; 8] =
-    ["computers", "hosts", "list", "machines", "members", "nodes", "peers", "servers"];
+const LIST_WORDS: [&str; 11] = [
+    "cluster",
+    "computers",
+    "group",
+    "hosts",
+    "list",
+    "machines",
+    "members",
+    "nodes",
+    "peers",
+    "ring",
+    "servers",
+];
 
 /// A header must be among this many first lines.
 const HEADER_LINE_MAX: usize = 5;
@@ -34,7 +45,7 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
     };
     let lines: Vec<&str> = lines.filter(is_node).collect();
 
-    let lines = &lines[usize::from(begins_with_title(&lines, own))..];
+    let lines = &lines[usize::from(begins_with_title(&lines))..];
     let (header, lines) = split_header(&lines[caption_lines(lines)..], own);
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
@@ -59,31 +70,17 @@ struct Header<'a> {
     columns: Columns,
 }
 
-/// Whether the first line is a title of two words, such as `Lab machines`, and not a node with its host. It has to
-/// differ from all other lines twice: they have ports, and it has a capital letter or a word for a list.
-fn begins_with_title(lines: &[&str], own: Option<&str>) -> bool {
+/// Whether the first line is a title of two words, such as `Lab machines`, and not a node with its host. All other
+/// lines must have a port.
+fn begins_with_title(lines: &[&str]) -> bool {
     let [first, others @ ..] = lines else { return false };
-    let [name, host] = words(first)[..] else { return false };
+    let [_, last] = words(first)[..] else { return false };
 
-    let is_word = |word: &str| word.chars().all(char::is_alphabetic) && word != "localhost";
     let has_port = |line: &&str| {
         words(line).iter().any(|word| port(word).is_ok() || Address::is_complete(word))
     };
-    if !is_word(name)
-        || !is_word(host)
-        || own == Some(name)
-        || others.is_empty()
-        || !others.iter().all(has_port)
-    {
-        return false;
-    }
-
-    let is_capitalized = |line: &&str| line.trim_start().starts_with(char::is_uppercase);
-    let is_only_capital = is_capitalized(first) && !others.iter().any(is_capitalized);
-    let is_header = split_header(lines, own).0.is_some();
-    !is_header
-        && !name.eq_ignore_ascii_case(host)
-        && (is_only_capital || LIST_WORDS.contains(&host.to_lowercase().as_str()))
+    let names_list = LIST_WORDS.iter().any(|word| last.eq_ignore_ascii_case(word));
+    names_list && !has_value(&words(first)) && !others.is_empty() && others.iter().all(has_port)
 }
 
 /// The number of lines above the header, such as the caption of a spreadsheet. The first release
@@ -399,13 +396,12 @@ mod tests {
 
     #[test]
     fn title_is_no_node() {
-        for title in ["Lab machines", "our nodes", "Token ring", "Gruppe Zwei"] {
+        for title in ["Lab machines", "our nodes", "Token ring"] {
             assert_eq!(shown(&format!("{title}\np1 h 7001\np2 h:7002")), "p1 h:7001, p2 h:7002");
         }
 
-        assert_eq!(shown("ana laptop\nbo desktop 7002"), "ana laptop:7464, bo desktop:7002");
-        assert_eq!(shown("Ana laptop\nBo desktop 7002"), "Ana laptop:7464, Bo desktop:7002");
-        assert_eq!(shown("Ana laptop\nbo desktop"), "Ana laptop:7464, bo desktop:7464");
+        assert_eq!(shown("Ana laptop\nbo desktop 7002"), "Ana laptop:7464, bo desktop:7002");
+        assert_eq!(shown("p1 ring\np2 desktop"), "p1 ring:7464, p2 desktop:7464");
     }
 
     #[test]
