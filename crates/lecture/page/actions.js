@@ -21,11 +21,13 @@ export function actionButtons(scene, selected, count, { select, act }) {
     return button(attributes, name, () => select(member));
   });
 
-  // Nothing can happen after the film has stopped.
+  // A script counts whole milliseconds, and nothing can happen after the harm.
+  const at = Math.ceil(scene.time);
+  const isTooLate = scene.film.harm !== null && at >= scene.film.end;
   const actions = choices(scene, selected, count).map(([id, text, line]) =>
-    button({ id, disabled: !line || scene.harm !== null }, text, () => act(`at ${Math.ceil(scene.time)}ms ${line}`)));
+    button({ id, disabled: !line || isTooLate }, text, () => act(`at ${at}ms ${line}`)));
 
-  return [html("span", { class: "note" }, "Take over:"), html("span", { class: "picker" }, ...members), ...actions];
+  return [html("span", { class: "note" }, isTooLate ? "Go back to take over:" : "Take over:"), html("span", { class: "picker" }, ...members), ...actions];
 }
 
 /**
@@ -56,7 +58,7 @@ function choices({ film, states, topic }, member, count) {
 
   /** @type {Record<string, [string, string]>} */
   const commands = {
-    lock: holds || waits ? ["Unlock", `unlock ${film.lock}`] : ["Lock", `lock ${film.lock}`],
+    lock: holds.length > 0 || waits ? ["Unlock", `unlock ${film.lock}`] : ["Lock", `lock ${film.lock}`],
     gossip: ["Start a rumor", `publish ${word}`],
     order: ["Send", `send ${word}`],
     group: ["Start the group", "start"],

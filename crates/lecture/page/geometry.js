@@ -4,7 +4,7 @@
 /** @typedef {{ x: number, y: number }} Point */
 
 /** The room for the labels around the circle. */
-const MARGIN = { x: 140, y: 64 };
+const MARGIN = { x: 175, y: 64 };
 
 export class Circle {
   /**
@@ -17,6 +17,8 @@ export class Circle {
     this.radius = count <= 3 ? 200 : count <= 5 ? 185 : 205;
     /** The radius of a member. */
     this.size = count <= 5 ? 34 : count <= 9 ? 28 : 22;
+    /** Half of the distance between two neighbors. */
+    this.gap = this.radius * Math.sin(Math.PI / count);
   }
 
   /** The value of `viewBox` that contains all members and their labels. */

@@ -21,7 +21,8 @@ const editor = /** @type {HTMLTextAreaElement} */ (part("script"));
 let catalog;
 /** @type {Player | undefined} */
 let player;
-let selected = 0;
+/** The member that the reader has chosen for actions. Until then, they concern the first one. */
+let selected = -1;
 /** Counts the requests for a run, so that a late answer does not replace a newer one. */
 let requests = 0;
 let addressTimer = 0;
@@ -35,7 +36,7 @@ async function load(link, begin = (player) => goToLink(player, link)) {
   const request = ++requests;
   clearTimeout(addressTimer);
 
-  const show = await loadShow(link, catalog).catch(report);
+  const show = await loadShow(link, catalog).catch((error) => (request === requests ? report(error) : null));
   if (!show || request !== requests) return false;
 
   player?.close();
@@ -95,6 +96,7 @@ function draw() {
   part("place").textContent = show.isFree ? `${(time / 1000).toFixed(2)} s` : `${player.index + 1} of ${show.steps.length}`;
   part("play").textContent = player.isPlaying ? "Pause" : "Play";
   part("next").textContent = player.isAtEnd && !show.isFree ? (neighbor(1) ? "Next lesson" : "Free play") : "Next";
+  part("next").ariaDisabled = String(player.isAtEnd && show.isFree);
   Object.assign(slider, { min: step.film.begin, max: step.film.end, value: time });
 }
 
@@ -134,11 +136,11 @@ function drawActions({ show, step, time }) {
     open({ ...link, without, topic: show.topic, actions: [...link.actions, line], at: String(at) }, (player) => showEffect(player, scene, at));
   };
 
-  const undo = () => open({ ...link, actions: link.actions.slice(0, -1) });
+  const undo = () => open({ ...link, actions: link.actions.slice(0, -1), at: link.actions.at(-1)?.match(/(\d+)ms/)?.[1] });
   const resume = () => open({ lesson: lesson?.name, step: link.step, actions: [] });
 
   replace(part("actions"),
-    ...actionButtons(scene, selected, link.actions.length, { select, act }),
+    ...actionButtons(scene, Math.max(selected, 0), link.actions.length, { select, act }),
     link.actions.length > 0 && button({ id: "undo" }, "Undo", undo),
     isFree && ruleChoice(catalog, show, open),
     isFree && lesson && button({ id: "resume" }, "Back to the lesson", resume));
@@ -153,7 +155,10 @@ function drawActions({ show, step, time }) {
 function showEffect(player, before, at) {
   const known = new Set(before.film.captions.map((caption) => `${caption.at} ${caption.text}`));
   const index = player.show.steps.findIndex((step, index) => index > 0 && step.at >= at && !known.has(`${step.at} ${step.text}`));
-  player.jump(index);
+  player.jump(index < 0 ? Infinity : index);
+
+  // Space would otherwise press the same button again.
+  part("next").focus();
 }
 
 /** @param {number} member */
@@ -204,9 +209,11 @@ function onKey(event) {
 }
 
 async function start() {
-  catalog = await loadCatalog();
-
   const link = currentLink();
+  player?.close();
+  clearTimeout(addressTimer);
+
+  catalog ??= await loadCatalog();
   const first = namesRun(link) ? link : parse(new URLSearchParams(await firstRun()));
   await load(namesRun(first) ? first : { lesson: catalog.lessons[0].name, actions: [] });
 }

@@ -128,6 +128,6 @@ export function ruleChoice(catalog, show, open) {
     return html("optgroup", { label: TITLES[topic] }, ...rules.map(({ name, statement }) => option(name, `Leave out: ${statement}`)));
   });
 
-  const options = [option("", "All rules are in force"), ...groups];
-  return select("without", "Rule to leave out", film.without?.name ?? "", options, (name) => open({ ...show.link, without: name || undefined }));
+  const options = [option("none", "All rules are in force"), ...groups];
+  return select("without", "Rule to leave out", film.without?.name ?? "none", options, (without) => open({ ...show.link, without }));
 }

@@ -24,7 +24,7 @@ function name(scene, member, kind = "filled") {
 /** @param {Scene} scene */
 function members(scene) {
   const rows = scene.states.map((state, member) => {
-    const text = state.process === "stopped" ? "dead" : state.is_outside ? "in no group" : "in the group";
+    const text = state.process === "stopped" ? "crashed" : state.is_outside ? "in no group" : "in the group";
     return html("li", {}, name(scene, member), ` ${text}`);
   });
   return [html("h2", {}, "Members"), html("ul", { class: "members" }, ...rows)];
@@ -34,8 +34,8 @@ function members(scene) {
 function turns(scene) {
   const rows = scene.states.map((_, member) => {
     const track = html("span", { class: "track", member },
-      ...bars(scene, member, "waiting", (state) => state.waits && !state.holds),
-      ...bars(scene, member, "holding", (state) => state.holds),
+      ...bars(scene, member, "waiting", (state) => state.waits && state.holds.length === 0),
+      ...bars(scene, member, "holding", (state) => state.holds.length > 0),
       ...bars(scene, member, "having", (state) => state.has_token));
     return html("li", {}, name(scene, member), track);
   });

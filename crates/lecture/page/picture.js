@@ -50,7 +50,7 @@ function links(scene, circle) {
   if (!circle.isRing) {
     return pairs(scene).map(([from, to]) => {
       const [start, end] = [circle.place(from), circle.place(to)];
-      return svg("line", { class: "link", x1: start.x, y1: start.y, x2: end.x, y2: end.y });
+      return svg("line", { class: classes("link", isPruned(scene, from, to) && "pruned"), x1: start.x, y1: start.y, x2: end.x, y2: end.y });
     });
   }
 
@@ -62,11 +62,25 @@ function links(scene, circle) {
 }
 
 /**
+ * Whether two members have stopped sending rumors over their link. A film knows this only if it shows those messages.
+ * @param {Scene} scene
+ * @param {number} a
+ * @param {number} b
+ */
+function isPruned({ film, topic, time }, a, b) {
+  const last = film.flights.findLast(({ from, to, kind, label, ends }) =>
+    ends <= time && [a, b].includes(from) && [a, b].includes(to) && (label === "stop" || kind === "rumor"));
+  return topic === "gossip" && last?.kind === "control";
+}
+
+/**
  * @param {Scene} scene
  * @param {Circle} circle
  */
 function obstacles(scene, circle) {
-  return pairs(scene).map(([a, b]) => {
+  const isolated = scene.states.map((_, member) => member).filter((member) => isIsolated(scene, member));
+
+  const others = pairs(scene).filter((pair) => !pair.some((member) => isolated.includes(member))).map(([a, b]) => {
     const found = scene.obstacles.filter(({ from, to }) => (from === a && to === b) || (from === b && to === a));
     const walls = found.filter(({ label }) => label === null);
     if (walls.length > 0) return wall(circle, walls);
@@ -75,6 +89,29 @@ function obstacles(scene, circle) {
     const { x, y } = circle.along(found[0].from, found[0].to, 0.5, -34);
     return svg("text", { class: "obstacle", x, y }, found[0].label);
   });
+  return [...isolated.map((member) => enclosure(circle, member)), ...others];
+}
+
+/**
+ * Whether a member is cut off from all others. In a large group, one wall shows that better than one on each link.
+ * @param {Scene} scene
+ * @param {number} member
+ */
+function isIsolated({ states, obstacles }, member) {
+  /** @type {(from: number, to: number) => boolean} */
+  const isCut = (from, to) => obstacles.some((one) => one.label === null && one.from === from && one.to === to);
+  return states.length > 3 && states.every((_, other) => other === member || (isCut(member, other) && isCut(other, member)));
+}
+
+/**
+ * Draws a half circle of bricks between a member and the others.
+ * @param {Circle} circle
+ * @param {number} member
+ */
+function enclosure(circle, member) {
+  const rows = [circle.gap - 6, circle.gap + 6].map((r, row) =>
+    svg("path", { d: `M${-r} 0 A${r} ${r} 0 0 0 ${r} 0`, "stroke-dashoffset": row * 9 }));
+  return svg("g", { class: "wall", transform: moved({ ...circle.place(member), degrees: (360 * member) / circle.count }) }, ...rows);
 }
 
 /**
@@ -103,24 +140,25 @@ function wall(circle, cuts) {
 function drawMember(scene, circle, member, isSelected) {
   const state = scene.states[member];
   const isLock = scene.topic === "lock";
+  const holds = state.holds.length > 0;
   const hasHeard = scene.topic === "gossip" && (scene.rumors.at(-1)?.counts[member] ?? 0) > 0;
 
   const kind = classes(
     "member", state.process, isSelected && "selected", scene.harm?.members.includes(member) && "harmed",
-    ((isLock && state.holds) || hasHeard) && "filled", isLock && state.waits && !state.holds && "waits");
+    ((isLock && holds) || hasHeard) && "filled", isLock && state.waits && !holds && "waits");
   const coin = circle.place(member, -circle.size - 24);
 
   return svg("g", { class: kind, member, transform: moved(circle.place(member)) },
     isLock && lease(scene, member, circle.size + 8),
     svg("circle", { class: "body", r: circle.size }),
     svg("text", { class: "name" }, scene.film.members[member]),
-    isLock && state.has_token && token(coin),
+    isLock && state.has_token && token(coin, !holds && (leaseLeft(scene, member) === 0 || embargoLeft(scene, member) > 0)),
     labels(circle, member, notes(scene, member)));
 }
 
 /** @param {Point} place */
-function token(place) {
-  return svg("g", { class: "token", transform: moved({ x: place.x, y: place.y }) }, svg("circle", { r: 16 }), svg("circle", { class: "rim", r: 10 }));
+function token(place, isUnusable = false) {
+  return svg("g", { class: classes("token", isUnusable && "unusable"), transform: moved({ x: place.x, y: place.y }) }, svg("circle", { r: 16 }), svg("circle", { class: "rim", r: 10 }));
 }
 
 /**
@@ -129,7 +167,7 @@ function token(place) {
  */
 function leaseLeft({ film, states, time }, member) {
   const { lease_until, process, holds } = states[member];
-  if (film.lease === null || lease_until === null || (process === "stopped" && !holds)) return null;
+  if (film.lease === null || lease_until === null || (process === "stopped" && holds.length === 0)) return null;
   return Math.min(Math.max(lease_until - time, 0), film.lease);
 }
 
@@ -145,20 +183,20 @@ function lease(scene, member, radius) {
 }
 
 /**
- * Describes a member in at most two short lines.
+ * Describes a member in a few short lines.
  * @param {Scene} scene
  * @param {number} member
  */
 function notes(scene, member) {
   const state = scene.states[member];
   const hasGroup = scene.topic !== "gossip";
-  const condition = { running: hasGroup && state.is_outside && "in no group", paused: "frozen", stopped: "dead" }[state.process];
+  const condition = { running: hasGroup && state.is_outside && "in no group", paused: "frozen", stopped: "crashed" }[state.process];
 
   const lines = [condition];
   if (scene.topic === "lock") lines.push(...lockNotes(scene, member));
   if (scene.topic === "order" && state.process !== "stopped") lines.push(`clock ${state.clock}`);
   if (scene.topic === "gossip" && (scene.rumors.at(-1)?.counts[member] ?? 0) > 1) lines.push("heard twice");
-  return lines.filter((line) => typeof line === "string").slice(0, 2);
+  return lines.filter((line) => typeof line === "string");
 }
 
 /**
@@ -168,13 +206,27 @@ function notes(scene, member) {
 function lockNotes(scene, member) {
   const state = scene.states[member];
   const left = leaseLeft(scene, member);
-  const embargo = state.has_token && state.waits && !state.holds && state.embargo_until - scene.time;
+  const embargo = embargoLeft(scene, member);
 
-  if (embargo && embargo > 0) return ["wants the lock", `rests ${seconds(embargo)} more`];
+  const locks = state.holds.join(", ");
+  const holding = locks && (locks === "default" ? "holds the lock" : `holds ${locks}`);
+  const isOwnMajority = scene.film.lease !== null && state.lease_until === null && !state.is_outside;
+
   return [
-    state.holds ? "holds the lock" : state.waits && "wants the lock",
-    left !== null && (left > 0 ? `lease ${seconds(left)}` : "no lease"),
+    holding ? holding : state.waits && "wants the lock",
+    embargo > 0 ? `usable in ${seconds(embargo)}` : left !== null && (left > 0 ? `lease ${seconds(left)}` : "no lease"),
+    isOwnMajority && state.process === "running" && "needs no lease",
   ];
+}
+
+/**
+ * Returns how long a member has to wait with a new token.
+ * @param {Scene} scene
+ * @param {number} member
+ */
+function embargoLeft({ film, states, time }, member) {
+  const { has_token, waits, holds, embargo_until } = states[member];
+  return film.lease !== null && has_token && waits && holds.length === 0 ? embargo_until - time : 0;
 }
 
 /**
@@ -204,7 +256,7 @@ function labels(circle, member, lines) {
 function flights(scene, circle) {
   /** @type {{ flight: Flight, progress: number }[]} */
   const drawn = [];
-  const hasCopies = scene.film.obstacles.some(({ label }) => label === "doubles");
+  const hasCopies = scene.film.obstacles.some(({ label }) => label === "makes copies") && scene.film.without?.name !== "number-passes";
 
   return scene.flights.map((flight) => {
     const share = Math.min((scene.time - flight.sent) / (flight.due - flight.sent || 1), 1);
@@ -213,7 +265,8 @@ function flights(scene, circle) {
     const start = Math.min(circle.share(flight.from, flight.to, circle.size + reach), 0.4);
 
     // A lost message stops in front of the wall, when half of its time has passed.
-    const end = flight.is_lost ? 0.5 - circle.share(flight.from, flight.to, reach - 10) : 1 - start;
+    const wall = isIsolated(scene, flight.from) ? circle.share(flight.from, flight.to, circle.gap) : 0.5;
+    const end = flight.is_lost ? wall - circle.share(flight.from, flight.to, reach - 10) : 1 - start;
     const progress = flight.is_lost ? end - Math.max(end - start, 0.05) * Math.max(1 - 2 * share, 0) : start + (end - start) * share;
 
     // Messages that would cover each other use further lanes.
@@ -252,7 +305,7 @@ function drawFlight(flight, { x, y, degrees }, isLost, hasCopies) {
   // The tip stands where the direction leaves the outline.
   const angle = (degrees * Math.PI) / 180;
   const reach = Math.min(width / 2 / Math.abs(Math.cos(angle)), 17 / Math.abs(Math.sin(angle))) + 5;
-  const tip = svg("path", { class: "tip", d: `M${reach} -7 l11 7 l-11 7 z`, transform: `rotate(${degrees})` });
+  const tip = svg("path", { class: "tip", d: `M${reach - 3} 0 h20 m-8 -7 l8 7 l-8 7`, transform: `rotate(${degrees})` });
   const cross = svg("path", { class: "cross", d: `M${reach - 4} -9 l18 18 m0 -18 l-18 18`, transform: `rotate(${degrees})` });
 
   return svg("g", { class: classes("flight", flight.kind, isLost && "lost"), member: flight.from, transform: moved({ x, y }) },

@@ -2,6 +2,7 @@
 // Asks the simulator for the run that a link names, and divides it into steps.
 
 import { exchange } from "./engine.js";
+import { sceneAt } from "./scene.js";
 
 /** @import { Catalog, Film, Link, Show, Step, Topic } from "./types.d.ts" */
 
@@ -35,7 +36,7 @@ export async function loadShow(link, catalog) {
 
   const film = await play({ ask: "play", script, without: link.without, actions: link.actions });
   const topic = topicOf(film, link);
-  return { link, lesson, isFree: true, topic, script, steps: eventsOf(film, topic) };
+  return { link, lesson, isFree: true, topic, script, steps: eventsOf(film, topic, script) };
 }
 
 /**
@@ -83,15 +84,42 @@ function topicOf(film, link) {
 /**
  * @param {Film} film
  * @param {Topic} topic
+ * @param {string} script
  * @returns {Step[]}
  */
-function eventsOf(film, topic) {
+function eventsOf(film, topic, script) {
   const captions = film.captions.filter((caption) => caption.topic === topic || caption.topic === "group");
-  const last = film.harm?.text ?? "The run ends here, and every guarantee has held after every step.";
+
+  // The comment of a script describes its run with all rules.
+  const comment = script.trimStart().match(/^(#.*\n)+/)?.[0].replace(/^# ?/gm, "").replace(/\s+/g, " ") ?? "";
+  const first = (!film.without && comment.match(/^.*?[.?!](?= [A-Zp]| $)|^.+/)?.[0]) || "The run begins.";
 
   return [
-    { film, at: film.begin, text: "The run begins. Step through it, or take over below." },
+    { film, at: film.begin, text: first },
     ...captions.map(({ at, text }) => ({ film, at, text })),
-    { film, at: film.end, text: last },
+    { film, at: film.end, text: film.harm?.text ?? ending(film) },
   ];
+}
+
+/**
+ * Describes the end of a run without harm. The guarantees forbid wrong results, but allow waiting.
+ * @param {Film} film
+ */
+function ending(film) {
+  const { states, rumors } = sceneAt(film, "group", film.end);
+  const running = film.members.map((_, member) => member).filter((member) => states[member].process !== "stopped");
+
+  /** @type {[string, (member: number) => boolean][]} */
+  const kinds = [
+    ["the lock", (member) => states[member].waits],
+    ["a message", (member) => states[member].queue.length > 0],
+    ["a rumor", (member) => rumors.some(({ counts }) => counts[member] === 0)],
+  ];
+
+  for (const [what, isWaiting] of kinds) {
+    const names = running.filter(isWaiting).map((member) => film.members[member]);
+    const subject = `${new Intl.ListFormat("en-GB").format(names)} ${names.length === 1 ? "is" : "are"}`;
+    if (names.length > 0) return `The run ends without a wrong result, but ${subject} still waiting for ${what}.`;
+  }
+  return "The run ends without a wrong result.";
 }

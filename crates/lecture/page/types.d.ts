@@ -14,7 +14,7 @@ export interface State {
   started: number;
   is_outside: boolean;
   has_token: boolean;
-  holds: boolean;
+  holds: string[];
   waits: boolean;
   lease_until: number | null;
   embargo_until: number;

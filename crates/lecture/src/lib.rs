@@ -35,7 +35,7 @@ enum Request {
     Lesson { name: String },
     /// The script of a random story.
     Draw { seed: String, nodes: usize, trouble: bool },
-    /// The film of a script, after the reader has added some lines.
+    /// The film of a script, after the reader has added some lines. `without` is a rule, or `none`.
     Play { script: String, without: Option<String>, actions: Vec<String>, cautious: bool },
     /// The hash that `roundelay sim run` prints for a seed. It shows that a browser computes the same run.
     Hash { seed: String },
@@ -93,8 +93,10 @@ fn catalog() -> Value {
 
 fn amend(script: &str, without: Option<&str>, actions: &[String]) -> Result<Script, String> {
     let mut script = Script::parse(story::script_of(script))?;
-    if let Some(rule) = without {
-        script = script.without(rule)?;
+    match without {
+        Some("none") => script = script.with_all_rules(),
+        Some(rule) => script = script.without(rule)?,
+        None => {}
     }
     actions.iter().try_fold(script, |script, line| script.with_action(line))
 }

@@ -1,5 +1,7 @@
 //! Checks the lessons, the films of all stories, and the lessons as they are printed in the guide.
 
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
+
 use roundelay_lecture::{lesson::Lesson, page};
 use roundelay_sim::story::{
     KNOWN, Rule, Script, draw,
@@ -52,10 +54,65 @@ fn actions_of_a_reader_never_do_harm() {
         // The picture never shows two holders, either.
         let mut holds = [false; 3];
         for frame in &film.frames {
-            holds[frame.member] = frame.state.holds;
+            holds[frame.member] = !frame.state.holds.is_empty();
             assert!(holds.iter().filter(|holds| **holds).count() <= 1, "seed {seed}: {frame:?}");
         }
     }
+}
+
+fn film_of(lesson: &str, without: Option<&str>, actions: &[&str]) -> Film {
+    let mut script = Script::parse(Lesson::find(lesson).unwrap().script).unwrap();
+    if let Some(rule) = without {
+        script = script.without(rule).unwrap();
+    }
+    for line in actions {
+        script = script.with_action(line).unwrap();
+    }
+    Film::of(&script, Ending::AtHarm).unwrap()
+}
+
+#[test]
+fn member_rejoins_after_an_instant_restart() {
+    let film = film_of(
+        "clocks",
+        None,
+        &["at 1281ms p1 crashes", "at 1282ms p1 restarts", "at 5s p1: send back"],
+    );
+    assert_eq!(
+        film.deliveries.iter().filter(|delivery| delivery.message.text == "back").count(),
+        3
+    );
+}
+
+#[test]
+fn harm_outlasts_the_actions_of_a_reader() {
+    let harm =
+        |lesson, rule, action| film_of(lesson, Some(rule), &[action]).harm.map(|harm| harm.text);
+
+    let unheard = harm("missed-rumor", "ask-for-missing", "at 3600ms p1 pauses 5s");
+    assert_eq!(unheard.unwrap(), "p4 still has not heard “no exam”.");
+    let restarted = harm("dead-holder", "wait-for-leases", "at 1750ms p2 restarts");
+    assert_eq!(restarted.unwrap(), "p2 and p3 both hold the lock.");
+    let stuck = harm("two-holders", "repeat-passes", "at 1850ms split p2 | p1 p3 for 200ms");
+    assert_eq!(stuck.unwrap(), "p3 still waits for the lock.");
+
+    // This member misses the rumor with all rules, too.
+    assert_eq!(harm("missed-rumor", "ask-for-missing", "at 3s split p4 | p3 for 60s"), None);
+}
+
+#[test]
+fn large_runs_are_refused() {
+    let refusal = |lines: &str| {
+        let script = format!(
+            "# Large.\nnodes a b c d e f g h\nparts lock order gossip\nfounded by a\nuntil 600s\n{lines}"
+        );
+        Film::of(&Script::parse(&script).unwrap(), Ending::AtHarm).unwrap_err()
+    };
+
+    assert!(
+        refusal(&"at 0ms double a -> b 1ms later for 1s\n".repeat(14)).contains("at most 4 lines")
+    );
+    assert!(refusal("latency 100s\nshow detector change bootstrap").contains("too long"));
 }
 
 #[test]

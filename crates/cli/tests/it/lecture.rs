@@ -27,11 +27,11 @@ const HARMS: [(&str, &str); 9] = [
     ("two-tokens", "p1 and p3 both hold the lock."),
     ("cut-off", "p1 and p2 both hold the lock."),
     ("dead-holder", "p2 and p3 both hold the lock."),
-    ("echo", "p3 takes “pay 10” for news a second time."),
+    ("echo", "p3 treats “pay 10” as new for the second time."),
     ("missed-rumor", "p4 still has not heard “no exam”."),
-    ("early-answer", "p2 delivers a message before one that its sender had already received."),
-    ("overtaking", "Message 1 is “add 10” at p3, but “double” at p2."),
-    ("lost-message", "Message 1 is “sell” at p1, but “buy” at p3."),
+    ("early-answer", "p2 delivers two messages in the opposite order of cause and effect."),
+    ("overtaking", "In position 1, p3 has “add 10”, but p2 has “double”."),
+    ("lost-message", "In position 1, p1 has “sell”, but p3 has “buy”."),
 ];
 
 /// Starts `sim play`, and returns the address of its page.
@@ -253,17 +253,17 @@ fn browser_computes_the_same_runs() {
 #[test]
 fn reader_takes_over_and_shares_the_link() {
     let Some(reader) = Reader::of_folder() else { return };
-    reader.open("#lesson=ring&step=8");
+    reader.open("#lesson=ring&step=9");
 
     reader.act(2, "#kill", "p3 is killed.");
     reader.step_to("The lease of p3 runs out");
     reader.act(2, "#kill", "p3 restarts.");
     reader.act(3, "#cut", "A cut separates p4 from p1, p2 and p3.");
-    assert_eq!(reader.count(".wall"), 3);
+    assert_eq!(reader.count(".wall"), 1);
     reader.act(1, "#command", "p2 wants the lock");
     reader.act(0, "#pause", "p1 freezes for 5 s.");
 
-    let picture = "return document.querySelector('#stage').innerHTML + document.querySelector('#caption').textContent";
+    let picture = "return document.querySelector('#stage').innerHTML.replace(' selected', '') + document.querySelector('#caption').textContent";
     let shown = reader.browser.run(picture);
     let link = reader.browser.wait("return location.hash.includes('pauses') && location.hash.match(/at=[0-9]+[.]/) && location.hash");
     reader.open(link.as_str().unwrap());
@@ -271,11 +271,11 @@ fn reader_takes_over_and_shares_the_link() {
 
     reader.click("#undo");
     reader.browser.wait_count(".member.paused", 0);
-    reader.step_to("every guarantee has held");
+    reader.step_to("The run ends without a wrong result");
     reader.click("#resume");
-    reader.browser.wait_text("#place", "8 of");
+    reader.browser.wait_text("#place", "9 of");
     reader.browser.type_keys(LEFT);
-    assert_contains(&reader.text("#place"), "7 of");
+    assert_contains(&reader.text("#place"), "8 of");
 
     reader.open("#lesson=clocks");
     reader.act(1, "#command", "p2 sends “apple” with time 1.");
@@ -288,7 +288,7 @@ fn reader_takes_over_and_shares_the_link() {
 fn animation_shows_the_token_on_its_way() {
     let Some(reader) = Reader::of_folder() else { return };
     reader.browser.prefer("prefers-reduced-motion", "no-preference");
-    reader.open("#lesson=ring&step=4");
+    reader.open("#lesson=ring&step=5");
 
     reader.browser.run(
         "window.places = new Set();
@@ -296,7 +296,7 @@ fn animation_shows_the_token_on_its_way() {
            .observe(document.querySelector('#picture'), { childList: true })",
     );
     reader.click("#play");
-    reader.browser.wait_text("#place", "6 of");
+    reader.browser.wait_text("#place", "7 of");
     reader.browser.wait("return places.size > 3");
 }
 
@@ -308,7 +308,7 @@ fn links_name_stories_and_explain_mistakes() {
     reader.open("#story=rumor-tree&at=1400");
     assert_eq!((reader.count(".member.filled"), reader.count(".member.stopped")), (4, 0));
     reader.open("#story=overtaken&without=NoClocks&at=9999");
-    assert_eq!(reader.text("#caption"), "Message 1 is “from p1” at p3, but “from p3” at p2.");
+    assert_eq!(reader.text("#caption"), "In position 1, p3 has “from p1”, but p2 has “from p3”.");
 
     let earlier = "?script=%23+Hi%0Anodes+a+b%0Aparts+lock+order%0Afounded+by+a%0Aat+1s+a:+send+<b>%0Auntil+2s&at=1500#order";
     reader.open(earlier);

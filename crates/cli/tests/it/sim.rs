@@ -204,7 +204,10 @@ fn story_page_is_written() {
 fn story_without_a_rule_describes_its_own_run() {
     let ended = sim("story duplicate-pass --without number-passes")
         .prints(1, "p1 and p3 both hold the lock.");
-    assert_contains(&ended.stdout, "# A member ignores a pass whose number it has already seen.");
+    assert_contains(
+        &ended.stdout,
+        "# Left out: A member recognizes a copy of the token, and ignores it.",
+    );
     assert!(!ended.stdout.contains("So p3 only acknowledges it"), "{}", ended.stdout);
 
     sim("story two-holders --without keep-the-token").prints(1, "p2 and p3 both hold the lock.");

@@ -31,7 +31,7 @@ use tokio::{net::TcpListener, sync::Semaphore};
 const RUNS_MAX: usize = 2;
 
 /// The state of the server.
-struct Playground {
+struct Server {
     /// The script that the command line names.
     first: String,
     /// The same as the parameters of a link. Without any, the page begins with the first lesson.
@@ -64,13 +64,13 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
         print_line(&escape(&why))?;
     }
 
-    let routes = routes(Arc::new(Playground { first, link, runs: Semaphore::new(RUNS_MAX) }));
+    let routes = routes(Arc::new(Server { first, link, runs: Semaphore::new(RUNS_MAX) }));
     tokio::spawn(web::serve(listener, routes, Duration::MAX));
     shutdown.requested().await;
     Ok(ExitCode::SUCCESS)
 }
 
-fn routes(playground: Arc<Playground>) -> Router {
+fn routes(server: Arc<Server>) -> Router {
     let routes = Router::new()
         .route("/api/lecture", get(first_link).post(answer))
         .route("/api/stories", get(catalog))
@@ -78,7 +78,7 @@ fn routes(playground: Arc<Playground>) -> Router {
         .route("/api/run", post(simulate))
         .fallback(get(page))
         .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
-        .with_state(playground);
+        .with_state(server);
     guarded(routes)
 }
 
@@ -89,12 +89,12 @@ async fn page(address: Uri) -> Response {
     }
 }
 
-async fn first_link(State(playground): State<Arc<Playground>>) -> Json<Value> {
-    Json(playground.link.clone())
+async fn first_link(State(server): State<Arc<Server>>) -> Json<Value> {
+    Json(server.link.clone())
 }
 
-async fn answer(State(playground): State<Arc<Playground>>, request: Bytes) -> Response {
-    let _permit = playground.runs.acquire().await;
+async fn answer(State(server): State<Arc<Server>>, request: Bytes) -> Response {
+    let _permit = server.runs.acquire().await;
     match tokio::task::spawn_blocking(move || roundelay_lecture::answer(&request)).await {
         Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
@@ -103,7 +103,7 @@ async fn answer(State(playground): State<Arc<Playground>>, request: Bytes) -> Re
 
 /// Lists the stories, each with the rules whose effect it shows best, and all rules that can be
 /// left out.
-async fn catalog(State(playground): State<Arc<Playground>>) -> Json<Value> {
+async fn catalog(State(server): State<Arc<Server>>) -> Json<Value> {
     let name = |mutation: &Mutation| format!("{mutation:?}");
     let rules =
         Mutation::ALL.iter().map(|it| json!({ "name": name(it), "text": it.rule().trim() }));
@@ -112,7 +112,7 @@ async fn catalog(State(playground): State<Arc<Playground>>) -> Json<Value> {
         json!({ "name": it.name, "subject": it.subject, "script": it.script(), "rules": rules })
     });
     let (stories, rules): (Value, Value) = (stories.collect(), rules.collect());
-    Json(json!({ "first": playground.first, "stories": stories, "rules": rules }))
+    Json(json!({ "first": server.first, "stories": stories, "rules": rules }))
 }
 
 /// The parameters of a random story.
@@ -127,8 +127,8 @@ async fn draw(Json(RandomStory { seed, nodes, trouble }): Json<RandomStory>) -> 
     story::draw(seed, nodes.clamp(2, NODES_MAX), trouble)
 }
 
-async fn simulate(State(playground): State<Arc<Playground>>, script: String) -> Response {
-    let _permit = playground.runs.acquire().await;
+async fn simulate(State(server): State<Arc<Server>>, script: String) -> Response {
+    let _permit = server.runs.acquire().await;
     match tokio::task::spawn_blocking(move || frames::run(&script)).await {
         Ok(Ok(run)) => Json(run).into_response(),
         Ok(Err(why)) => (StatusCode::BAD_REQUEST, why).into_response(),

@@ -11,17 +11,20 @@ use std::{collections::BTreeSet, process::ExitCode};
 
 /// Explains the lines of a run.
 const LEGEND: &str = "
-Each line is one step: the virtual time in seconds, the node, its input, and after → what it does.
-  ← p2 …      a message from p2 arrives       p2 p3: …    a message leaves for p2 and p3
-  timer: …    a timer of that protocol fires  #4          the number of a request and of its answer
-  heartbeat, beat, stamp, claim   signs of life, which also renew leases
-  view        the numbered list of members; prepare, promise, accept and decided agree on the next one
-  walk        a message that goes around the ring to create the group
-  pass        the token of a lock moves; a fence is the growing number of a grant
-  data, clock an ordered message with its Lamport time; a promise that nothing earlier follows
-  rumor       a published message; hash, digest and want find and fetch missed ones
-  saves, appends   the node writes to its disk
-";
+Each line is a step: virtual time, node, input, and after → what the node does.
+  ← p2 …         a message from p2 arrives
+  p2 p3: …       a message leaves for p2 and p3
+  asked to …     a request of the node's program; #4 numbers it and its answer
+  heartbeat      a sign of life, as are beat, claim and stamp
+  members 101    one digit per member, the first on the right: 1 is reachable
+  view           the numbered list of members
+  prepare        begins the agreement on a view: promise, accept, decided
+  walk           goes around the ring to create the group
+  pass           moves the token of a lock; a fence numbers a grant
+  data, clock    an ordered message; a promise that nothing earlier follows
+  rumor          a published message; hash, digest and want fetch missed ones
+  saves, appends the node writes to its disk
+  ppm            millionths, by which a clock is slow";
 
 /// Runs one scenario and prints its events.
 pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
@@ -39,6 +42,9 @@ pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
             recorder.record(step);
         }
     });
+    if !args.quiet && !out.is_json {
+        out.line(LEGEND);
+    }
     match &ended {
         Ok(report) => print(report, out),
         Err(failure) => out.line(case.describe_failure(failure, out.is_json)),
@@ -63,7 +69,7 @@ fn case(args: &Run) -> Result<Case, Usage> {
 fn print_heading(case: &Case, out: &mut Stdout) {
     if !out.is_json {
         out.line(trace::heading(&case.unreduced(), &case.remaining()).trim_end());
-        return out.line(LEGEND);
+        return out.line("The end of the output explains the words.\n");
     }
     let nodes: Vec<_> = case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect();
     let parts: Vec<_> =

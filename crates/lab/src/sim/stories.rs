@@ -45,10 +45,10 @@ pub(super) fn run(args: &Story) -> anyhow::Result<ExitCode> {
 
     // The comment of a story describes its run with all rules.
     let comment = match script.missing_rule().filter(|_| args.without.is_some()) {
-        Some(rule) => format!("# This run of {name} leaves out a rule.\n# {}", rule.statement),
+        Some(rule) => format!("# Left out: {}", rule.statement),
         None => story::comment_of(&text),
     };
-    let harm = outcome.failure.as_ref().and_then(|_| harm(&script));
+    let harm = script.missing_rule().and_then(|_| harm(&script));
 
     if out.is_json {
         print_json(&outcome, out);
@@ -64,7 +64,7 @@ pub(super) fn run(args: &Story) -> anyhow::Result<ExitCode> {
     Ok(super::exit_code(outcome.failure.is_none()))
 }
 
-/// Says in plain words what a violation leads to.
+/// Says in plain words what a missing rule leads to.
 fn harm(script: &Script) -> Option<String> {
     Some(Film::of(script, Ending::AtHarm).ok()?.harm?.text)
 }

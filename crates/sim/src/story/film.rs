@@ -6,23 +6,25 @@
 //! Times are in milliseconds. Events of the same virtual time are a tiny fraction apart, so that a picture can show
 //! the state between them. Members are given by their index in [`Film::members`].
 
-mod camera;
 mod captions;
 mod faults;
 mod flights;
 mod harm;
+mod recorder;
 
 use super::{
     Rule, Script, Topic,
     play::{LEASE, observe},
     script::{Action, Command, NetworkFault},
 };
-use camera::Camera;
+use recorder::Recorder;
 use roundelay_core::{id::NodeId, mutation::Mutation, time::Time, tokenring::Mode};
 use serde::Serialize;
 
 /// More members do not fit into a picture.
 const MEMBERS_MAX: usize = 16;
+/// The largest number of lines that make the network copy messages.
+const DOUBLES_MAX: usize = 4;
 /// The lock that the token of the classic ring stands for.
 const DEFAULT_LOCK: &str = "default";
 
@@ -60,7 +62,7 @@ pub struct Film {
     pub deliveries: Vec<Delivery>,
     /// One sentence for each event.
     pub captions: Vec<Caption>,
-    /// What has gone wrong. It ends the film.
+    /// The harm that ends the film.
     pub harm: Option<Harm>,
     /// The same run as text.
     pub transcript: String,
@@ -81,7 +83,6 @@ pub struct Frame {
 /// The state of a member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
-#[expect(clippy::struct_excessive_bools, reason = "a picture shows each of them by itself")]
 pub struct State {
     /// The state of its process.
     pub process: Process,
@@ -91,8 +92,8 @@ pub struct State {
     pub is_outside: bool,
     /// Whether it has a token.
     pub has_token: bool,
-    /// Whether its program may rely on a lock. The program of a killed member does so until the lease ends.
-    pub holds: bool,
+    /// The locks that its programs rely on. The program of a killed member does so until the lease ends.
+    pub holds: Vec<String>,
     /// Whether its program waits for a lock.
     pub waits: bool,
     /// The end of its lease, unless it needs none.
@@ -234,7 +235,7 @@ pub struct Harm {
     pub topic: Topic,
     /// One sentence that says what is wrong.
     pub text: String,
-    /// The members that are concerned.
+    /// The affected members.
     pub members: Vec<usize>,
     /// The first position at which their histories differ.
     pub position: Option<u64>,
@@ -259,19 +260,34 @@ impl Film {
             ));
         }
 
-        let mut camera = Camera::new(script, Self::empty(script), ending);
-        let played = observe(script, &mut |sight| camera.record(sight))?;
-        let mut film = camera.finish()?;
+        // Each of these lines doubles the copies of the others.
+        let doubles = script
+            .timeline
+            .iter()
+            .filter(|line| matches!(line.action, Action::Fault(NetworkFault::Double(..), _)));
+        if doubles.count() > DOUBLES_MAX {
+            return Err(format!(
+                "a script for the picture can have at most {DOUBLES_MAX} lines with `double`"
+            ));
+        }
+
+        let mut recorder = Recorder::new(script, Self::empty(script), ending);
+        let played = observe(script, &mut |seen| recorder.record(seen))?;
+        let mut film = recorder.finish()?;
         film.transcript = played.transcript;
 
         match played.failure {
+            _ if film.harm.is_some() => {}
             // The run has recovered from the violation, or has panicked after it.
-            Some(_) if film.harm.is_none() && ending == Ending::AtHarm => {
-                Self::of(script, Ending::AtViolation)
+            Some(_) if ending == Ending::AtHarm => return Self::of(script, Ending::AtViolation),
+            Some(failure) => return Err(format!("the simulated code {failure}")),
+            None if script.mutation.is_some() => {
+                let intact = Self::of(&script.clone().with_all_rules(), ending)?;
+                film.harm = harm::unfinished_work(&film, &intact);
             }
-            Some(failure) if film.harm.is_none() => Err(format!("the simulated code {failure}")),
-            _ => Ok(film),
+            None => {}
         }
+        Ok(film)
     }
 
     fn empty(script: &Script) -> Self {

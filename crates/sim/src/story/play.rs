@@ -28,10 +28,7 @@ use roundelay_core::{
     time::Time,
     tokenring,
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-};
+use std::{collections::BTreeMap, rc::Rc};
 
 /// The number of grants in one turn.
 const TURN: usize = 1;
@@ -45,21 +42,21 @@ const LINGER: Duration = ms(100);
 /// Runs a script until it ends, or until a property is violated. `watch` receives every step and
 /// every end of an instance. Returns an error if the script cannot be executed.
 pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played, String> {
-    observe(script, &mut |sight| {
-        match sight {
-            Sight::Step { step, .. } => watch(Moment::Step(step)),
-            Sight::End { time, node } => watch(Moment::End { time, node }),
-            Sight::Line(_) => {}
+    observe(script, &mut |seen| {
+        match seen {
+            Observation::Step { step, .. } => watch(Moment::Step(step)),
+            Observation::End { time, node } => watch(Moment::End { time, node }),
+            Observation::Line(_) => {}
         }
 
-        let is_violated = matches!(sight, Sight::Step { violation: Some(_), .. });
+        let is_violated = matches!(seen, Observation::Step { violation: Some(_), .. });
         if is_violated { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })
 }
 
 /// Like [`Moment`], with all that a film needs.
 #[derive(Clone, Copy)]
-pub(super) enum Sight<'a> {
+pub(super) enum Observation<'a> {
     Step {
         step: &'a Step<'a, Stack>,
         /// The copies of the step's messages that the network has not lost.
@@ -76,7 +73,7 @@ pub(super) enum Sight<'a> {
 }
 
 /// An observer of a run. It can end the run after a step.
-type Watch<'a> = dyn FnMut(Sight<'_>) -> ControlFlow<()> + 'a;
+type Watch<'a> = dyn FnMut(Observation<'_>) -> ControlFlow<()> + 'a;
 
 /// Runs a script until it ends, or until `watch` ends it. Nothing is checked after the first violation.
 pub(super) fn observe(script: &Script, watch: &mut Watch<'_>) -> Result<Played, String> {
@@ -116,8 +113,8 @@ struct Play<'a> {
     keeps: BTreeMap<u64, Duration>,
     /// Nodes that have left, with the end of their processes.
     leaving: BTreeMap<NodeId, Time>,
-    /// Nodes whose processes have ended.
-    gone: BTreeSet<NodeId>,
+    /// Nodes whose processes have ended, with the time at which the others notice.
+    gone: BTreeMap<NodeId, Time>,
     transcript: &'a mut Transcript,
     failure: &'a mut Option<Failure>,
 }
@@ -147,7 +144,7 @@ impl<'a> Play<'a> {
             last_ticket: 0,
             keeps: BTreeMap::new(),
             leaving: BTreeMap::new(),
-            gone: BTreeSet::new(),
+            gone: BTreeMap::new(),
             transcript,
             failure,
         };
@@ -184,7 +181,7 @@ impl<'a> Play<'a> {
 
     fn others(&self, node: NodeId) -> Vec<NodeId> {
         let ids = self.script.nodes.iter().map(Name::id);
-        ids.filter(|other| *other != node && !self.gone.contains(other)).collect()
+        ids.filter(|other| *other != node && !self.gone.contains_key(other)).collect()
     }
 
     fn play(mut self) -> Result<(), Stop> {
@@ -217,9 +214,9 @@ impl<'a> Play<'a> {
             None => self.invariants.check(self.instances[&node], &step).err(),
             Some(_) => None,
         };
-        let sight =
-            Sight::Step { step: &step, delivered: &delivered, violation: violation.as_ref() };
-        let next = (self.watch)(sight);
+        let seen =
+            Observation::Step { step: &step, delivered: &delivered, violation: violation.as_ref() };
+        let next = (self.watch)(seen);
 
         if let Input::Message { from, message } = &step.input {
             self.transcript.arrive(*from, step.node, message, step.time);
@@ -257,7 +254,7 @@ impl<'a> Play<'a> {
         if now >= self.script.from {
             self.announce(line);
         }
-        let _ = (self.watch)(Sight::Line(line));
+        let _ = (self.watch)(Observation::Line(line));
 
         match &line.action {
             Action::Command(node, Command::Status) => self.write_status(*node)?,
@@ -333,19 +330,22 @@ impl<'a> Play<'a> {
         let instance = InstanceId(self.instances[&node].id.0 + 100);
         let config = config(self.script, index.expect("a node of the script"), instance);
         self.instances.insert(node, Instance::with(&config));
-        self.gone.remove(&node);
         self.sim.restart(node, Stack::new(config), keeps_disk);
+
+        // New links open only after the others have noticed the end of the old ones.
+        let at = self.gone.remove(&node).unwrap_or(Time::ZERO);
         for peer in self.others(node) {
-            self.sim.input(peer, Input::LinkUp(node));
-            self.sim.input(node, Input::LinkUp(peer));
+            self.sim.input_at(at, peer, Input::LinkUp(node));
+            self.sim.input_at(at, node, Input::LinkUp(peer));
         }
     }
 
     /// Lets the other nodes notice the end of a node.
     fn report_end(&mut self, node: NodeId) {
-        self.gone.insert(node);
-        let _ = (self.watch)(Sight::End { time: self.sim.now(), node });
+        let _ = (self.watch)(Observation::End { time: self.sim.now(), node });
+
         let at = self.sim.now() + self.script.latency;
+        self.gone.insert(node, at);
         for peer in self.others(node) {
             self.sim.input_at(at, peer, Input::LinkDown(node));
         }

@@ -90,7 +90,7 @@ rules! {
         TellsOutOfTurn "keep-rumors-in-order": "A member that delivers rumors in order waits for earlier ones.",
     }
     Lock {
-        DuplicatePass "number-passes": "A member ignores a pass whose number it has already seen.",
+        DuplicatePass "number-passes": "A member recognizes a copy of the token, and ignores it.",
         PassSentOnce "repeat-passes": "A member repeats a pass until it is confirmed.",
         RequestNotRecorded "record-requests": "A member records each request that it forwards.",
         FarthestFirst "serve-in-ring-order": "The token goes to the next waiting member on the ring.",
@@ -98,7 +98,7 @@ rules! {
         PassedWhileHeld "keep-the-token": "A member keeps the token for as long as it holds the lock.",
         HopNotCounted "count-hops": "Every hop of a circulating token is counted.",
         ViewNotInFence "view-in-fence": "A fencing token contains the number of the view.",
-        GrantsWithoutLease "grant-only-with-lease": "A member takes the lock only while its lease lasts.",
+        GrantsWithoutLease "grant-only-with-lease": "A member uses a token only if it has recently heard from a majority.",
         NoEmbargo "wait-for-leases": "A new token may be used only after the lease of the old one has run out.",
         JobRecordedEarly "share-job-results": "The success of a job counts only when other members know of it.",
     }

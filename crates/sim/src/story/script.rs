@@ -142,6 +142,12 @@ impl Script {
         Ok(Self { mutation: Some(Rule::find(rule)?.mutation), ..self })
     }
 
+    /// Restores the rule that is left out.
+    #[must_use]
+    pub fn with_all_rules(self) -> Self {
+        Self { mutation: None, ..self }
+    }
+
     /// Returns the rule that is left out.
     pub fn missing_rule(&self) -> Option<Rule> {
         self.mutation.map(Rule::of)

@@ -18,7 +18,7 @@ export class Facts {
   /** The reason that the agent has given for sending none. */
   refusal = "";
 
-  /** Formats a point in time. Simulated members have a clock of their own. */
+  /** Formats a point in time. */
   clock = (/** @type {number} */ time) => {
     const date = new Date(time);
     const isToday = date.toDateString() === new Date().toDateString();

@@ -14,15 +14,10 @@ const BY_NAME = new Intl.Collator("en", { numeric: true });
 export class Group {
   facts = new Facts();
   #machines = new Map();
-  /** The time in milliseconds. Simulated members have a clock of their own. */
+  /** The time in milliseconds. */
   now = () => performance.now();
 
   constructor() {
-    this.clear();
-  }
-
-  /** Forgets the updates of the members. */
-  clear() {
     /** The member that serves the page. */
     this.self = null;
     /** By name: the last status of each member, and why there is none. */

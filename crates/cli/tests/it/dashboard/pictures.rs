@@ -71,7 +71,7 @@ fn pictures_of_the_guide() {
     let (mut play, address) = serve_by_program(&dir, "");
     let reader = Reader::new(browser, address);
 
-    reader.open("#lesson=cut-off&step=8");
+    reader.open("#lesson=cut-off&step=9");
     picture(&reader.browser, "lecture", (1280, 800));
     play.stop();
 

@@ -1,9 +1,9 @@
 //! Describes a step in one sentence for each protocol: what the member has received, done and sent.
 
 use super::{
-    DEFAULT_LOCK, Film, Flight, Kind, enumerate,
+    DEFAULT_LOCK, Film, Flight, Kind, State, enumerate,
     flights::{Traffic, Transfer},
-    index,
+    index, millis,
 };
 use crate::{
     Step,
@@ -20,7 +20,7 @@ use roundelay_core::{
 const TOPICS: [Topic; 4] = [Topic::Group, Topic::Lock, Topic::Order, Topic::Gossip];
 
 /// The part of a sentence that follows the name of the member, such as "gets the lock".
-type Deed = (Topic, String);
+type Predicate = (Topic, String);
 
 pub(super) struct Narrator<'a> {
     pub(super) script: &'a Script,
@@ -28,27 +28,33 @@ pub(super) struct Narrator<'a> {
     pub(super) step: &'a Step<'a, Stack>,
     pub(super) member: usize,
     pub(super) traffic: &'a Traffic,
-    /// Whether the member had a token before the step, and whether it has one now.
-    pub(super) has_token: (bool, bool),
+    pub(super) before: &'a State,
+    pub(super) after: &'a State,
 }
 
 impl Narrator<'_> {
     pub(super) fn captions(&self) -> Vec<(Topic, String)> {
-        let mut deeds: Vec<Deed> = Vec::new();
-        deeds.extend(self.command());
-        deeds.extend(self.traffic.arrived.as_ref().and_then(|arrived| self.arrival(arrived)));
-        deeds.extend(self.creation());
-        deeds.extend(self.step.events().filter_map(|event| self.event(event)));
-        deeds.extend(self.deliveries());
-        deeds.extend(
-            self.broadcasts(|_| true).into_iter().map(|(first, to)| self.sending(first, &to)),
+        let mut predicates: Vec<Predicate> = Vec::new();
+        predicates.extend(self.command());
+        predicates.extend(self.traffic.arrived.as_ref().and_then(|arrived| self.arrival(arrived)));
+        predicates.extend(self.creation());
+        predicates.extend(self.step.events().filter_map(|event| self.event(event)));
+        predicates.extend(self.lease());
+        predicates.extend(self.deliveries());
+        predicates.extend(
+            self.broadcasts(|sent| !(sent.is_repeated && sent.flight.is_lost))
+                .into_iter()
+                .map(|(first, to)| self.sending(first, &to)),
         );
 
         let sentence = |topic| {
-            let deeds: Vec<String> =
-                deeds.iter().filter(|deed| deed.0 == topic).map(|deed| deed.1.clone()).collect();
+            let predicates: Vec<String> = predicates
+                .iter()
+                .filter(|predicate| predicate.0 == topic)
+                .map(|predicate| predicate.1.clone())
+                .collect();
             let name = &self.film.members[self.member];
-            (!deeds.is_empty()).then(|| (topic, format!("{name} {}.", enumerate(deeds))))
+            (!predicates.is_empty()).then(|| (topic, format!("{name} {}.", enumerate(predicates))))
         };
         TOPICS.into_iter().filter_map(sentence).collect()
     }
@@ -86,7 +92,7 @@ impl Narrator<'_> {
         all.into_iter().map(|(first, receivers)| (first, names(receivers))).collect()
     }
 
-    fn command(&self) -> Option<Deed> {
+    fn command(&self) -> Option<Predicate> {
         let Input::Command(command) = &self.step.input else { return None };
         Some(match command {
             Command::Start => (Topic::Group, "starts the group".into()),
@@ -104,10 +110,10 @@ impl Narrator<'_> {
         })
     }
 
-    fn arrival(&self, Transfer { flight, is_repeated }: &Transfer) -> Option<Deed> {
+    fn arrival(&self, Transfer { flight, is_repeated }: &Transfer) -> Option<Predicate> {
         let from = &self.film.members[flight.from];
 
-        let deed = match flight.kind {
+        let predicate = match flight.kind {
             Kind::Token if *is_repeated => {
                 format!("receives {} from {from} a second time", flight.label)
             }
@@ -118,22 +124,22 @@ impl Narrator<'_> {
             Kind::Rumor => format!("already knows {}", content(flight)),
             Kind::Control => format!("learns that the clock of {from} is at {}", flight.time?),
         };
-        Some((flight.topic, deed))
+        Some((flight.topic, predicate))
     }
 
     /// A token that rests is created when it is first needed, and no event says so.
-    fn creation(&self) -> Option<Deed> {
+    fn creation(&self) -> Option<Predicate> {
         let is_token = |it: &Transfer| it.flight.kind == Kind::Token;
         let passes = self.traffic.sent.iter().any(|sent| is_token(sent) && !sent.is_repeated);
-        let (before, after) = self.has_token;
+        let (before, after) = (self.before.has_token, self.after.has_token);
 
         let is_new =
             !before && (after || passes) && !self.traffic.arrived.as_ref().is_some_and(is_token);
         is_new.then(|| (Topic::Lock, "creates a token".into()))
     }
 
-    fn sending(&self, Transfer { flight, is_repeated }: &Transfer, to: &str) -> Deed {
-        let deed = match (flight.kind, flight.topic, flight.label.as_str(), flight.time) {
+    fn sending(&self, Transfer { flight, is_repeated }: &Transfer, to: &str) -> Predicate {
+        let predicate = match (flight.kind, flight.topic, flight.label.as_str(), flight.time) {
             (Kind::Token, ..) if *is_repeated => format!("repeats the pass to {to}"),
             (Kind::Token, ..) => format!("passes the token to {to}"),
             (Kind::Data, ..) if *is_repeated => format!("sends {} to {to} again", content(flight)),
@@ -146,18 +152,37 @@ impl Narrator<'_> {
             (_, _, "checksum", _) => format!("sends {to} a checksum of its rumors"),
             (_, _, "list", _) => format!("sends {to} the list of its rumors"),
             (_, _, "request", _) => format!("asks {to} for what it is missing"),
-            (_, _, "prune", _) => format!("asks {to} to stop using this link"),
+            (_, _, "stop", _) => format!("asks {to} to stop using this link"),
             (_, _, "known", _) => format!("says so to {to}"),
             (_, _, label, _) => format!("sends “{label}” to {to}"),
         };
-        (flight.topic, deed)
+        (flight.topic, predicate)
+    }
+
+    /// Says why a member does not use a token that it has received, or why its lease disappears.
+    fn lease(&self) -> Option<Predicate> {
+        let Self { before, after, .. } = self;
+        let is_embargoed = after.waits && after.embargo_until > millis(self.step.time);
+
+        let predicate =
+            if after.has_token && !before.has_token && after.holds.is_empty() && is_embargoed {
+                "may not use it before an old lease has run out"
+            } else if self.film.lease.is_some()
+                && before.lease_until.is_some()
+                && after.lease_until.is_none()
+            {
+                "needs no lease any more, because the first of two members counts as a majority"
+            } else {
+                return None;
+            };
+        Some((Topic::Lock, predicate.into()))
     }
 
     fn has_heard(&self) -> bool {
         self.step.events().any(|event| matches!(event, Event::Gossip(gossip::Event::Heard(_))))
     }
 
-    fn deliveries(&self) -> Option<Deed> {
+    fn deliveries(&self) -> Option<Predicate> {
         let texts = self.step.events().filter_map(|event| match event {
             Event::Order(multicast::Event::Delivered(delivery)) => Some(quoted(&delivery.payload)),
             _ => None,
@@ -172,10 +197,17 @@ impl Narrator<'_> {
             .then(|| (Topic::Order, "holds it back".into()))
     }
 
-    fn event(&self, event: &Event) -> Option<Deed> {
+    fn event(&self, event: &Event) -> Option<Predicate> {
         let group = |text: &str| (Topic::Group, text.to_owned());
+        let is_unlock = matches!(
+            self.step.input,
+            Input::Command(Command::Lock(tokenring::Command::Unlock { .. }))
+        );
 
         Some(match event {
+            Event::Lock(tokenring::Event::Refused { lock, .. }) if is_unlock => {
+                (Topic::Lock, self.before.waits.then(|| format!("no longer wants {}", the(lock)))?)
+            }
             Event::Lock(event) => (Topic::Lock, lock_event(event)?),
             Event::Gossip(gossip::Event::Heard(heard)) if heard.hops == 0 => {
                 (Topic::Gossip, format!("starts the rumor {}", quoted(&heard.payload)))

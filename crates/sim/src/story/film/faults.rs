@@ -6,6 +6,9 @@ use crate::story::{
     script::{Action, NetworkFault},
 };
 use roundelay_core::id::NodeId;
+use std::collections::BTreeMap;
+
+const JAMMED: &str = "jammed";
 
 /// Returns one obstacle for each direction of a link that a fault concerns.
 pub(super) fn obstacles(
@@ -16,9 +19,9 @@ pub(super) fn obstacles(
 ) -> Vec<Obstacle> {
     let (paths, label) = match *fault {
         NetworkFault::Cut(from, to) => (vec![(from, to)], None),
-        NetworkFault::Jam(from, to) => (vec![(from, to)], Some("jammed")),
+        NetworkFault::Jam(from, to) => (vec![(from, to)], Some(JAMMED)),
         NetworkFault::Slow(from, to, _) => (vec![(from, to)], Some("slow")),
-        NetworkFault::Double(from, to, _) => (vec![(from, to)], Some("doubles")),
+        NetworkFault::Double(from, to, _) => (vec![(from, to)], Some("makes copies")),
         NetworkFault::Split(ref islands) => (paths_between(islands), None),
     };
 
@@ -33,11 +36,14 @@ pub(super) fn obstacles(
 }
 
 fn paths_between(islands: &[Vec<NodeId>]) -> Vec<(NodeId, NodeId)> {
+    let places = islands.iter().enumerate();
+    let places: BTreeMap<NodeId, usize> =
+        places.flat_map(|(place, island)| island.iter().map(move |node| (*node, place))).collect();
+
     let mut paths = Vec::new();
-    for island in islands {
-        for other in islands.iter().filter(|other| *other != island) {
-            paths.extend(island.iter().flat_map(|from| other.iter().map(|to| (*from, *to))));
-        }
+    for (from, place) in &places {
+        paths
+            .extend(places.iter().filter(|(_, other)| *other != place).map(|(to, _)| (*from, *to)));
     }
     paths
 }
@@ -79,11 +85,14 @@ pub(super) fn caption(script: &Script, film: &Film, action: &Action) -> Option<S
     })
 }
 
-/// Describes the end of a fault, if that has a visible effect.
-pub(super) fn end(fault: &NetworkFault) -> Option<&'static str> {
-    match fault {
-        NetworkFault::Cut(..) | NetworkFault::Split(_) => Some("The cut is repaired."),
-        NetworkFault::Jam(..) => Some("The jam clears."),
-        NetworkFault::Slow(..) | NetworkFault::Double(..) => None,
+/// Describes the end of an obstacle with this label, if that has a visible effect.
+pub(super) fn repair(film: &Film, label: Option<&str>, at: f64) -> Option<&'static str> {
+    let remains = film.obstacles.iter().any(|other| other.label == label && other.until > at);
+
+    match (label, remains) {
+        (None, false) => Some("The cut is repaired."),
+        (None, true) => Some("One cut ends, but another remains."),
+        (Some(JAMMED), false) => Some("The jam clears."),
+        _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! Follows the visible messages from their sending to their arrival.
 
-use super::{Flight, Kind, Process, State, camera::text, index, millis};
+use super::{Flight, Kind, Process, State, index, millis, recorder::text};
 use crate::{
     Step,
     story::{Script, Topic},
@@ -46,7 +46,7 @@ pub(super) struct Transfer {
 }
 
 /// How a message appears in the picture.
-struct Look {
+struct Appearance {
     topic: Topic,
     kind: Kind,
     label: String,
@@ -84,17 +84,25 @@ impl<'a> Flights<'a> {
 
         for effect in step.effects {
             let Effect::Send { to, message } = effect else { continue };
-            let Some(look) = self.look(step, message) else { continue };
+            let Some(appearance) = self.appearance(step, message) else { continue };
 
             for peer in to.peers() {
                 let to = index(self.script, *peer);
                 let copies =
                     delivered.iter().filter(|(to, copy)| to == peer && copy == message).count();
                 let copies = if states[to].process == Process::Stopped { 0 } else { copies };
-                traffic.sent.push(self.start(self.flight(me, to, &look, now), message, copies));
+                traffic.sent.push(self.start(
+                    self.flight(me, to, &appearance, now),
+                    message,
+                    copies,
+                ));
             }
         }
         traffic
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
     }
 
     pub(super) fn note_wake(&mut self, member: usize, at: f64) {
@@ -127,15 +135,15 @@ impl<'a> Flights<'a> {
         self.all
     }
 
-    fn flight(&self, from: usize, to: usize, look: &Look, sent: f64) -> Flight {
-        let Look { topic, kind, time, .. } = *look;
+    fn flight(&self, from: usize, to: usize, appearance: &Appearance, sent: f64) -> Flight {
+        let Appearance { topic, kind, time, .. } = *appearance;
         let due = sent + self.latency;
         Flight {
             from,
             to,
             topic,
             kind,
-            label: look.label.clone(),
+            label: appearance.label.clone(),
             time,
             sent,
             due,
@@ -174,24 +182,24 @@ impl<'a> Flights<'a> {
     }
 
     /// Returns `None` for a message that is not shown.
-    fn look(&self, step: &Step<'_, Stack>, message: &Message) -> Option<Look> {
-        let look = |topic, kind, label, time| Some(Look { topic, kind, label, time });
+    fn appearance(&self, step: &Step<'_, Stack>, message: &Message) -> Option<Appearance> {
+        let appearance = |topic, kind, label, time| Some(Appearance { topic, kind, label, time });
         let (topic, time) = match message {
             Message::Lock(tokenring::Message {
                 body: tokenring::Body::Pass { number, .. },
                 ..
             }) => {
-                return look(Topic::Lock, Kind::Token, format!("pass {number}"), None);
+                return appearance(Topic::Lock, Kind::Token, format!("pass {number}"), None);
             }
             Message::Order(multicast::Message {
                 body: multicast::Body::Data { time, payload, .. },
                 ..
             }) => {
-                return look(Topic::Order, Kind::Data, text(payload), Some(*time));
+                return appearance(Topic::Order, Kind::Data, text(payload), Some(*time));
             }
             Message::Gossip(gossip::Message::Rumor(rumor)) => {
                 let Content::User { payload, .. } = &rumor.content else { return None };
-                return look(Topic::Gossip, Kind::Rumor, text(payload), None);
+                return appearance(Topic::Gossip, Kind::Rumor, text(payload), None);
             }
             Message::Order(multicast::Message {
                 body: multicast::Body::Clock { time, .. },
@@ -214,9 +222,10 @@ impl<'a> Flights<'a> {
             "hash" => "checksum",
             "digest" => "list",
             "want" => "request",
+            "prune" => "stop",
             other => other,
         };
-        look(topic, Kind::Control, label.into(), time)
+        appearance(topic, Kind::Control, label.into(), time)
     }
 }
 

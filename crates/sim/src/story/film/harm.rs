@@ -1,6 +1,6 @@
 //! Finds the moment at which a missing rule does visible harm, and says in one sentence what is wrong.
 
-use super::{Film, Harm, Process, captions::the, index, millis};
+use super::{Film, Harm, Process, Rumor, State, captions::the, index, millis};
 use crate::{
     Step,
     invariant::{Violation, may_share},
@@ -15,15 +15,15 @@ use roundelay_core::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Gossip repairs a loss within this time, in milliseconds.
-const REPAIR_TIME: f64 = 3000.0;
+/// A longer delay than this many milliseconds counts as harm.
+const PATIENCE: f64 = 3000.0;
 
 /// What the programs on the members have been told.
 #[derive(Default)]
-pub(super) struct Witness {
+pub(super) struct History {
     grants: Vec<Grant>,
     /// The first delivery at each position, and its member.
-    history: BTreeMap<u64, (usize, Delivery)>,
+    order: BTreeMap<u64, (usize, Delivery)>,
     /// The rumors that each member has heard.
     heard: BTreeSet<(usize, Origin, u64)>,
 }
@@ -33,9 +33,13 @@ struct Grant {
     lock: LockName,
     ticket: Ticket,
     share: (Access, u16),
+    /// The end of the lease, if the member cannot notice it. It is paused, or the process has ended.
+    expires: Option<f64>,
+    /// Whether the process of the grant has ended.
+    is_orphaned: bool,
 }
 
-impl Witness {
+impl History {
     /// Notes the events of a step, and returns the first one that contradicts an earlier one.
     pub(super) fn see(
         &mut self,
@@ -59,18 +63,34 @@ impl Witness {
         first
     }
 
-    pub(super) fn holds(&self, member: usize) -> bool {
-        self.grants.iter().any(|grant| grant.member == member)
+    pub(super) fn locks_of(&self, member: usize) -> Vec<String> {
+        let own = self.grants.iter().filter(|grant| grant.member == member);
+        own.map(|grant| grant.lock.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    pub(super) fn release_all(&mut self, member: usize) {
-        self.grants.retain(|grant| grant.member != member);
+    /// Lets the grants of a member's process end by themselves at this time, or no longer.
+    pub(super) fn set_expiry(&mut self, member: usize, expires: Option<f64>) {
+        for grant in
+            self.grants.iter_mut().filter(|grant| grant.member == member && !grant.is_orphaned)
+        {
+            grant.expires = expires;
+        }
     }
 
-    /// Forgets what an earlier process of this member was told.
-    pub(super) fn forget(&mut self, member: usize) {
-        self.release_all(member);
+    /// Ends the grants of a member that expire by this time, and returns whether there were any.
+    pub(super) fn expire(&mut self, member: usize, now: f64) -> bool {
+        let has_expired = |grant: &mut Grant| {
+            grant.member == member && grant.expires.is_some_and(|end| end <= now)
+        };
+        self.grants.extract_if(.., has_expired).count() > 0
+    }
+
+    /// Notes the end of a member's process. Its programs keep their locks until these expire.
+    pub(super) fn end_process(&mut self, member: usize) {
         self.heard.retain(|heard| heard.0 != member);
+        for grant in self.grants.iter_mut().filter(|grant| grant.member == member) {
+            grant.is_orphaned = true;
+        }
     }
 
     fn on_lock(&mut self, member: usize, event: &tokenring::Event, film: &Film) -> Option<Harm> {
@@ -84,14 +104,25 @@ impl Witness {
         let rival =
             self.grants.iter().find(|grant| grant.lock == *lock && !may_share(grant.share, share));
         let rival = rival.map(|grant| grant.member);
-        self.grants.push(Grant { member, lock: lock.clone(), ticket, share });
+        self.grants.push(Grant {
+            member,
+            lock: lock.clone(),
+            ticket,
+            share,
+            expires: None,
+            is_orphaned: false,
+        });
 
         let members = sorted(rival?, member);
         let names = film.names(members.iter().copied());
-        let holders = if members.len() == 1 { format!("Two programs on {names}") } else { names };
+        let holders = if members.len() == 1 {
+            format!("Two programs on {names}")
+        } else {
+            format!("{names} both")
+        };
         Some(Harm {
             topic: Topic::Lock,
-            text: format!("{holders} both hold {}.", the(lock)),
+            text: format!("{holders} hold {}.", the(lock)),
             members,
             position: None,
         })
@@ -106,7 +137,7 @@ impl Witness {
     ) -> Option<Harm> {
         let position = delivery.position;
         let (other, first) =
-            self.history.entry(position).or_insert_with(|| (member, delivery.clone()));
+            self.order.entry(position).or_insert_with(|| (member, delivery.clone()));
         if (first.sender, &first.payload) == (delivery.sender, &delivery.payload) {
             return None;
         }
@@ -118,7 +149,7 @@ impl Witness {
         };
         let (there, here) = (&film.members[*other], &film.members[member]);
         let text = format!(
-            "Message {position} is {} at {there}, but {} at {here}.",
+            "In position {position}, {there} has {}, but {here} has {}.",
             describe(first),
             describe(delivery)
         );
@@ -136,7 +167,7 @@ impl Witness {
         }
 
         let text = format!(
-            "{} takes {} for news a second time.",
+            "{} treats {} as new for the second time.",
             film.members[member],
             quoted(&heard.payload)
         );
@@ -144,37 +175,70 @@ impl Witness {
     }
 }
 
-/// Finds a rumor that has not reached everybody by the end, for no other reason than a missing rule.
-pub(super) fn unheard_rumor(film: &Film) -> Option<Harm> {
-    film.without.filter(|rule| rule.topic == Topic::Gossip)?;
+/// Finds work that is not done at the end of a film, although it has long been done in the run with all rules.
+pub(super) fn unfinished_work(film: &Film, intact: &Film) -> Option<Harm> {
+    let long_ago = film.end - PATIENCE;
+    let running = || {
+        (0..film.members.len()).filter(|member| {
+            final_states(film, *member, film.end).all(|it| it.process == Process::Running)
+        })
+    };
 
-    let calm_since = film.end - REPAIR_TIME;
-    let is_disturbed = film.obstacles.iter().any(|obstacle| obstacle.until > calm_since)
-        || film.frames.iter().any(|frame| frame.state.process != Process::Running);
-    if is_disturbed {
-        return None;
-    }
+    let harm = |topic, members: Vec<usize>, singular: &str, plural: &str| {
+        let predicate = if members.len() == 1 { singular } else { plural };
+        let text = format!("{} still {predicate}.", film.names(members.iter().copied()));
+        (!members.is_empty()).then_some(Harm { topic, text, members, position: None })
+    };
+    let stuck = |is_waiting: fn(&State) -> bool| {
+        let is_stuck = |member: &usize| {
+            final_states(film, *member, long_ago).all(is_waiting)
+                && !final_states(intact, *member, long_ago).any(is_waiting)
+        };
+        running().filter(is_stuck).collect()
+    };
 
-    film.rumors.iter().filter(|rumor| rumor.heard[0].0 <= calm_since).find_map(|rumor| {
-        let has_heard = |member: &usize| rumor.heard.iter().any(|heard| heard.1 == *member);
-        let members: Vec<usize> =
-            (0..film.members.len()).filter(|member| !has_heard(member)).collect();
-        let verb = match members.len() {
-            0 => return None,
-            1 => "has",
-            _ => "have",
+    let unheard = film.rumors.iter().zip(&intact.rumors).find_map(|(rumor, spread)| {
+        let has_heard = |rumor: &Rumor, member, until| {
+            rumor.heard.iter().any(|(at, by)| *by == member && *at <= until)
+        };
+        let has_missed = |member: &usize| {
+            has_heard(spread, *member, long_ago) && !has_heard(rumor, *member, film.end)
         };
 
-        let names = film.names(members.iter().copied());
-        let text =
-            format!("{names} still {verb} not heard {}.", quoted(&rumor.text.clone().into()));
-        Some(Harm { topic: Topic::Gossip, text, members, position: None })
-    })
+        let text = quoted(&rumor.text.clone().into());
+        let members = running().filter(has_missed).collect();
+        harm(
+            Topic::Gossip,
+            members,
+            &format!("has not heard {text}"),
+            &format!("have not heard {text}"),
+        )
+    });
+
+    unheard
+        .or_else(|| {
+            harm(Topic::Lock, stuck(|state| state.waits), "waits for the lock", "wait for the lock")
+        })
+        .or_else(|| {
+            harm(
+                Topic::Order,
+                stuck(|state| !state.queue.is_empty()),
+                "holds messages back",
+                "hold messages back",
+            )
+        })
+}
+
+/// Returns the states that a member has from a certain time on.
+fn final_states(film: &Film, member: usize, since: f64) -> impl Iterator<Item = &State> {
+    let frames = || film.frames.iter().filter(move |frame| frame.member == member);
+    let earlier = frames().filter(|frame| frame.at <= since).count();
+    frames().skip(earlier.saturating_sub(1)).map(|frame| &frame.state)
 }
 
 /// Describes a violation that has no visible result within the story.
 pub(super) fn of_violation(violation: &Violation, member: usize, film: &Film) -> Harm {
-    let (topic, deed) = match violation.invariant {
+    let (topic, predicate) = match violation.invariant {
         "one_token" => (Topic::Lock, "has a token that should not exist"),
         "exclusion" => (Topic::Lock, "takes the lock while another member may still hold it"),
         "fences" => (
@@ -186,7 +250,7 @@ pub(super) fn of_violation(violation: &Violation, member: usize, film: &Film) ->
         "circulation" => (Topic::Lock, "miscounts the hops of the token"),
         "one_order" => (Topic::Order, "delivers a message out of turn"),
         "causal_order" => {
-            (Topic::Order, "delivers a message before one that its sender had already received")
+            (Topic::Order, "delivers two messages in the opposite order of cause and effect")
         }
         "integrity" => (Topic::Order, "delivers a message twice, or skips one"),
         "kept_clocks" => {
@@ -200,7 +264,7 @@ pub(super) fn of_violation(violation: &Violation, member: usize, film: &Film) ->
         "true_digests" | "true_reach" => {
             (Topic::Gossip, "claims to have a rumor that it has not heard")
         }
-        "no_duplicate_rumors" => (Topic::Gossip, "takes an old rumor for news"),
+        "no_duplicate_rumors" => (Topic::Gossip, "treats an old rumor as new"),
         "kept_rumors" => (Topic::Gossip, "drops a rumor that nobody else has"),
         "one_chain" | "one_group" => {
             (Topic::Group, "disagrees with the others on who is in the group")
@@ -209,7 +273,7 @@ pub(super) fn of_violation(violation: &Violation, member: usize, film: &Film) ->
             (Topic::Group, "uses a group that the others have not agreed to")
         }
         "peer_states" => {
-            (Topic::Group, "takes a member for running although the link to it is closed")
+            (Topic::Group, "counts a member as running although the link to it is closed")
         }
         _ => (Topic::Group, "breaks a guarantee of the protocol"),
     };
@@ -225,7 +289,7 @@ pub(super) fn of_violation(violation: &Violation, member: usize, film: &Film) ->
 
     Harm {
         topic,
-        text: format!("{} {deed}.", film.members[member]),
+        text: format!("{} {predicate}.", film.members[member]),
         members: vec![member],
         position,
     }

@@ -5,7 +5,7 @@ use super::{
     captions::Narrator,
     faults,
     flights::{Flights, Traffic},
-    harm::{self, Witness},
+    harm::{self, History},
     index, millis,
 };
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     invariant::Violation,
     story::{
         Script, Topic,
-        play::Sight,
+        play::Observation,
         script::{Action, Timed},
     },
 };
@@ -22,6 +22,7 @@ use roundelay_core::{
     gossip::{self, Origin},
     id::NodeId,
     multicast::{self, HeadWait},
+    mutation::Mutation,
     stack::{self, Stack},
     time::Time,
 };
@@ -31,8 +32,10 @@ use std::collections::BTreeMap;
 const INSTANT: f64 = 1e-5;
 /// A longer run would keep a browser busy for seconds.
 const STEPS_MAX: usize = 200_000;
+/// A larger film could not be animated.
+const ENTRIES_MAX: usize = 30_000;
 
-pub(super) struct Camera<'a> {
+pub(super) struct Recorder<'a> {
     script: &'a Script,
     film: Film,
     ending: Ending,
@@ -42,12 +45,14 @@ pub(super) struct Camera<'a> {
     states: Vec<State>,
     /// The end of each member's last pause.
     pauses: Vec<f64>,
+    /// The end of the lease that each member has last reported.
+    leases: Vec<f64>,
     /// Events that happen without a step, each with its time.
     planned: Vec<(f64, Planned)>,
     /// The index of each rumor in the film.
     rumors: BTreeMap<(Origin, u64), usize>,
     flights: Flights<'a>,
-    witness: Witness,
+    history: History,
     is_violated: bool,
 }
 
@@ -55,10 +60,12 @@ enum Planned {
     Wake(usize),
     /// The lease of a member ends while it cannot notice that.
     LeaseEnd(usize),
+    /// An obstacle with this label ends.
+    Repair(Option<&'static str>),
     Caption(Topic, String),
 }
 
-impl<'a> Camera<'a> {
+impl<'a> Recorder<'a> {
     pub(super) fn new(script: &'a Script, mut film: Film, ending: Ending) -> Self {
         let count = script.nodes.len();
         film.frames.extend((0..count).map(|member| Frame {
@@ -75,39 +82,47 @@ impl<'a> Camera<'a> {
             steps: 0,
             states: vec![State::default(); count],
             pauses: vec![0.0; count],
+            leases: vec![0.0; count],
             planned: Vec::new(),
             rumors: BTreeMap::new(),
             flights: Flights::new(script),
-            witness: Witness::default(),
+            history: History::default(),
             is_violated: false,
         }
     }
 
-    pub(super) fn record(&mut self, sight: Sight<'_>) -> ControlFlow<()> {
-        match sight {
-            Sight::Step { step, delivered, violation } => self.on_step(step, delivered, violation),
-            Sight::Line(line) => self.on_line(line),
-            Sight::End { time, node } => self.on_end(time, index(self.script, node)),
+    pub(super) fn record(&mut self, seen: Observation<'_>) -> ControlFlow<()> {
+        match seen {
+            Observation::Step { step, delivered, violation } => {
+                self.on_step(step, delivered, violation);
+            }
+            Observation::Line(line) => self.on_line(line),
+            Observation::End { time, node } => self.on_end(time, index(self.script, node)),
         }
 
-        let is_over = self.film.harm.is_some() || self.steps > STEPS_MAX;
+        let is_over = self.film.harm.is_some() || self.is_too_long();
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     pub(super) fn finish(mut self) -> Result<Film, String> {
-        if self.steps > STEPS_MAX {
+        if self.is_too_long() {
             return Err("the run is too long to show; use fewer nodes, or an earlier end".into());
         }
 
         if self.film.harm.is_none() {
             self.advance(self.script.until);
             self.film.end = self.now;
-            self.film.harm = harm::unheard_rumor(&self.film);
         }
 
         self.film.begin = self.film.begin.min(self.film.end);
         self.film.flights = self.flights.finish(self.film.begin, self.film.end);
         Ok(self.film)
+    }
+
+    fn is_too_long(&self) -> bool {
+        let Film { frames, obstacles, captions, .. } = &self.film;
+        let entries = frames.len() + obstacles.len() + captions.len() + self.flights.count();
+        self.steps > STEPS_MAX || entries > ENTRIES_MAX
     }
 
     fn on_step(
@@ -121,13 +136,17 @@ impl<'a> Camera<'a> {
         let member = index(self.script, step.node);
 
         let traffic = self.flights.record(step, delivered, self.now, &self.states);
-        let harm = self.witness.see(step, member, &self.film, self.script);
+        let harm = self.history.see(step, member, &self.film, self.script);
         for event in step.events() {
             self.on_event(member, event);
         }
-        let had_token = self.states[member].has_token;
+
+        if let Some(lock) = step.machine.lock() {
+            self.leases[member] = millis(lock.lease_until(step.clock.shows));
+        }
+        let before = self.states[member].clone();
         self.set_state(member, self.state_after(step, member));
-        self.narrate(step, member, &traffic, had_token);
+        self.narrate(step, member, &traffic, &before);
 
         self.is_violated |= violation.is_some();
         let harm = harm.filter(|_| self.is_violated);
@@ -168,11 +187,18 @@ impl<'a> Camera<'a> {
         step: &Step<'_, Stack>,
         member: usize,
         traffic: &Traffic,
-        had_token: bool,
+        before: &State,
     ) {
-        let has_token = (had_token, self.states[member].has_token);
-        let narrator =
-            Narrator { script: self.script, film: &self.film, step, member, traffic, has_token };
+        let after = &self.states[member];
+        let narrator = Narrator {
+            script: self.script,
+            film: &self.film,
+            step,
+            member,
+            traffic,
+            before,
+            after,
+        };
         let (captions, losses) = (narrator.captions(), narrator.losses());
 
         for (topic, text) in captions {
@@ -188,22 +214,28 @@ impl<'a> Camera<'a> {
     fn on_line(&mut self, line: &Timed) {
         self.advance(line.at);
 
+        if let Action::Pause(node, _) | Action::Crash(node) = &line.action
+            && self.states[index(self.script, *node)].process == Process::Stopped
+        {
+            return;
+        }
+
         match &line.action {
             Action::Pause(node, span) => {
                 self.pause(index(self.script, *node), millis(line.at + *span));
             }
             Action::Restart { node, .. } => {
                 let member = index(self.script, *node);
-                self.witness.forget(member);
-                self.set_state(member, State { started: self.now, ..State::default() });
+                let holds = self.history.locks_of(member);
+                self.set_state(member, State { started: self.now, holds, ..State::default() });
             }
             Action::Crash(node) => self.stop(index(self.script, *node)),
             Action::Fault(fault, span) => {
                 let until = millis(line.at + *span);
-                self.film.obstacles.extend(faults::obstacles(self.script, fault, self.now, until));
-                let end =
-                    faults::end(fault).map(|text| Planned::Caption(Topic::Group, text.into()));
-                self.planned.extend(end.map(|end| (until, end)));
+                let obstacles = faults::obstacles(self.script, fault, self.now, until);
+                self.planned
+                    .extend(obstacles.first().map(|first| (until, Planned::Repair(first.label))));
+                self.film.obstacles.extend(obstacles);
             }
             Action::Command(..) | Action::CannotSave(_) => {}
         }
@@ -222,32 +254,32 @@ impl<'a> Camera<'a> {
     }
 
     fn pause(&mut self, member: usize, until: f64) {
-        let state = self.states[member].clone();
-        if state.process == Process::Stopped {
-            return;
-        }
-
         self.pauses[member] = self.pauses[member].max(until);
         self.planned.push((until, Planned::Wake(member)));
-        self.freeze(member, State { process: Process::Paused, ..state });
+        self.plan_lease_end(member);
+
+        self.set_state(member, State { process: Process::Paused, ..self.states[member].clone() });
     }
 
     fn stop(&mut self, member: usize) {
-        let State { started, holds, lease_until, .. } = self.states[member];
         self.pauses[member] = 0.0;
         self.flights.lose_all_to(member, self.now);
-        self.freeze(
+        self.plan_lease_end(member);
+        self.history.end_process(member);
+
+        let State { started, holds, .. } = self.states[member].clone();
+        let lease_until = Some(self.leases[member]);
+        self.set_state(
             member,
             State { process: Process::Stopped, started, holds, lease_until, ..State::default() },
         );
     }
 
-    /// Sets the state of a member that takes no steps for now.
-    fn freeze(&mut self, member: usize, state: State) {
-        if let Some(end) = state.lease_until.filter(|_| state.holds) {
-            self.planned.push((end, Planned::LeaseEnd(member)));
-        }
-        self.set_state(member, state);
+    /// The programs of a member that takes no steps rely on the last lease that it has reported.
+    fn plan_lease_end(&mut self, member: usize) {
+        let end = self.leases[member];
+        self.history.set_expiry(member, Some(end));
+        self.planned.push((end, Planned::LeaseEnd(member)));
     }
 
     /// Records the planned events up to this time, and begins a new event.
@@ -269,22 +301,25 @@ impl<'a> Camera<'a> {
                 let state = self.states[member].clone();
                 if state.process == Process::Paused && self.pauses[member] <= at {
                     self.flights.note_wake(member, at);
+                    self.history.set_expiry(member, None);
                     self.set_state(member, State { process: Process::Running, ..state });
                     self.caption(Topic::Group, format!("{} wakes up.", self.film.members[member]));
                 }
             }
-            Planned::LeaseEnd(member) => {
-                let state = self.states[member].clone();
-                let has_ended = state.lease_until.is_some_and(|end| end <= at);
-                if state.process != Process::Running && state.holds && has_ended {
-                    self.witness.release_all(member);
-                    self.set_state(member, State { holds: false, ..state });
+            Planned::LeaseEnd(member) if self.history.expire(member, at) => {
+                let holds = self.history.locks_of(member);
+                self.set_state(member, State { holds, ..self.states[member].clone() });
 
-                    let name = &self.film.members[member];
-                    self.caption(
-                        Topic::Lock,
-                        format!("The lease of {name} runs out, so its program has to stop."),
-                    );
+                let name = &self.film.members[member];
+                self.caption(
+                    Topic::Lock,
+                    format!("The lease of {name} runs out, so its program has to stop."),
+                );
+            }
+            Planned::LeaseEnd(_) => {}
+            Planned::Repair(label) => {
+                if let Some(text) = faults::repair(&self.film, label, at) {
+                    self.caption(Topic::Group, text.into());
                 }
             }
             Planned::Caption(topic, text) => self.caption(topic, text),
@@ -324,15 +359,14 @@ impl<'a> Camera<'a> {
         let mut state = State {
             started: self.states[member].started,
             is_outside: !status.change.is_some_and(|change| change.member),
-            holds: self.witness.holds(member),
+            holds: self.history.locks_of(member),
             ..State::default()
         };
 
-        if let (Some(status), Some(machine)) = (status.lock, step.machine.lock()) {
-            let lease = machine.lease_until(step.clock.shows);
+        if let Some(status) = status.lock {
             state.has_token = status.locks.iter().any(|lock| lock.token);
             state.waits = status.locks.iter().any(|lock| lock.waiters > 0);
-            state.lease_until = (status.lease_until != Time::MAX).then(|| millis(lease));
+            state.lease_until = (status.lease_until != Time::MAX).then_some(self.leases[member]);
             state.embargo_until = millis(status.embargo_until);
         }
 
@@ -346,9 +380,12 @@ impl<'a> Camera<'a> {
     }
 
     fn describe_wait(&self, head: &HeadWait) -> Option<String> {
-        let names = self.film.names(head.clocks.iter().map(|node| index(self.script, *node)));
-        match head.clocks.len() {
-            0 if head.receipts.is_empty() => None,
+        let without = |mutation| self.script.mutation == Some(mutation);
+        let clocks: &[NodeId] = if without(Mutation::NoClocks) { &[] } else { &head.clocks };
+
+        let names = self.film.names(clocks.iter().map(|node| index(self.script, *node)));
+        match clocks.len() {
+            0 if head.receipts.is_empty() || without(Mutation::NoMajority) => None,
             0 => Some("a majority".into()),
             1 => Some(format!("the clock of {names}")),
             _ => Some(format!("the clocks of {names}")),
