@@ -180,9 +180,11 @@ fn members_of_a_stray_group_follow_one_by_one() {
 
 #[test]
 fn former_group_does_not_take_back_a_stray_that_joins() {
-    let mut group = Group::new(3);
+    let mut group = Group::new(4);
     group.join(1, DATA);
     group.join(2, DATA);
+    group.start(3, &format!("--observer --join {}", group.address(1)));
+    group.wait_ok(3, "lock nightly -- true");
     group.start(0, DATA).wait_view_size(1);
     group.remove(1).stop();
     start_with_join(&mut group, 1, &[0]);
@@ -191,7 +193,8 @@ fn former_group_does_not_take_back_a_stray_that_joins() {
     // The chosen group answers later than the former one calls.
     group[0].signal("STOP");
     let mut join = group.spawn(1, "join");
-    group[1].wait_stderr("has given up the group of web3");
+    group[2].wait_stderr("has given up the group of web3");
+    group[3].wait_stderr("has given up the group of web4");
     group[0].signal("CONT");
 
     join.finish().ok();

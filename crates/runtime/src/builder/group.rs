@@ -120,7 +120,7 @@ impl Group {
         self
     }
 
-    /// Refuses the calls of the group with this [origin](crate::Node::origin). Default: none.
+    /// Keeps no links with the group of this [origin](crate::Node::origin) until this node is in another one. Default: none.
     ///
     /// This is for a node that has given up its group to join another one. The former group keeps calling it, and
     /// would otherwise take it back if the chosen group answers later.

@@ -54,6 +54,9 @@ pub struct Hello {
     /// Whether the caller may be a stray (V13), and the callee has never been in its group.
     #[prost(bool, tag = "10")]
     pub doubts: bool,
+    /// The origin of the group that the caller belongs to or observes, or 0.
+    #[prost(fixed64, tag = "11")]
+    pub used_origin: u64,
 }
 /// A group that others can join.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -96,6 +99,9 @@ pub struct Welcome {
     /// Whether the called node is its whole group, which it has created in its current run.
     #[prost(bool, tag = "9")]
     pub is_new: bool,
+    /// The origin of the group that the called node belongs to or observes, or 0.
+    #[prost(fixed64, tag = "10")]
+    pub used_origin: u64,
 }
 /// The reason for refusing or ending a link.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

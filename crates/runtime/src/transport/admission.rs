@@ -156,6 +156,22 @@ impl Admission {
         if hello.callee.is_none() { observed } else { None }
     }
 
+    /// Returns the origin of the group that this node belongs to or observes, or 0.
+    pub(crate) fn used_origin(&self) -> u64 {
+        match self.group() {
+            (Some(_), origin) => origin,
+            (None, _) => self.strays.observed().map_or(0, |(_, origin)| origin),
+        }
+    }
+
+    /// Returns why there may be no link with a node of this origin in either direction, if this node has given that
+    /// group up and is no member of another one. An observer counts, too, because its gossip leads to the members.
+    pub(crate) fn avoids(&self, peer: &Name, origin: u64) -> Option<String> {
+        let is_avoided = self.avoided == Some(origin) && self.group().0.is_none();
+        is_avoided
+            .then(|| format!("this node has given up the group of {peer}, and joins another one"))
+    }
+
     /// Returns why a caller that listens at `dial` is refused, if it is.
     pub(crate) fn refuses(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
         let is_joining = hello.callee.is_none();
@@ -166,14 +182,11 @@ impl Admission {
             return Some(explain_other_group(hello, its, own));
         }
 
-        let state = lock(&self.state);
-        if state.group.is_none() && self.avoided == Some(hello.origin) {
-            return Some(format!(
-                "this node has given up the group of {}, and joins another one",
-                hello.name
-            ));
+        if let Some(reason) = self.avoids(&hello.name, hello.used_origin) {
+            return Some(reason);
         }
 
+        let state = lock(&self.state);
         // A caller may take over a name if it has the same address as the earlier instance, or if
         // that instance is silent. A caller that wants to join waits until the link to the earlier
         // instance is gone.

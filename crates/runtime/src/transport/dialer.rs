@@ -169,6 +169,7 @@ impl Connector {
             // A node that has peers already needs no link to a join address.
             wants_link: callee.is_none() && self.me.admission.has_no_links(),
             has_doubts: callee.is_some_and(|callee| self.me.admission.strays.doubts(callee)),
+            used_origin: self.me.admission.used_origin(),
         }
     }
 
@@ -194,6 +195,9 @@ impl Connector {
         }
         if !self.me.admits(&io, &welcome.name) {
             return Err(DialError::OtherCertificate(welcome.name));
+        }
+        if let Some(reason) = self.me.admission.avoids(&welcome.name, welcome.used_origin) {
+            return Err(DialError::Rejected(reason));
         }
 
         Ok((welcome, io, answers))

@@ -325,6 +325,7 @@ impl Caller<'_> {
             instance: self.me.instance,
             is_link,
             stance: self.me.admission.stance(hello),
+            used_origin: self.me.admission.used_origin(),
         });
 
         framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) })

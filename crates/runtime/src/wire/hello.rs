@@ -33,6 +33,8 @@ pub(crate) struct Hello {
     pub(crate) wants_link: bool,
     /// Whether the caller may be a stray (V13), and the callee has never been in its group.
     pub(crate) has_doubts: bool,
+    /// The origin of the group that the caller belongs to or observes, or 0.
+    pub(crate) used_origin: u64,
 }
 
 #[cfg(test)]
@@ -49,6 +51,7 @@ impl Hello {
             reverse: false,
             wants_link: false,
             has_doubts: false,
+            used_origin: 0,
         }
     }
 }
@@ -61,6 +64,8 @@ pub(crate) struct Welcome {
     /// Whether the connection stays open as a link.
     pub(crate) is_link: bool,
     pub(crate) stance: Stance,
+    /// The origin of the group that the called node belongs to or observes, or 0.
+    pub(crate) used_origin: u64,
 }
 
 pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
@@ -79,6 +84,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         lends: hello.reverse,
         stays: hello.wants_link,
         doubts: hello.has_doubts,
+        used_origin: hello.used_origin,
     }
 }
 
@@ -96,6 +102,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
         reverse: hello.lends,
         wants_link: hello.stays,
         has_doubts: hello.doubts,
+        used_origin: hello.used_origin,
     })
 }
 
@@ -114,6 +121,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
             Stance::YieldsTo(name) => name.to_string(),
             _ => String::new(),
         },
+        used_origin: welcome.used_origin,
     }
 }
 
@@ -129,7 +137,13 @@ pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
         other => Stance::YieldsTo(to_name(other)?),
     };
 
-    Ok(Welcome { name, instance, is_link: welcome.stands, stance })
+    Ok(Welcome {
+        name,
+        instance,
+        is_link: welcome.stands,
+        stance,
+        used_origin: welcome.used_origin,
+    })
 }
 
 pub(super) fn to_address(address: String) -> Checked<String> {
