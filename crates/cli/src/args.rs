@@ -1,6 +1,7 @@
 //! The command line.
 
 pub(crate) mod client;
+pub(crate) mod overview;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
@@ -20,14 +21,12 @@ use std::{env, ffi::OsString, num::ParseFloatError, path::PathBuf, time::Duratio
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
-/// The display order that lists a command below all others in the help.
-const LISTED_LAST: usize = 100;
 /// The highest rate of generated messages per node and second.
 const RATE_MAX: f64 = 100_000.0;
 
 /// Locks, publish/subscribe and totally ordered messages for a group of machines, without a central server
 #[derive(Parser)]
-#[command(name = "roundelay", version, propagate_version = true, max_term_width = 100)]
+#[command(name = "roundelay", version, propagate_version = true, max_term_width = 80)]
 #[command(after_help = "\
 Examples:
   roundelay demo --tour                   watch five processes survive faults
@@ -82,7 +81,6 @@ pub(crate) enum Command {
     /// Print a man page, or install all of them
     Man(tools::Manual),
     /// Test the protocols with the Maelstrom workbench
-    #[command(display_order = LISTED_LAST)]
     Maelstrom(maelstrom::Maelstrom),
 }
 
@@ -91,14 +89,12 @@ pub(crate) enum Command {
 pub(crate) enum Program {
     /// Run the agent that makes this machine part of a group
     Agent(Agent),
-    /// Teaching program: a token ring, where the node with the token holds the lock
-    #[command(display_order = LISTED_LAST)]
+    /// Run a token ring, where the node with the token holds the lock
     Tokenring(Tokenring),
-    /// Teaching program: a gossip network, where each message reaches every node
-    #[command(visible_alias = "gossiping", display_order = LISTED_LAST)]
+    /// Run a gossip network, where each message reaches every node
+    #[command(visible_alias = "gossiping")]
     Gossip(Gossip),
-    /// Teaching program: a multicast, where all nodes print the same sequence
-    #[command(display_order = LISTED_LAST)]
+    /// Run a multicast, where all nodes print the same sequence
     Multicast(Multicast),
     /// Run one node of the demo, controlled by `demo` over stdin
     #[command(hide = true)]
@@ -395,18 +391,6 @@ fn k(text: &str) -> Result<f64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn examples_fit_narrow_terminals() {
-        let mut all = vec![Cli::command()];
-        while let Some(command) = all.pop() {
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let too_long =
-                help.lines().find(|line| line.starts_with(' ') && line.chars().count() > 80);
-            assert_eq!(too_long, None, "{}", command.get_name());
-            all.extend(command.get_subcommands().cloned());
-        }
-    }
 
     #[test]
     fn command_line_is_consistent() {

@@ -3,9 +3,6 @@
 use crate::harness::{Dir, Ended, assert_contains, free_ports, retry};
 use serde_json::Value;
 
-/// The page that must define every field.
-const PERFORMANCE: &str = include_str!("../../../../docs/performance.md");
-
 /// Runs `roundelay bench` with these arguments.
 fn bench(args: &str) -> Ended {
     Dir::new().run(&format!("bench {args}"))
@@ -26,7 +23,7 @@ fn undisturbed(args: &str, expected: impl Fn(&Value) -> bool) -> Value {
             return None;
         }
         let result = ended.json();
-        check_documented(&result);
+        check_documented(args, &result);
         expected(&result).then_some(result)
     })
 }
@@ -35,11 +32,14 @@ fn number(result: &Value, field: &str) -> f64 {
     result[field].as_f64().unwrap_or_else(|| panic!("no {field} in {result}"))
 }
 
-/// Checks that `docs/performance.md` names each field of a result.
-fn check_documented(result: &Value) {
+/// Checks that the help of the benchmark names each field of its result.
+fn check_documented(args: &str, result: &Value) {
+    let help = bench(&format!("{} --help", args.split(' ').next().unwrap())).ok();
+    let fields = help.split_once("Fields of the result:").unwrap().1;
+    let words: Vec<&str> = fields.split([' ', ',', '\n']).collect();
+
     for field in result.as_object().unwrap().keys() {
-        let name = format!("`{field}`");
-        assert!(PERFORMANCE.contains(&name), "{field} is not in docs/performance.md");
+        assert!(words.contains(&field.as_str()), "{field} is not in the help of {args}");
     }
 }
 
@@ -135,7 +135,7 @@ fn nodes_can_run_separately() {
     let results = [1, 2, 3].map(start).map(|mut node| node.finish().json());
     for (index, result) in results.iter().enumerate() {
         has(result, "rate MBps p50us p99us p999us secs");
-        check_documented(result);
+        check_documented("multicast", result);
         assert_eq!(result["id"], index + 1);
         assert_eq!([&result["got"], &result["bad"]], [300, 0]);
         assert_eq!(result["hash"].as_str().unwrap().len(), 16);

@@ -21,7 +21,7 @@ Examples:
   roundelay bench lock --html lock.html
       write a page with the figures and a chart
 
-The guarantees are checked in the same run. docs/performance.md explains the figures.
+The guarantees are checked in the same run. `roundelay bench WORKLOAD --help` explains the figures.
 
 Exit codes: 0 success; 1 a guarantee was violated or an assertion failed; 2 invalid usage; 130 \
 interrupted.")]
@@ -38,6 +38,15 @@ pub enum Workload {
     Holds(BenchHolds),
     /// Measure a fleet of agents, and replace all of them under load
     Fleet(BenchFleet),
+}
+
+/// Adds the definitions of the fields of a result to the long help.
+fn with_fields(help: &str, fields: &[&str]) -> String {
+    format!(
+        "{help}\n\nFields of the result:\n{}\n{}",
+        fields.concat(),
+        include_str!("fields/common.txt").trim_end()
+    )
 }
 
 /// The nodes of a benchmark, and where they run.
@@ -106,8 +115,7 @@ pub enum Pin {
     Own,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const LOCK_HELP: &str = "\
 Examples:
   roundelay bench lock --nodes 5
       let five processes compete for a lock
@@ -121,7 +129,10 @@ Examples:
       run the second of three nodes; start the others in the same way
 
 A hand-off is the time from the release of the lock until another client gets it. The benchmark checks \
-for every grant that nobody else holds the lock, and that fencing tokens have no gaps.")]
+for every grant that nobody else holds the lock, and that fencing tokens have no gaps.";
+
+#[derive(Debug, Args)]
+#[command(after_help = LOCK_HELP, after_long_help = with_fields(LOCK_HELP, &[include_str!("fields/lock.txt"), include_str!("fields/node.txt")]))]
 pub struct BenchLock {
     #[command(flatten)]
     pub members: Members,
@@ -151,8 +162,7 @@ pub struct BenchLock {
     pub report: ReportArgs,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const MULTICAST_HELP: &str = "\
 Examples:
   roundelay bench multicast --nodes 5 --size 64 --window 256 --count 100000
   roundelay bench multicast --senders 1 --window 1 --count 3000
@@ -164,7 +174,10 @@ Examples:
       --group 10.77.0.1:7900,10.77.0.2:7900,10.77.0.3:7900
       run the second of three nodes; start the others in the same way
 
-The benchmark checks that every node delivers all messages, unchanged and in the same order.")]
+The benchmark checks that every node delivers all messages, unchanged and in the same order.";
+
+#[derive(Debug, Args)]
+#[command(after_help = MULTICAST_HELP, after_long_help = with_fields(MULTICAST_HELP, &[include_str!("fields/multicast.txt"), include_str!("fields/node.txt")]))]
 pub struct BenchMulticast {
     #[command(flatten)]
     pub members: Members,
@@ -207,8 +220,7 @@ pub enum Graph {
     Join,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const GOSSIP_HELP: &str = "\
 Examples:
   roundelay bench gossip
       measure 32 nodes, with one thread per core
@@ -220,7 +232,10 @@ Examples:
       count only packets of the benchmark
 
 The benchmark has four phases: idle nodes; one rumor at a time; a closed loop with --window rumors in \
-flight; and a burst from one node. It checks that every rumor reaches every node once and unchanged.")]
+flight; and a burst from one node. It checks that every rumor reaches every node once and unchanged.";
+
+#[derive(Debug, Args)]
+#[command(after_help = GOSSIP_HELP, after_long_help = with_fields(GOSSIP_HELP, &[include_str!("fields/gossip.txt")]))]
 pub struct BenchGossip {
     /// Number of nodes, all in this process
     #[arg(long, value_name = "N", default_value_t = 32)]
@@ -288,14 +303,16 @@ pub struct BenchGossip {
     pub report: ReportArgs,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const AGENT_HELP: &str = "\
 Examples:
   roundelay bench agent
   roundelay bench agent --size 1024 --assert 'send_rate>50000'
 
 The benchmark starts its own agents on this machine. A client streams messages to the first one, and checks that the last \
-one delivers each of them once, unchanged and in order. Then it measures single calls.")]
+one delivers each of them once, unchanged and in order. Then it measures single calls.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AGENT_HELP, after_long_help = with_fields(AGENT_HELP, &[include_str!("fields/agent.txt")]))]
 pub struct BenchAgent {
     /// Number of agents
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -321,14 +338,16 @@ pub struct BenchAgent {
     pub report: ReportArgs,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const HOLDS_HELP: &str = "\
 Examples:
   roundelay bench holds
   roundelay bench holds --observers 100 --holds 10000 --assert 'member_cpu<0.1'
 
 The benchmark starts its own agents on this machine. Clients of the observers acquire one lock each, and keep it. Then it \
-measures the processor time of the members, and checks that no client loses its lock.")]
+measures the processor time of the members, and checks that no client loses its lock.";
+
+#[derive(Debug, Args)]
+#[command(after_help = HOLDS_HELP, after_long_help = with_fields(HOLDS_HELP, &[include_str!("fields/holds.txt")]))]
 pub struct BenchHolds {
     /// Number of members
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -354,8 +373,7 @@ pub struct BenchHolds {
     pub report: ReportArgs,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+const FLEET_HELP: &str = "\
 Examples:
   roundelay bench fleet
   roundelay bench fleet --agents 500 --assert 'replace_s<10'
@@ -364,7 +382,10 @@ The benchmark starts its own agents on this machine, all with the same command l
 25 MB. It measures the start, a join, an idle observer, a job, ordered messages, and the replacement of a dead member.
 
 Then it replaces every agent by a new one, a tenth at a time, with SIGTERM and SIGKILL in turn. Meanwhile clients check \
-that a lock stays exclusive, that a job runs once per period, and that subscribers miss nothing.")]
+that a lock stays exclusive, that a job runs once per period, and that subscribers miss nothing.";
+
+#[derive(Debug, Args)]
+#[command(after_help = FLEET_HELP, after_long_help = with_fields(FLEET_HELP, &[include_str!("fields/fleet.txt")]))]
 pub struct BenchFleet {
     /// Number of agents that start together
     #[arg(long, value_name = "N", default_value_t = 30)]

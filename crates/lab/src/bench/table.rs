@@ -73,7 +73,7 @@ impl Table {
         }
 
         page.table(false, &[], self.notes.iter().map(|(label, text)| [*label, text]));
-        page.heading("All figures (docs/performance.md defines the fields)");
+        page.heading("All figures (the help of the benchmark defines the fields)");
         let text = |value: &Value| match value.as_f64() {
             Some(number) if value.is_f64() => format!("{number:.3}"),
             _ => value.to_string(),

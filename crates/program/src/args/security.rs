@@ -10,16 +10,15 @@ pub const SECURITY: &str = "Security";
 /// The credentials of a node or a client.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Keys {
-    /// Key of the group, from `roundelay key generate`. Only nodes with this key can join, and all traffic
-    /// between them is encrypted
+    /// Key from `roundelay key generate`
     #[arg(long, help_heading = SECURITY, value_name = "FILE")]
     pub group_key: Option<PathBuf>,
 
-    /// Trust certificates of this authority instead of a group key (PEM)
+    /// Authority to trust instead of a key (PEM)
     #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert", conflicts_with = "group_key")]
     pub ca: Option<PathBuf>,
 
-    /// With --ca: certificate of this node, valid for its name
+    /// With --ca: certificate for this node's name
     #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert_key")]
     pub cert: Option<PathBuf>,
 
@@ -34,7 +33,7 @@ pub struct Security {
     #[command(flatten)]
     pub keys: Keys,
 
-    /// Allow a network address without a key: anybody who can reach the port is trusted
+    /// No key: trust anybody who can reach the port
     #[arg(long, help_heading = SECURITY, conflicts_with_all = ["group_key", "ca"])]
     pub insecure: bool,
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 /// The commands that `roundelay help` lists.
 fn commands(dir: &Dir) -> BTreeSet<String> {
     let help = dir.run("--help").ok();
-    let list = help.split_once("Commands:\n").unwrap().1.split_once("\n\n").unwrap().0;
+    let list = help.split_once("<COMMAND>\n").unwrap().1.split_once("Options:").unwrap().0;
     let entries = list.lines().filter_map(|line| line.strip_prefix("  "));
     let entries = entries.filter(|line| !line.starts_with(' '));
     entries.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
@@ -33,8 +33,8 @@ fn shell_completion_works() {
     assert!(commands.contains("lock") && !commands.contains("guarded"), "{commands:?}");
     let mut all = offered(&dir, &["roundelay", "''"]);
     all.retain(|word| !word.starts_with('-'));
-    // An alias is completed, too.
-    commands.insert("gossiping".into());
+    // These are completed, too.
+    commands.extend(["gossiping".into(), "help".into()]);
     assert_eq!(all, commands);
     let completes = |words: &[&str]| Vec::from_iter(offered(&dir, words));
     assert_eq!(completes(&["roundelay", "memb"]), ["members"]);
@@ -51,7 +51,7 @@ fn every_command_has_a_man_page() {
     let dir = Dir::new();
     assert_eq!(dir.run("man --dir share/man1").reports(0, "").stderr, "");
     let read = |name: &str| dir.read(&format!("share/man1/{name}.1"));
-    for command in commands(&dir).iter().filter(|command| *command != "help") {
+    for command in commands(&dir) {
         let page = read(&format!("roundelay-{command}"));
         assert_contains(&page, &format!(".TH roundelay-{command} 1"));
         assert_eq!(dir.run(&format!("man {command}")).ok(), page);

@@ -187,7 +187,10 @@ fn read(help: &str) -> (Command, Vec<String>) {
     for (heading, item) in items(help) {
         if let Some(usage) = item.strip_prefix("Usage: ") {
             command.usage = split_usage(usage).1;
-        } else if heading == "Commands:" && command.usage.contains("<COMMAND>") {
+        } else if command.usage.ends_with("<COMMAND>")
+            && heading.ends_with(':')
+            && !item.starts_with(['-', '<', '['])
+        {
             let name = item.split(' ').next().unwrap();
             let aliases = tag(&item, "alias").or_else(|| tag(&item, "aliases")).unwrap_or_default();
             let names =
