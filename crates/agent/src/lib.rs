@@ -30,6 +30,7 @@ mod lifecycle;
 mod locks;
 mod messages;
 mod options;
+mod os;
 mod picture;
 mod server;
 mod state;

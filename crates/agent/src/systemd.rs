@@ -2,16 +2,7 @@
 
 use roundelay_program::log::TARGET;
 use sd_notify::NotifyState;
-#[cfg(target_os = "linux")]
-use std::os::linux::net::SocketAddrExt as _;
-use std::{
-    env,
-    ffi::OsStr,
-    future::pending,
-    io,
-    os::unix::net::{SocketAddr, UnixDatagram},
-    time::Duration,
-};
+use std::{env, ffi::OsStr, future::pending, io, os::unix::net::UnixDatagram, time::Duration};
 use tokio::time::interval;
 
 pub(crate) fn notify(states: &[NotifyState<'_>]) {
@@ -46,10 +37,6 @@ pub(crate) async fn watchdog(is_alive: impl AsyncFn() -> Result<(), &'static str
 
 /// The `sd_notify` crate cannot send to a socket in the abstract namespace, which `@` stands for.
 fn send(manager: &OsStr, text: &str) -> io::Result<()> {
-    let address = match manager.as_encoded_bytes() {
-        #[cfg(target_os = "linux")]
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
-        _ => SocketAddr::from_pathname(manager)?,
-    };
+    let address = crate::os::socket_address(manager)?;
     UnixDatagram::unbound()?.send_to_addr(text.as_bytes(), &address).map(drop)
 }

@@ -12,6 +12,7 @@ mod input;
 mod key;
 mod manual;
 mod multicast;
+mod os;
 mod outbox;
 mod report;
 mod screen;
@@ -24,7 +25,7 @@ use args::{
     client::{Client, Lock},
     tools::Config,
 };
-use clap::{CommandFactory as _, Parser};
+use clap::CommandFactory as _;
 use classic::Console;
 use config::Settings;
 use input::{Cancelled, Input};
@@ -69,7 +70,7 @@ fn start() -> anyhow::Result<ExitCode> {
     let line = args::command_line()?;
     let command = match Lock::parse(&line) {
         Some(lock) => Command::Client(Client::Lock(lock)),
-        None => Cli::parse_from(line).command,
+        None => args::overview::parse(line).command,
     };
     if let Command::Maelstrom(args) = command {
         return maelstrom::run(args);

@@ -52,7 +52,7 @@ pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitC
     }
 }
 
-/// Starts the result of a benchmark with `n` nodes. `docs/performance.md` defines all fields.
+/// Starts the result of a benchmark with `n` nodes. `args/fields` defines all fields.
 fn result_of(what: &str, n: usize) -> Object {
     Object::default().with("sys", "roundelay").with("what", what).with("n", n)
 }

@@ -6,6 +6,7 @@ pub mod demo;
 mod json;
 mod machine;
 pub mod maelstrom;
+mod os;
 mod page;
 pub mod sim;
 mod web;

@@ -47,7 +47,7 @@ pub(crate) async fn serve(listener: TcpListener, pages: Router, lifetime: Durati
 
 /// Opens a page in a browser, if this machine has one.
 pub(crate) fn open(page: &str) -> Result<(), String> {
-    let program = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
+    let program = crate::os::OPENER;
     let mut command = Command::new(program);
     command.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
 

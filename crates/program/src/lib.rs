@@ -15,6 +15,7 @@ pub mod files;
 pub mod generator;
 pub mod log;
 pub mod node;
+pub mod os;
 pub mod output;
 mod shutdown;
 mod text;

@@ -38,14 +38,6 @@ const LEAVE_NOTICE: Duration = Duration::from_millis(500);
 /// How long the resolver may take for a warning.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The path that starts this program again, even if its file has been replaced.
-pub fn own_program() -> io::Result<PathBuf> {
-    let path = std::env::current_exe()?;
-    let is_replaced = cfg!(target_os = "linux") && !path.exists();
-    // `/proc/self/exe` is only the fallback, because process lists would show that path.
-    Ok(if is_replaced { "/proc/self/exe".into() } else { path })
-}
-
 /// The output and the exit request of a program that runs a node.
 #[derive(Clone, Debug)]
 pub struct Context {

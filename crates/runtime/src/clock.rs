@@ -1,6 +1,6 @@
-//! The clock of a node. On Linux it keeps running while the machine is suspended, as leases require
-//! (§4). On other systems it may stop.
+//! The clock of a node. It keeps running while the machine is suspended, as leases require (§4).
 
+use crate::os::boot_time;
 use roundelay_core::Time;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -12,11 +12,11 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub(crate) fn new() -> Self {
-        Self { zero: system_clock() }
+        Self { zero: boot_time() }
     }
 
     pub(crate) fn now(self) -> Time {
-        let nanos = system_clock().saturating_sub(self.zero).as_nanos();
+        let nanos = boot_time().saturating_sub(self.zero).as_nanos();
         Time::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
@@ -33,19 +33,6 @@ impl Clock {
 pub(crate) fn wall_ms() -> u64 {
     let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
-}
-
-#[cfg(target_os = "linux")]
-fn system_clock() -> Duration {
-    use rustix::time::{ClockId, clock_gettime};
-    Duration::try_from(clock_gettime(ClockId::Boottime))
-        .expect("the time since boot is not negative")
-}
-
-#[cfg(not(target_os = "linux"))]
-fn system_clock() -> Duration {
-    static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-    START.elapsed()
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 //!
 //! The crates of Roundelay share this module. It is not part of the library's API.
 
-#[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use crate::os;
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions},
+    fs::{self, File, OpenOptions},
     io::{self, Write as _},
     path::{Path, PathBuf},
 };
@@ -69,10 +68,8 @@ impl Drop for Staged {
 
 /// Returns the options to write a file. A file that they create is private.
 pub fn options() -> OpenOptions {
-    let mut options = File::options();
+    let mut options = os::private_file();
     options.write(true);
-    #[cfg(unix)]
-    options.mode(0o600);
     options
 }
 
@@ -99,13 +96,10 @@ pub fn create_dir(dir: &Path) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let new: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
 
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    builder.mode(0o700);
     if let Some(parent) = dir.parent() {
         fs::create_dir_all(parent)?;
     }
-    builder.recursive(true).create(dir)?;
+    os::private_dir().recursive(true).create(dir)?;
 
     new.into_iter().try_for_each(sync_name)
 }
@@ -117,35 +111,24 @@ pub fn sync_name(path: &Path) -> io::Result<()> {
 
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-    // Other systems cannot open a directory as a file.
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+    os::sync_dir(dir)
 }
 
 /// Takes all access to a file or directory from other users. Links and devices stay as they are.
 ///
 /// A failure is only logged, because some file systems have no permissions.
-#[cfg(unix)]
 pub fn make_private(path: &Path) {
-    let Ok(found) = fs::symlink_metadata(path) else { return };
-    let mode = found.permissions().mode();
-    let is_shared = mode & 0o077 != 0 && (found.is_file() || found.is_dir());
-
-    if is_shared
-        && let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(mode & !0o077))
-    {
+    if let Err(error) = os::make_private(path) {
         let path = path.display();
         tracing::warn!(%error, "other users may have access to {path}; run `chmod go= {path}` as its owner");
     }
 }
 
-/// Does nothing, because files inherit the permissions of their directory on this system.
-#[cfg(not(unix))]
-pub fn make_private(_: &Path) {}
-
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt as _;
 
     fn mode(path: &Path) -> u32 {
         fs::metadata(path).unwrap().permissions().mode() & 0o777

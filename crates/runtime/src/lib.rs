@@ -79,6 +79,8 @@ mod lock;
 mod mailbox;
 mod multicast;
 mod node;
+#[doc(hidden)]
+pub mod os;
 mod plan;
 mod readiness;
 mod ready_flag;

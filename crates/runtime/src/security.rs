@@ -151,19 +151,13 @@ impl Credentials {
     }
 
     /// Warns if other users of this machine can read the secret.
-    #[cfg(unix)]
     fn warn_if_readable(&self) {
-        use std::os::unix::fs::PermissionsExt as _;
-
         let (Source::GroupKey(path) | Source::Own { key: path, .. }) = &self.source;
-        if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0) {
+        if crate::os::is_public(path) {
             let path = path.display();
             tracing::warn!("every user of this machine can read {path}; run: chmod 600 {path}");
         }
     }
-
-    #[cfg(not(unix))]
-    fn warn_if_readable(&self) {}
 
     fn unusable(&self, error: &rustls::Error) -> CredentialsError {
         let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.source;

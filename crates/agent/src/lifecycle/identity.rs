@@ -6,11 +6,7 @@ use roundelay_program::{
     Usage,
     files::{Peer, Peers},
 };
-use std::{
-    fs, io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
-    process::Command,
-};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use tokio::net::lookup_host;
 
 /// The number of machines whose addresses are resolved to find a route to them.
@@ -22,9 +18,7 @@ pub(super) fn own_name(flag: Option<&str>) -> Result<Name, Usage> {
         return Name::new(name).map_err(|error| Usage(format!("--name: {error}")));
     }
 
-    let host = host_name()
-        .map_err(|error| Usage(format!("cannot read the host name: {error}; add --name NAME")))?;
-    name_of_host(host.trim())
+    name_of_host(&crate::os::host_name())
 }
 
 /// Returns the line of the machine with this host name. The line may have it as its name or as its
@@ -59,13 +53,6 @@ pub(super) fn source_ip(target: SocketAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect(target).ok()?;
     Some(socket.local_addr().ok()?.ip())
-}
-
-fn host_name() -> io::Result<String> {
-    fs::read_to_string("/proc/sys/kernel/hostname").or_else(|_| {
-        let output = Command::new("uname").arg("-n").output()?;
-        String::from_utf8(output.stdout).map_err(io::Error::other)
-    })
 }
 
 /// A host name that is too long loses its domain.

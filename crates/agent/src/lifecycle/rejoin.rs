@@ -4,7 +4,7 @@
 //! one still runs. Or the group had split, and the agent's branch has given way (V12).
 
 use anyhow::Context as _;
-use roundelay_program::node::own_program;
+use roundelay_program::os::own_program;
 use std::{env, os::unix::process::CommandExt as _, process::Command};
 
 /// Passes the addresses to the next instance. `--join` cannot combine them with a file or DNS name.

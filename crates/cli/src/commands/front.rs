@@ -8,14 +8,14 @@
 //! cannot be granted to anyone else before.
 
 use super::{guarded, reporter::Reporter};
-use crate::{args::client::Lock, exit};
+use crate::{args::client::Lock, exit, os};
 use anyhow::Context as _;
 use futures_util::{
     StreamExt as _,
     future::join,
     stream::{BoxStream, SelectAll, poll_fn},
 };
-use roundelay_program::{Shutdown, node::own_program, output::Output};
+use roundelay_program::{Shutdown, os::own_program, output::Output};
 use rustix::{
     io::{FdFlags, fcntl_setfd},
     net::{
@@ -84,11 +84,11 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
 
 /// Starts a keeper with this command line, and serves it until it exits.
 pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended> {
-    // Children from before an `exec` have nothing to do with the lock.
-    let unrelated = guarded::descendant_ids();
-    guarded::adopt_orphans();
     // Some supervisors ignore SIGCHLD. Without a handler, the keeper's exit status would be lost.
     let changes = signal(SignalKind::child())?;
+    // Children from before an `exec` have nothing to do with the lock.
+    let unrelated = guarded::descendant_ids();
+    guarded::track_descendants()?;
     let signals = catch(&FORWARDED_SIGNALS)?;
     // A reader that is slow or absent must not delay anything.
     let output = Output::start(args.format, None, Shutdown::new());
@@ -139,7 +139,10 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
 /// belong to another session.
 fn spawn_keeper(link: Pipe) -> io::Result<Pid> {
     let link = OwnedFd::from(link);
-    let keeper = Command::new(own_program()?)
+    let mut command = Command::new(own_program()?);
+    os::processes().mark(&mut command);
+
+    let keeper = command
         .arg0(OsStr::from_bytes(KEEPER.to_bytes()))
         .args(["of", &process::id().to_string()])
         .stdin(link.try_clone()?)
@@ -232,7 +235,7 @@ async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<Wait
 /// stream is dropped. Ignored signals stay ignored.
 pub(super) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
     let mut all = SelectAll::new();
-    for one in wanted.iter().copied().filter(|one| !guarded::is_ignored(*one)) {
+    for one in wanted.iter().copied().filter(|one| !os::processes().is_ignored(*one)) {
         let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;
         all.push(poll_fn(move |cx| listener.poll_recv(cx)).map(move |()| one));
     }
@@ -269,8 +272,7 @@ impl Front {
         // effect on this process.
         drop(catch(&FORWARDED_SIGNALS)?);
         drop(catch(&[Signal::TSTP, Signal::TTIN, Signal::TTOU])?);
-        #[cfg(target_os = "linux")]
-        rustix::thread::set_name(KEEPER)?;
+        os::set_process_name(KEEPER)?;
         let mut link = Pipe::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut length = [0; 4];
         let (_, streams) = receive(&link, &mut length).context(INTERNAL)?;

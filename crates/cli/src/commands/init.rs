@@ -6,7 +6,7 @@
 use super::front::{FORWARDED_SIGNALS, catch};
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
-use roundelay_program::node::own_program;
+use roundelay_program::os::own_program;
 use rustix::process::{Pid, WaitOptions, WaitStatus, kill_process, wait};
 use std::{
     env,

@@ -56,7 +56,7 @@ async fn run_locked(
     };
     let lock = args.name.to_string();
     let fence = held.granted.fence;
-    guarded::adopt_orphans();
+    guarded::track_descendants()?;
     // The front may have been stopped since the lock was granted.
     held.check_deadline().await;
     let mut ended = None;

@@ -2,7 +2,6 @@
 
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
-    guarded,
     job_call::unknown_zone,
     reporter::Reporter,
 };
@@ -10,6 +9,7 @@ use crate::{
     args::{client::Lock, command_line},
     exit,
     failure::error_text,
+    os,
 };
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -66,7 +66,7 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
 async fn next_time(calendar: &Calendar, mut called_ms: u64) -> anyhow::Result<u64> {
     loop {
         // With `--close`, this process adopts the processes that a command leaves behind.
-        guarded::is_childless();
+        os::reap_children();
 
         // The clock may have been set back.
         let now_ms = now_ms();

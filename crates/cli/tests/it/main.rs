@@ -30,6 +30,7 @@ mod multicast;
 mod operations;
 mod outages;
 mod partition;
+mod platforms;
 mod released;
 mod replay;
 mod restart;

@@ -4,7 +4,7 @@ use super::{
     finish, histogram, micros, per, result_of,
     table::{Table, number},
 };
-use crate::{args::bench::BenchAgent, machine};
+use crate::{args::bench::BenchAgent, machine, os};
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -50,7 +50,7 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
 
     let send_rate = send(&mut writer, &mut reader, load).await.context("ordered messages")?;
     let publish_rate = publish(&mut writer, &mut reader, load).await.context("rumors")?;
-    let rss_kb = agents[0].0.id().and_then(|pid| machine::memory_kb(pid, "VmRSS")).unwrap_or(0);
+    let rss_kb = agents[0].0.id().and_then(|pid| os::memory_kb(pid, "VmRSS")).unwrap_or(0);
 
     let rumor = v1::PublishRequest { payload: load.payload(0), ..Default::default() };
     let send = async || Ok(writer.send(single.clone()).await?.into_inner().position);

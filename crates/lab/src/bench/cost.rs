@@ -1,9 +1,10 @@
 //! The time, packets and messages that nodes use.
 
 use crate::machine;
+use crate::os;
 use roundelay::Node;
 use serde::{Deserialize, Serialize};
-use std::{fs, net::IpAddr};
+use std::net::IpAddr;
 
 /// A reading of the counters, or the difference between two readings.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -31,8 +32,7 @@ impl Cost {
     pub(super) fn read(nodes: &[Node], devices: Devices) -> Self {
         let secs = machine::now_ns() as f64 / 1e9;
         let cpu_us = machine::cpu_time().as_micros() as u64;
-        let (bytes, packets) =
-            devices.sent(&fs::read_to_string("/proc/self/net/dev").unwrap_or_default());
+        let (bytes, packets) = devices.sent(&os::network_counters());
         let mut cost = Self { cpu_us, packets, bytes, secs, ..Self::default() };
         for traffic in nodes.iter().map(Node::traffic) {
             cost.lock_messages += traffic.lock;

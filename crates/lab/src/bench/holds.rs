@@ -8,6 +8,7 @@ use super::{
 use crate::{
     args::bench::BenchHolds,
     machine::{self, TempDir},
+    os,
 };
 use anyhow::{Context as _, anyhow, bail};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::select_all, stream};
@@ -59,11 +60,8 @@ pub(super) async fn run(args: BenchHolds) -> anyhow::Result<ExitCode> {
         share = busiest_share(members, span) => share?,
         (lost, ..) = select_all(clients) => return Err(lost?),
     };
-    let rss_kb = members
-        .iter()
-        .filter_map(|member| machine::memory_kb(member.id()?, "VmRSS"))
-        .max()
-        .unwrap_or(0);
+    let rss_kb =
+        members.iter().filter_map(|member| os::memory_kb(member.id()?, "VmRSS")).max().unwrap_or(0);
 
     let result = result_of("holds", nodes.into())
         .with("observers", observers)
@@ -127,7 +125,7 @@ async fn until_lost(mut events: Streaming<v1::LockEvent>) -> anyhow::Error {
 /// Returns the share of a core that the busiest of these processes uses for this time.
 async fn busiest_share(processes: &[Child], span: Duration) -> anyhow::Result<f64> {
     let used = || {
-        let times = processes.iter().map(|process| machine::cpu_time_of(process.id()?));
+        let times = processes.iter().map(|process| os::cpu_time_of(process.id()?));
         times
             .collect::<Option<Vec<Duration>>>()
             .context("cannot read the processor time of a member")

@@ -5,7 +5,7 @@ use super::{
     progress::Progress,
     table::Table,
 };
-use crate::{STOPPED, args::bench::Members, json::Object, machine, node_name};
+use crate::{STOPPED, args::bench::Members, json::Object, node_name, os};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use roundelay::{Delivered, Deliveries, Group, Limits, Node, PeerState, StartError};
@@ -52,7 +52,7 @@ pub(super) async fn run<B: Benchmark>(
     index: usize,
     show_progress: bool,
 ) -> anyhow::Result<B::Figures> {
-    machine::pin(members.pin, index)?;
+    os::pin(members.pin, index)?;
     let mut member = Member::join(members, index).await?;
     let (unit, total) = benchmark.goal();
     let display = show_progress.then(|| member.progress.show(unit, total));

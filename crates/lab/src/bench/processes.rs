@@ -8,7 +8,7 @@ use crate::{
     args::bench::{Members, ReportArgs},
     json::Object,
     machine::{self, TempDir},
-    node_name,
+    node_name, os,
 };
 use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
@@ -30,7 +30,7 @@ pub(super) async fn run<B: Benchmark>(
     members: &Members,
     args: &ReportArgs,
 ) -> anyhow::Result<ExitCode> {
-    machine::check_pin(members.pin)?;
+    os::check_pin(members.pin)?;
     if let Some(number) = members.node {
         let no_html = "--html cannot be used with --node, which measures only one member; omit it";
         ensure!(args.html.is_none(), Usage(no_html.into()));

@@ -6,7 +6,7 @@
 mod page;
 
 use super::{progress::Meter, stdout::Stdout};
-use crate::{INTERRUPTED, args::sim::Gossip, json::Object, machine};
+use crate::{INTERRUPTED, args::sim::Gossip, json::Object, os};
 use roundelay_program::{Shutdown, Usage, files, output::grouped};
 use roundelay_sim::gossip::{self, Progress, Report};
 use std::{
@@ -164,7 +164,7 @@ fn percent(part: f64) -> String {
 
 /// The peak memory of this process in bytes, if the system reports it.
 fn peak_memory() -> Option<u64> {
-    machine::memory_kb("self", "VmHWM").map(|kb| kb << 10)
+    os::memory_kb("self", "VmHWM").map(|kb| kb << 10)
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 //! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
 
 use super::{FILE, Result, StorageError, failed, log::Log};
-use crate::bounded_queue::DriverWaker;
+use crate::{bounded_queue::DriverWaker, os::identify};
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
     thread,
     time::Duration,
@@ -82,16 +82,4 @@ impl DirCheck {
         let source = io::Error::new(io::ErrorKind::NotFound, LOST);
         Err(StorageError::Io { action: "use the data directory", path: self.dir.clone(), source })
     }
-}
-
-#[cfg(unix)]
-fn identify(path: &Path) -> io::Result<FileId> {
-    use std::os::unix::fs::MetadataExt as _;
-    fs::metadata(path).map(|file| (file.dev(), file.ino()))
-}
-
-/// On other systems, only a missing file is noticed.
-#[cfg(not(unix))]
-fn identify(path: &Path) -> io::Result<FileId> {
-    fs::metadata(path).map(|_| (0, 0))
 }

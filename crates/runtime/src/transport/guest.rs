@@ -4,9 +4,7 @@ use super::{
     handshake::{PendingHandshake, Unanswered},
     socket,
 };
-use crate::security::tls::Tls;
-#[cfg(target_os = "linux")]
-use socket2::SockRef;
+use crate::{os, security::tls::Tls};
 use std::{io, net::SocketAddr};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -55,10 +53,9 @@ impl Guest {
         let stream = TcpStream::from_std(self.stream.into_std()?)?;
         socket::prepare_guest(&stream)?;
 
-        #[cfg(target_os = "linux")]
         if stream.peer_addr()?.ip().to_canonical().is_loopback() {
             // A local connection ends with its process, so a slow reader needs no timeout.
-            SockRef::from(&stream).set_tcp_user_timeout(None)?;
+            os::set_user_timeout(&stream, None)?;
         }
 
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };

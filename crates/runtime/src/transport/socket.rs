@@ -1,5 +1,6 @@
 //! Options of TCP sockets.
 
+use crate::os;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::net::{TcpListener, TcpStream};
@@ -12,10 +13,8 @@ const KEEP_ALIVE_PEER: (Duration, Duration) = (Duration::from_mins(1), Duration:
 /// The keep-alive times for clients. They are shorter, because a dead client may hold locks.
 const KEEP_ALIVE_GUEST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
 /// How long the kernel waits for an acknowledgement before it closes a connection.
-#[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many unsent bytes the kernel buffers. Urgent messages have to wait for them.
-#[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 64 << 10;
 
 /// Listens on `address`, even if another process has just stopped listening there.
@@ -23,10 +22,7 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
 
-    // On Unix, this lets a restarted process listen while old connections time out. On other systems, two
-    // processes could share the port.
-    #[cfg(unix)]
-    socket.set_reuse_address(true)?;
+    os::allow_restart(&socket)?;
     if address.is_ipv6() {
         // `[::]` also accepts IPv4. The default depends on the system (`net.ipv6.bindv6only`).
         socket.set_only_v6(false)?;
@@ -40,15 +36,8 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 /// Sends small messages without delay, and detects dead peers.
 pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-
-    #[cfg(target_os = "linux")]
-    {
-        let socket = SockRef::from(stream);
-        socket.set_tcp_user_timeout(Some(USER_TIMEOUT))?;
-        socket.set_tcp_notsent_lowat(UNSENT_BYTES)?;
-    }
-
-    Ok(())
+    os::set_user_timeout(stream, Some(USER_TIMEOUT))?;
+    os::limit_unsent(stream, UNSENT_BYTES)
 }
 
 pub(super) fn prepare_caller(stream: &TcpStream) -> io::Result<()> {

@@ -5,7 +5,6 @@ use crate::{
     trio::stopped,
 };
 use roundelay::{Event, Gossip, MemberState, Node, Rumors, Topic};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -141,8 +140,12 @@ async fn node_behind_firewall_takes_part() {
 
 #[tokio::test]
 async fn network_survives_loss_of_a_third() {
-    let limit = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    #[cfg(unix)]
+    {
+        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+        let limit = getrlimit(Resource::Nofile);
+        setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    }
 
     let mut nodes = network("m", 200).await;
     few_copies_are_redundant(&nodes, 400).await;

@@ -39,7 +39,7 @@ impl Consumer<'_> {
             }
             if staged.is_some() {
                 // This fails for pipes and terminals, which have nothing to make durable.
-                let _ = rustix::fs::fsync(std::io::stdout());
+                let _ = crate::os::sync_stdout();
             }
             self.commit(staged)?;
         }

@@ -1,7 +1,8 @@
 //! The files of `--save`, and the input of handlers.
 
+use crate::os;
 use anyhow::Context as _;
-use roundelay::file::{self, Staged};
+use roundelay::file::Staged;
 use roundelay_program::Usage;
 use std::{
     fs::{self, File},
@@ -33,19 +34,8 @@ pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<Pat
 
 /// An unlinked file with this content. Unlike a pipe, it stays complete if this process is killed.
 pub(super) fn anonymous(content: &[u8]) -> io::Result<File> {
-    let mut file = create_anonymous()?;
+    let mut file = os::anonymous_file()?;
     file.write_all(content)?;
     file.rewind()?;
-    Ok(file)
-}
-
-fn create_anonymous() -> io::Result<File> {
-    #[cfg(target_os = "linux")]
-    if let Ok(file) = rustix::fs::memfd_create("message", rustix::fs::MemfdFlags::CLOEXEC) {
-        return Ok(file.into());
-    }
-    let path = std::env::temp_dir().join(format!("roundelay-message-{}", std::process::id()));
-    let file = file::options().read(true).create_new(true).open(&path)?;
-    fs::remove_file(path)?;
     Ok(file)
 }

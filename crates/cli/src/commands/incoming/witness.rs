@@ -3,8 +3,8 @@
 //! It gets the signals that a service manager sends to the handler, and so tells an interrupted run from a finished
 //! one. If the subscriber is killed, it keeps the next one from starting handlers until its own has ended.
 
-use crate::commands::guarded;
-use roundelay_program::node::own_program;
+use crate::os;
+use roundelay_program::os::own_program;
 use rustix::process::{Pid, Signal, getpgrp, kill_current_process_group};
 use std::{
     env,
@@ -69,7 +69,7 @@ pub(crate) fn is_witness() -> bool {
 pub(crate) fn run_witness() -> anyhow::Result<ExitCode> {
     let started = Instant::now();
     let is_interrupted = Arc::new(AtomicBool::new(false));
-    for signal in INTERRUPTIONS.into_iter().filter(|signal| !guarded::is_ignored(*signal)) {
+    for signal in INTERRUPTIONS.into_iter().filter(|signal| !os::processes().is_ignored(*signal)) {
         signal_hook::flag::register(signal.as_raw(), Arc::clone(&is_interrupted))?;
     }
 
@@ -89,7 +89,7 @@ pub(crate) fn run_witness() -> anyhow::Result<ExitCode> {
 
 /// Waits for the end of the handler, which leads the group of this process.
 fn has_ended_by(deadline: Instant) -> bool {
-    while guarded::is_running(getpgrp()) {
+    while os::processes().is_running(getpgrp()) {
         if Instant::now() >= deadline {
             return false;
         }

@@ -14,6 +14,7 @@ use crate::{
         lock_request::Grant,
         reporter::Reporter,
     },
+    os,
     report::LockReport,
 };
 use futures_util::FutureExt as _;
@@ -97,7 +98,7 @@ impl HeldLock {
         // The command stays in the group of the front. If its parent were in the same session, a
         // stopped command would stay stopped after its terminal was closed. (`setsid` cannot fail
         // here, since this process leads no group.)
-        let group = guarded::own_group();
+        let group = os::processes().own_group();
         let _ = setsid();
         let mut ended: Option<ExitStatus> = None;
         // An exit before this time counts as requested by a signal.
@@ -111,7 +112,7 @@ impl HeldLock {
                 self.reporter.error(CANNOT_STOP);
             }
             if let Some(status) = ended
-                && (!self.must_stop() && self.ends_with_command || guarded::is_childless())
+                && (!self.must_stop() && self.ends_with_command || os::processes().is_childless())
             {
                 return Ok(status);
             }

@@ -4,7 +4,7 @@ use super::{
     agents::Agents,
     calls::{self, in_time},
 };
-use crate::{bench::table::Table, machine};
+use crate::{bench::table::Table, os};
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures_util::{future::try_join_all, stream};
@@ -27,7 +27,7 @@ const AGENTS_PER_WINDOW: usize = 150;
 const JOINS: u32 = 5;
 const MESSAGES: usize = 1000;
 
-/// The figures of a fleet. `docs/performance.md` defines them.
+/// The figures of a fleet. `args/fields/fleet.txt` defines them.
 #[derive(Default, Serialize)]
 pub(super) struct Figures {
     start_s: f64,
@@ -109,7 +109,7 @@ impl Figures {
         let observers: Vec<_> =
             agents.processes().filter(|(it, _)| !members.contains(it)).collect();
         let time: Duration = observers.iter().filter_map(|(_, pid)| used.get(pid)).sum();
-        let memory = observers.iter().filter_map(|(_, pid)| machine::memory_kb(pid, "VmRSS"));
+        let memory = observers.iter().filter_map(|(_, pid)| os::memory_kb(pid, "VmRSS"));
         self.idle_ms_per_s = 1e3 * time.div_duration_f64(elapsed) / observers.len() as f64;
         self.rss_kb = memory.sum::<u64>() / observers.len() as u64;
 
@@ -160,7 +160,7 @@ impl Meter {
     }
 
     fn read(agents: &Agents) -> anyhow::Result<BTreeMap<u32, Duration>> {
-        let times = agents.processes().map(|(_, pid)| Some((pid, machine::thread_time_of(pid)?)));
+        let times = agents.processes().map(|(_, pid)| Some((pid, os::thread_time_of(pid)?)));
         times.collect::<Option<_>>().context("cannot read the processor time of an agent")
     }
 }

@@ -4,7 +4,7 @@ use super::{nodes::Nodes, tracker::Stats};
 use crate::{
     bench::{Latency, cost::Cost, micros, per, table::number},
     json::Object,
-    machine,
+    os,
 };
 use futures_util::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
 use std::{ops::Range, time::Duration};
@@ -23,7 +23,7 @@ pub(super) struct Phase {
 
 /// The resident memory of this process in kB, or 0 if the system does not report it.
 pub(super) fn rss_kb() -> u64 {
-    machine::memory_kb("self", "VmRSS").unwrap_or(0)
+    os::memory_kb("self", "VmRSS").unwrap_or(0)
 }
 
 /// Measures idle nodes for `span`. `rss_before` is the memory in use before the first one started.
