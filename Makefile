@@ -21,14 +21,20 @@ PROGRAM ?=
 DIST ?= $(TARGET_DIR)/dist
 GLIBC ?= 2.17
 TRIPLE = $(shell uname -m)-unknown-linux-gnu
+TARGETS ?= $(foreach processor,x86_64 aarch64,$(addprefix $(processor)-,unknown-linux-gnu unknown-linux-musl apple-darwin))
 ENGINE ?= podman
 IMAGE ?= roundelay
 
-# The folder of `make lecture`. WASM_TOOLCHAIN names the directory of another Rust toolchain that has the target.
+# CROSS_TOOLCHAIN names the directory of another Rust toolchain, if the default one lacks the targets for other systems.
+CROSS = PATH="$(if $(CROSS_TOOLCHAIN),$(CROSS_TOOLCHAIN)/bin:)$$PATH"
+has_target = [ -d "$$($(CROSS) rustc --print target-libdir --target $(1))" ]
+# Runs `cargo-zigbuild $(1)` for the target $(2). Checks and tests may compile a missing standard library from `rust-src`.
+cross = if $(call has_target,$(2)); then $(CROSS) cargo-zigbuild $(1) --locked --target $(2) $(3); \
+  else $(CROSS) RUSTC_BOOTSTRAP=1 cargo-zigbuild $(1) --locked --target $(2) -Zbuild-std $(3); fi
+
 LECTURE = $(TARGET_DIR)/lecture
 WASM = wasm32-unknown-unknown
-WASM_PATH = PATH="$(if $(WASM_TOOLCHAIN),$(WASM_TOOLCHAIN)/bin:)$$PATH"
-HAS_WASM = [ -d "$$($(WASM_PATH) rustc --print target-libdir --target $(WASM))" ]
+ARM64 = aarch64-unknown-linux-musl
 
 PYTHON ?= python3
 PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients
@@ -36,12 +42,12 @@ PYTEST = $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python p
 # Skips the rest of a recipe line unless Python has these modules. CI has to have them.
 with_modules = $(PYTHON) -c 'import $(1)' 2>/dev/null || \
   { echo 'skipped: $@ needs `pip install -r python/requirements-dev.txt`'; [ -z "$$CI" ]; exit; };
-TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
+TEST_MODULES = build, grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
 .PHONY: help test model ci fix fmt clippy doc deny proto demo fleet sim chaos fuzz upgrade released before instructions
 .PHONY: debug-program test-rust test-dashboard test-python lint-python lint-browser test-packages
-.PHONY: test-slow-links test-lecture lecture program wheel deb image crates
+.PHONY: test-slow-links test-lecture lecture platforms test-arm64 dist dist-targets program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
@@ -58,7 +64,7 @@ test-dashboard:                      ## the dashboard, in one browser at a time
 	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
 
 test-lecture:                        ## the lecture in a browser, from the program and from its folder
-	@if $(HAS_WASM); then $(MAKE) lecture; \
+	@if $(call has_target,$(WASM)); then $(MAKE) lecture; \
 	elif [ -n "$$CI" ]; then echo 'the target $(WASM) is missing in CI'; exit 1; \
 	else rm -rf '$(LECTURE)'; fi
 	LECTURE='$(abspath $(LECTURE))' RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --test it -- lecture::
@@ -76,12 +82,17 @@ test-packages: program               ## installs and uses every package, and run
 test-slow-links:                     ## the largest messages on 10 Mbit/s links with delay and loss (as root, 25 minutes)
 	$(CARGO) test --workspace --locked --test it -- --ignored --nocapture --test-threads 1 links::busy
 
+test-arm64:                          ## an emulated arm64 agent in a group of native ones (needs cargo-zigbuild and qemu)
+	$(call cross,rustc,$(ARM64),--package roundelay-cli --bin roundelay -- -C link-self-contained=no)
+	ARM64_PROGRAM='$(abspath $(TARGET_DIR))/$(ARM64)/debug/roundelay' \
+	  $(CARGO) test --workspace --locked --test it -- --ignored platforms::arm64
+
 model:                               ## all states of small groups, with their counts
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
 	  $(SKIP:%=--skip %)
 
 # The simulator, the demo and the fleet use the debug program, because a release build takes minutes.
-ci: fmt clippy doc deny lint-python lint-browser before test instructions ## all checks of CI
+ci: fmt clippy doc deny lint-python lint-browser platforms before test instructions ## all checks of CI
 	$(MAKE) model SKIP='$(LONGEST)'
 	$(MAKE) sim demo fleet ROUNDELAY='$(DEBUG_PROGRAM)'
 
@@ -108,6 +119,13 @@ lint-browser:                        ## the linter and the type checker for the 
 	  browser/node_modules/.bin/tsc --project browser; \
 	elif [ -n "$$CI" ]; then echo 'npm is missing in CI'; exit 1; \
 	else echo 'skipped: npm is not installed'; fi
+
+platforms:                           ## checks the code for macOS and arm64, and the release workflow (needs cargo-zigbuild and actionlint)
+	@if $(CROSS) sh -c 'command -v cargo-zigbuild && command -v actionlint' >/dev/null; then \
+	  $(CROSS) actionlint && \
+	  $(call cross,check,aarch64-apple-darwin) && $(call cross,check,$(ARM64)); \
+	elif [ -n "$$CI" ]; then echo 'cargo-zigbuild or actionlint is missing in CI'; exit 1; \
+	else echo 'skipped: cargo-zigbuild or actionlint is not installed'; fi
 
 lint-python:
 	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
@@ -178,8 +196,8 @@ instructions:                        ## counts the instructions of common operat
 	else echo 'skipped: valgrind is not installed'; fi
 
 lecture:                             ## the lecture as a folder for any web server (needs the WebAssembly target)
-	@$(HAS_WASM) || { echo 'the WebAssembly target is missing; run `rustup target add $(WASM)`'; exit 1; }
-	$(WASM_PATH) $(CARGO) build --package roundelay-lecture-wasm --locked --target $(WASM) --profile wasm
+	@$(call has_target,$(WASM)) || { echo 'the WebAssembly target is missing; run `rustup target add $(WASM)`'; exit 1; }
+	$(CROSS) $(CARGO) build --package roundelay-lecture-wasm --locked --target $(WASM) --profile wasm
 	rm -rf '$(LECTURE)' && mkdir -p '$(LECTURE)'
 	cp $(filter-out %.ts,$(wildcard crates/lecture/page/*)) '$(LECTURE)'
 	cp '$(TARGET_DIR)/$(WASM)/wasm/roundelay_lecture_wasm.wasm' '$(LECTURE)/simulator.wasm'
@@ -188,7 +206,7 @@ lecture:                             ## the lecture as a folder for any web serv
 program:                             ## the program for all packages, for an old glibc (needs cargo-zigbuild)
 ifeq ($(PROGRAM),)
 	@command -v cargo-zigbuild >/dev/null || \
-	  { echo 'cargo-zigbuild is missing; run `pip install cargo-zigbuild ziglang`, or set PROGRAM=FILE'; exit 1; }
+	  { echo 'cargo-zigbuild is missing; run `pip install -r packaging/requirements.txt`, or set PROGRAM=FILE'; exit 1; }
 	$(CARGO) zigbuild --release --locked --target $(TRIPLE).$(GLIBC)
 endif
 	mkdir -p '$(DIST)'
@@ -196,8 +214,9 @@ endif
 
 wheel: program                       ## the Python wheel, with program and client (needs hatchling)
 	rm -f '$(DIST)'/roundelay-*.whl
-	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && cd python && \
-	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_GLIBC=$$glibc $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
+	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && \
+	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_PLATFORM=manylinux_$${glibc}_$$(uname -m) \
+	  $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
 
 deb: program                         ## the Debian package
 	rm -f '$(DIST)'/roundelay_*.deb
@@ -205,6 +224,12 @@ deb: program                         ## the Debian package
 
 image: program                       ## the container image (ENGINE=docker for Docker)
 	$(ENGINE) build --tag $(IMAGE) --file deploy/Containerfile '$(DIST)'
+
+dist:                                ## archives, wheels and checksums for each installed one of TARGETS
+	$(CROSS) GLIBC='$(GLIBC)' PYTHON='$(PYTHON)' packaging/dist.sh '$(DIST)' $(TARGETS)
+
+dist-targets:                        ## installs the Rust libraries for all TARGETS
+	rustup target add $(TARGETS)
 
 crates:                              ## the package of each crate, verified by a build
 	$(CARGO) package --workspace --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --locked

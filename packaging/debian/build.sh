@@ -35,7 +35,7 @@ cat >"$root/DEBIAN/control" <<END
 Package: roundelay
 Version: $("$program" --version | cut -d ' ' -f 2 | tr - '~')
 Architecture: $(dpkg --print-architecture)
-Maintainer: ${DEBFULLNAME:-The Roundelay project}${DEBEMAIL:+ <$DEBEMAIL>}
+Maintainer: ${DEBFULLNAME:-The Roundelay project} <${DEBEMAIL:-nobody@roundelay.invalid}>
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Depends: libc6 (>= $glibc), passwd, procps
 Section: net

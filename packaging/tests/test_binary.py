@@ -54,6 +54,25 @@ def test_wheel_brings_its_dependencies(wheel: Path, tmp_path: Path) -> None:
         )
 
 
+@pytest.mark.parametrize("project", [".", "python"])
+def test_wheel_builds_from_its_source_archive(project: str, tmp_path: Path) -> None:
+    arguments = ["-m", "build", "--no-isolation", "--outdir", str(tmp_path), project]
+    run(sys.executable, *arguments, WHEEL_PROGRAM=str(PROGRAM))
+
+    target, wheel = tmp_path / "installed", next(tmp_path.glob("*.whl"))
+    run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", target, wheel)
+    run(sys.executable, "-c", "from roundelay import lock", cwd=target)
+    assert (target / "bin/roundelay").exists() == (project == ".")
+
+
+def test_missing_rust_is_named(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(tmp_path)]
+    done = subprocess.run(command, cwd=ROOT, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
+
+    assert done.returncode == 1
+    assert done.stderr.splitlines()[-1].startswith("error: building roundelay needs Rust 1.95 or later")
+
+
 def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:
     run("dpkg-deb", "--extract", deb, tmp_path)
     for path in [
@@ -66,6 +85,11 @@ def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:
         assert (tmp_path / path).stat().st_size > 0
     version = run("dpkg-deb", "--field", deb, "Version").strip().replace("~", "-")
     assert version in run(tmp_path / "usr/bin/roundelay", "--version").split()
+
+
+def test_deb_has_no_lintian_error(deb: Path) -> None:
+    require("lintian")
+    run("lintian", "--fail-on", "error", deb)
 
 
 @pytest.mark.slow
