@@ -59,7 +59,7 @@ pub struct Lesson {
 pub struct Act {
     /// The run.
     pub film: Film,
-    /// The moments at which the lesson stops.
+    /// The lesson stops at each of these.
     pub steps: Vec<Step>,
 }
 

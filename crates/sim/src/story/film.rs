@@ -18,15 +18,17 @@ use super::{
     script::{Action, Command, NetworkFault},
 };
 use recorder::Recorder;
-use roundelay_core::{id::NodeId, mutation::Mutation, time::Time, tokenring::Mode};
+use roundelay_core::{
+    mutation::Mutation,
+    time::Time,
+    tokenring::{LockName, Mode},
+};
 use serde::Serialize;
 
 /// More members do not fit into a picture.
 const MEMBERS_MAX: usize = 16;
 /// The largest number of lines that make the network copy messages.
 const DOUBLES_MAX: usize = 4;
-/// The lock that the token of the classic ring stands for.
-const DEFAULT_LOCK: &str = "default";
 
 /// A whole run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -98,7 +100,7 @@ pub struct State {
     pub waits: bool,
     /// The end of its lease, unless it needs none.
     pub lease_until: Option<f64>,
-    /// The time from which it may use a token that replaces a lost one.
+    /// It may not use a token that replaces a lost one before this time.
     pub embargo_until: f64,
     /// Its Lamport clock.
     pub clock: u64,
@@ -154,7 +156,7 @@ pub struct Delivery {
 pub struct Rumor {
     /// The content.
     pub text: String,
-    /// The times at which a member has heard it, each with that member. The first is the publisher.
+    /// The time and the member of each reception. The publisher comes first.
     pub heard: Vec<(f64, usize)>,
 }
 
@@ -176,9 +178,9 @@ pub struct Flight {
     pub time: Option<u64>,
     /// The time of its sending.
     pub sent: f64,
-    /// The time at which it reaches the receiver, or would reach it.
+    /// Its arrival time, even if it is lost.
     pub due: f64,
-    /// The time at which it disappears. A message for a paused member waits after it is due.
+    /// The end of its flight. A message for a paused member waits after it is due.
     pub ends: f64,
     /// Whether it gets only half of the way.
     pub is_lost: bool,
@@ -237,7 +239,7 @@ pub struct Harm {
     pub text: String,
     /// The affected members.
     pub members: Vec<usize>,
-    /// The first position at which their histories differ.
+    /// The position of the first difference between their histories.
     pub position: Option<u64>,
 }
 
@@ -303,7 +305,7 @@ impl Film {
             members: script.nodes.iter().map(ToString::to_string).collect(),
             topics: topics.map(|(_, topic)| topic).collect(),
             links: links(script),
-            lock: first_lock.map_or(DEFAULT_LOCK.into(), |lock| lock.to_string()),
+            lock: first_lock.unwrap_or_else(LockName::default_lock).to_string(),
             circulates: script.mode == Mode::Circulate,
             lease: do_leases_matter(script).then(|| millis(Time::ZERO + LEASE)),
             without: script.missing_rule(),
@@ -343,17 +345,15 @@ fn do_leases_matter(script: &Script) -> bool {
 fn links(script: &Script) -> Vec<[usize; 2]> {
     let count = script.nodes.len();
     match &script.neighbors {
-        Some(pairs) => pairs.iter().map(|(a, b)| [index(script, *a), index(script, *b)]).collect(),
+        Some(pairs) => {
+            pairs.iter().map(|(a, b)| [script.position(*a), script.position(*b)]).collect()
+        }
         None => (0..count).flat_map(|a| (a + 1..count).map(move |b| [a, b])).collect(),
     }
 }
 
-fn index(script: &Script, node: NodeId) -> usize {
-    script
-        .nodes
-        .iter()
-        .position(|name| name.id() == node)
-        .expect("only the nodes of the script run")
+fn text(payload: &[u8]) -> String {
+    String::from_utf8_lossy(payload).into_owned()
 }
 
 fn millis(time: Time) -> f64 {

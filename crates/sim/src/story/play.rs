@@ -113,7 +113,7 @@ struct Play<'a> {
     keeps: BTreeMap<u64, Duration>,
     /// Nodes that have left, with the end of their processes.
     leaving: BTreeMap<NodeId, Time>,
-    /// Nodes whose processes have ended, with the time at which the others notice.
+    /// For each node whose process has ended, when the others notice that.
     gone: BTreeMap<NodeId, Time>,
     transcript: &'a mut Transcript,
     failure: &'a mut Option<Failure>,
@@ -326,9 +326,8 @@ impl<'a> Play<'a> {
     }
 
     fn restart(&mut self, node: NodeId, keeps_disk: bool) {
-        let index = self.script.nodes.iter().position(|name| name.id() == node);
         let instance = InstanceId(self.instances[&node].id.0 + 100);
-        let config = config(self.script, index.expect("a node of the script"), instance);
+        let config = config(self.script, self.script.position(node), instance);
         self.instances.insert(node, Instance::with(&config));
         self.sim.restart(node, Stack::new(config), keeps_disk);
 

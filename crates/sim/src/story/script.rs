@@ -175,6 +175,14 @@ impl Script {
         Ok(self)
     }
 
+    /// Returns the position of a node in the list.
+    pub(super) fn position(&self, node: NodeId) -> usize {
+        self.nodes
+            .iter()
+            .position(|name| name.id() == node)
+            .expect("only the nodes of the script run")
+    }
+
     /// Whether messages of this protocol and kind are shown.
     pub(super) fn shows(&self, protocol: &str, kind: &str) -> bool {
         // Messages that accompany heartbeats are shown only by their kind.

@@ -1,9 +1,9 @@
 //! Describes a step in one sentence for each protocol: what the member has received, done and sent.
 
 use super::{
-    DEFAULT_LOCK, Film, Flight, Kind, State, enumerate,
+    Film, Flight, Kind, State, enumerate,
     flights::{Traffic, Transfer},
-    index, millis,
+    millis,
 };
 use crate::{
     Step,
@@ -216,7 +216,7 @@ impl Narrator<'_> {
                 (Topic::Gossip, format!("hears {}", quoted(&heard.payload)))
             }
             Event::View { view, .. } => {
-                let members = view.members.iter().map(|member| index(self.script, member.id));
+                let members = view.members.iter().map(|member| self.script.position(member.id));
                 group(&format!("is now in a group of {}", self.film.names(members)))
             }
             Event::Out { left: true, .. } => group("has left the group"),
@@ -253,7 +253,7 @@ fn lock_event(event: &tokenring::Event) -> Option<String> {
 
 /// Most stories have one lock, whose name would only distract.
 pub(super) fn the(lock: &LockName) -> String {
-    if lock.as_str() == DEFAULT_LOCK { "the lock".into() } else { format!("the lock {lock}") }
+    if lock.is_default() { "the lock".into() } else { format!("the lock {lock}") }
 }
 
 fn content(flight: &Flight) -> String {

@@ -1,6 +1,6 @@
 //! The faults of a script, as obstacles and as sentences.
 
-use super::{Film, Obstacle, enumerate, index};
+use super::{Film, Obstacle, enumerate};
 use crate::story::{
     Script,
     script::{Action, NetworkFault},
@@ -26,8 +26,8 @@ pub(super) fn obstacles(
     };
 
     let obstacle = |(from, to)| Obstacle {
-        from: index(script, from),
-        to: index(script, to),
+        from: script.position(from),
+        to: script.position(to),
         since,
         until,
         label,
@@ -50,7 +50,7 @@ fn paths_between(islands: &[Vec<NodeId>]) -> Vec<(NodeId, NodeId)> {
 
 /// Describes a line of the script. The step that executes a command describes it instead.
 pub(super) fn caption(script: &Script, film: &Film, action: &Action) -> Option<String> {
-    let name = |node: &NodeId| &film.members[index(script, *node)];
+    let name = |node: &NodeId| &film.members[script.position(*node)];
 
     Some(match action {
         Action::Command(..) => return None,

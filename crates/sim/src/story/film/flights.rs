@@ -1,6 +1,6 @@
 //! Follows the visible messages from their sending to their arrival.
 
-use super::{Flight, Kind, Process, State, index, millis, recorder::text};
+use super::{Flight, Kind, Process, State, millis, text};
 use crate::{
     Step,
     story::{Script, Topic},
@@ -75,11 +75,11 @@ impl<'a> Flights<'a> {
         now: f64,
         states: &[State],
     ) -> Traffic {
-        let me = index(self.script, step.node);
+        let me = self.script.position(step.node);
         let mut traffic = Traffic::default();
 
         if let Input::Message { from, message } = &step.input {
-            traffic.arrived = self.land(index(self.script, *from), me, message, now);
+            traffic.arrived = self.land(self.script.position(*from), me, message, now);
         }
 
         for effect in step.effects {
@@ -87,7 +87,7 @@ impl<'a> Flights<'a> {
             let Some(appearance) = self.appearance(step, message) else { continue };
 
             for peer in to.peers() {
-                let to = index(self.script, *peer);
+                let to = self.script.position(*peer);
                 let copies =
                     delivered.iter().filter(|(to, copy)| to == peer && copy == message).count();
                 let copies = if states[to].process == Process::Stopped { 0 } else { copies };

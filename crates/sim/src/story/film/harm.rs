@@ -1,6 +1,6 @@
-//! Finds the moment at which a missing rule does visible harm, and says in one sentence what is wrong.
+//! Detects the visible harm of a missing rule, and describes it in one sentence.
 
-use super::{Film, Harm, Process, Rumor, State, captions::the, index, millis};
+use super::{Film, Harm, Process, Rumor, State, captions::the, millis};
 use crate::{
     Step,
     invariant::{Violation, may_share},
@@ -144,7 +144,7 @@ impl History {
 
         let describe = |message: &Delivery| {
             let text = quoted(&message.payload);
-            let sender = &film.members[index(script, message.sender)];
+            let sender = &film.members[script.position(message.sender)];
             if first.payload == delivery.payload { format!("{text} from {sender}") } else { text }
         };
         let (there, here) = (&film.members[*other], &film.members[member]);

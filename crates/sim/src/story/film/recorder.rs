@@ -6,7 +6,7 @@ use super::{
     faults,
     flights::{Flights, Traffic},
     harm::{self, History},
-    index, millis,
+    millis, text,
 };
 use crate::{
     Step,
@@ -97,7 +97,7 @@ impl<'a> Recorder<'a> {
                 self.on_step(step, delivered, violation);
             }
             Observation::Line(line) => self.on_line(line),
-            Observation::End { time, node } => self.on_end(time, index(self.script, node)),
+            Observation::End { time, node } => self.on_end(time, self.script.position(node)),
         }
 
         let is_over = self.film.harm.is_some() || self.is_too_long();
@@ -133,7 +133,7 @@ impl<'a> Recorder<'a> {
     ) {
         self.steps += 1;
         self.advance(step.time);
-        let member = index(self.script, step.node);
+        let member = self.script.position(step.node);
 
         let traffic = self.flights.record(step, delivered, self.now, &self.states);
         let harm = self.history.see(step, member, &self.film, self.script);
@@ -215,21 +215,21 @@ impl<'a> Recorder<'a> {
         self.advance(line.at);
 
         if let Action::Pause(node, _) | Action::Crash(node) = &line.action
-            && self.states[index(self.script, *node)].process == Process::Stopped
+            && self.states[self.script.position(*node)].process == Process::Stopped
         {
             return;
         }
 
         match &line.action {
             Action::Pause(node, span) => {
-                self.pause(index(self.script, *node), millis(line.at + *span));
+                self.pause(self.script.position(*node), millis(line.at + *span));
             }
             Action::Restart { node, .. } => {
-                let member = index(self.script, *node);
+                let member = self.script.position(*node);
                 let holds = self.history.locks_of(member);
                 self.set_state(member, State { started: self.now, holds, ..State::default() });
             }
-            Action::Crash(node) => self.stop(index(self.script, *node)),
+            Action::Crash(node) => self.stop(self.script.position(*node)),
             Action::Fault(fault, span) => {
                 let until = millis(line.at + *span);
                 let obstacles = faults::obstacles(self.script, fault, self.now, until);
@@ -383,7 +383,7 @@ impl<'a> Recorder<'a> {
         let without = |mutation| self.script.mutation == Some(mutation);
         let clocks: &[NodeId] = if without(Mutation::NoClocks) { &[] } else { &head.clocks };
 
-        let names = self.film.names(clocks.iter().map(|node| index(self.script, *node)));
+        let names = self.film.names(clocks.iter().map(|node| self.script.position(*node)));
         match clocks.len() {
             0 if head.receipts.is_empty() || without(Mutation::NoMajority) => None,
             0 => Some("a majority".into()),
@@ -393,10 +393,6 @@ impl<'a> Recorder<'a> {
     }
 
     fn message(&self, sender: NodeId, time: u64, payload: &[u8]) -> Message {
-        Message { sender: index(self.script, sender), time, text: text(payload) }
+        Message { sender: self.script.position(sender), time, text: text(payload) }
     }
-}
-
-pub(super) fn text(payload: &[u8]) -> String {
-    String::from_utf8_lossy(payload).into_owned()
 }
