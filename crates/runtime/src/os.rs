@@ -92,7 +92,6 @@ pub(crate) fn is_public(path: &Path) -> bool {
 }
 
 /// Returns the device and the inode of a file. Windows reports neither, so only a missing file is noticed there.
-#[cfg(feature = "disk")]
 pub(crate) fn identify(path: &Path) -> io::Result<(u64, u64)> {
     #[cfg(unix)]
     let identity = |file: fs::Metadata| (file.dev(), file.ino());
