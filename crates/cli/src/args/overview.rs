@@ -1,7 +1,11 @@
 //! The list of commands in `roundelay --help`, grouped by purpose. clap can only list them all under one heading.
 
 use super::Cli;
-use clap::{Command, CommandFactory as _, FromArgMatches as _, builder::StyledStr};
+use clap::{
+    Command, CommandFactory as _, FromArgMatches as _,
+    builder::StyledStr,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
 use std::{ffi::OsString, fmt::Write as _};
 
 const GROUPS: [(&str, &[&str]); 7] = [
@@ -19,8 +23,28 @@ const NAME_WIDTH: usize = 13;
 
 /// Parses a command line. Exits after an error, or after printing the help.
 pub(crate) fn parse(line: Vec<OsString>) -> Cli {
-    let matches = command().get_matches_from(line);
-    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    try_parse(&line).unwrap_or_else(|error| error.exit())
+}
+
+fn try_parse(line: &[OsString]) -> Result<Cli, clap::Error> {
+    let matches = command().try_get_matches_from(line).map_err(|error| with_tip(error, line))?;
+    Cli::from_arg_matches(&matches)
+}
+
+/// Explains the usual mistake with `lock`: flock(1) takes its command without `--`.
+fn with_tip(mut error: clap::Error, line: &[OsString]) -> clap::Error {
+    let is_lock = line.get(1).is_some_and(|word| word == "lock");
+    let lacks_separator = is_lock && !line.iter().any(|word| word == "--");
+
+    if lacks_separator
+        && error.kind() == ErrorKind::UnknownArgument
+        && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg)
+        && !word.starts_with('-')
+    {
+        let tip = format!("to run it as the command, write '-- {word}'");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 /// The command line, with the grouped list in its help.
@@ -70,6 +94,18 @@ mod tests {
         all.sort_unstable();
         listed.sort_unstable();
         assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn command_without_separator_gets_a_tip() {
+        let error = |line: &str| {
+            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            try_parse(&words).err().unwrap().to_string()
+        };
+
+        assert!(error("roundelay lock a ./backup.sh --full").contains("write '-- ./backup.sh'"));
+        assert!(!error("roundelay lock a b -- true").contains("as the command"));
+        assert!(!error("roundelay lock a --trie").contains("as the command"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::{
     args::client::{Call, WatchArgs},
     report::{AgentStatus, Answer},
 };
+use roundelay_agent::health::embargo;
 use roundelay_client::{
     connection::Agent,
     link::{Link, Patience},
@@ -70,7 +71,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         }
         let report = (self.read)(&link.agent).await?;
         link.confirm();
-        self.warn_of_stray(&link.agent).await?;
+        self.warn(&link.agent).await?;
 
         // The last known state helps the operator to recover the group.
         if !doubt.is_some_and(Doubt::lacks_state) {
@@ -89,7 +90,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
     }
 
     async fn watch(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        self.warn_of_stray(&link.agent).await?;
+        self.warn(&link.agent).await?;
 
         loop {
             let doubt = match self.scope {
@@ -123,11 +124,23 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         Ok(())
     }
 
-    /// The answer of a stray is about its own group. The status says so itself.
-    async fn warn_of_stray(&self, agent: &Agent) -> anyhow::Result<()> {
-        if self.scope != Scope::Status
-            && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
+    /// Prints what would make the report misleading. The status says that itself.
+    async fn warn(&self, agent: &Agent) -> anyhow::Result<()> {
+        if self.scope == Scope::Status {
+            return Ok(());
+        }
+        let status = calls::status(agent).await?;
+
+        // The commands that wait for a new group are not listed yet.
+        if self.scope == Scope::Group
+            && self.output.is_human()
+            && let Some(embargo) = embargo(&status)
         {
+            self.output.stderr_line(embargo).await;
+        }
+
+        // The answer of a stray is about its own group.
+        if let Some(problem) = AgentStatus::from(status).stray_problem() {
             self.output.stderr_line(format!("warning: {problem}")).await;
         }
         Ok(())
