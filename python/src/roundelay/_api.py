@@ -88,12 +88,24 @@ def start(
     wait_for_agent: bool = False,
 ) -> Call:
     """Starts a call. Returns the stream of its answers, or the future of its only answer."""
+    request, stub = _prepare(channel, name, fields)
+    begin = stub.future if hasattr(stub, "future") else stub
+    return begin(request, timeout=timeout, wait_for_ready=wait_for_agent)
+
+
+def call(channel: grpc.Channel, name: str, fields: Mapping[str, object], timeout: float) -> Proto:
+    """Makes a call with one answer, and waits for it. Unlike `start`, this needs no further thread."""
+    request, stub = _prepare(channel, name, fields)
+    return stub(request, timeout=timeout)
+
+
+def _prepare(channel: grpc.Channel, name: str, fields: Mapping[str, object]) -> tuple[Proto, Call]:
+    """Returns the request of a call, and the function that makes it."""
     method = _service.methods_by_name[name]
     request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
     kind: Callable[..., Any] = channel.unary_stream if method.server_streaming else channel.unary_unary
     stub = kind(f"/{_service.full_name}/{name}", request.SerializeToString, response.FromString)
-    begin = stub if method.server_streaming else stub.future
-    return begin(request(**fields), timeout=timeout, wait_for_ready=wait_for_agent)
+    return request(**fields), stub
 
 
 @contextmanager

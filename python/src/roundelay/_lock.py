@@ -18,7 +18,7 @@ from contextvars import ContextVar
 
 import grpc
 
-from . import _api, _calls
+from . import _api, _calls, _channels
 from ._calls import PATIENCE
 from ._errors import LockLost, NoAgent, Refused, Unavailable
 from ._interrupt import protected
@@ -156,7 +156,7 @@ class Session:
         self._process = os.getpid()
         self._outer = [lock for _, lock in _still_held()]
         self._request = LockRequest(options, is_nested(self._address))
-        self._channel = _api.connect(self._address, *_api.QUICK_RECONNECT)
+        self._channel = _channels.take(self._address)
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
         return self._granted
 
@@ -208,7 +208,11 @@ class Session:
                     break
                 time.sleep(RETRY)
         finally:
-            self.close()
+            self._is_over = True
+            if self._unconfirmed is None:
+                _channels.give_back(self._channel)
+            else:
+                self.close()
 
         if exit_code != 0 or self._unconfirmed is None:
             return None
@@ -220,7 +224,7 @@ class Session:
     def close(self) -> None:
         """Withdraws the request."""
         self._is_over = True
-        self._channel.close()
+        self._channel.grpc.close()
 
     def _is_resumable(self) -> bool:
         return bool(self._hold) and not self._is_over
@@ -233,18 +237,20 @@ class Session:
                 return False
 
             limit = RELEASE_TIMEOUT if exit_code is None else RECORD_TIMEOUT
-            call = _api.start(self._channel, "Unlock", {"ticket": ticket, "exit_code": exit_code}, limit)
-            is_confirmed = call.code() == grpc.StatusCode.OK
-            self._unconfirmed = None if is_confirmed else str(_api.explain(call, self._address))
+            try:
+                _api.call(self._channel.grpc, "Unlock", {"ticket": ticket, "exit_code": exit_code}, limit)
+                self._unconfirmed = None
+            except grpc.RpcError as failed:
+                self._unconfirmed = str(_api.explain(failed, self._address))
 
-            # A slow agent releases the lock when it sees that the connection is closed.
-            if is_confirmed or call.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
-                self._is_over = True
-                return True
+                # A slow agent releases the lock when it sees that the connection is closed.
+                if failed.code() != grpc.StatusCode.DEADLINE_EXCEEDED:
+                    # The work has ended, so this is safe. The next call shows whether the hold still exists.
+                    self._events.cancel()
+                    return False
 
-            # The work has ended, so this is safe. The next call shows whether the hold still exists.
-            self._events.cancel()
-            return False
+            self._is_over = True
+            return True
 
     def _run(self) -> None:
         try:
@@ -275,7 +281,7 @@ class Session:
         self._check_agent()
         with _api.explained(self._address):
             # The call has to outlive this thread: ending it would free the lock while the work continues.
-            self._events = _api.start(self._channel, "Lock", self._request.fields())
+            self._events = _api.start(self._channel.grpc, "Lock", self._request.fields())
             return self._follow_calls()
 
     def _fail(self, loss: str, error: Exception) -> None:
@@ -289,7 +295,7 @@ class Session:
     def _check_agent(self) -> None:
         asked = _now()
         with _calls.harmless(), _api.explained(self._address):
-            status = _api.start(self._channel, "Status", {}, self._request.answer_timeout()).result()
+            status = self._status()
         if not asked <= status.clock_ns / 1e9 <= _now():
             raise Refused(
                 f"the agent at {self._address} has another clock; locks need an agent on this machine"
@@ -301,6 +307,18 @@ class Session:
                 f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
                 "holds; upgrade it to use ttl or note"
             )
+
+    def _status(self) -> _api.Proto:
+        def ask() -> _api.Proto:
+            return _api.call(self._channel.grpc, "Status", {}, self._request.answer_timeout())
+
+        try:
+            return ask()
+        except grpc.RpcError as failed:
+            # The agent may have restarted since the last lock, and gRPC notices that only now.
+            if self._channel.is_reused and failed.code() == grpc.StatusCode.UNAVAILABLE:
+                return ask()
+            raise
 
     def _follow_calls(self) -> str:
         """Reads the events of the first call and of those that resume it. Returns why the lock is lost."""
@@ -331,7 +349,7 @@ class Session:
             if self._is_over or lock._loss is not None:
                 raise _api.stopped(self._address)
             request = self._request.fields() | {"resume": self._hold, "wait_ms": None}
-            self._events = _api.start(self._channel, "Lock", request, wait_for_agent=True)
+            self._events = _api.start(self._channel.grpc, "Lock", request, wait_for_agent=True)
 
     def _follow(self, is_resumed: bool) -> str | None:
         """Reads the events of one call. Returns why the lock is lost, or None if the call has just ended."""
