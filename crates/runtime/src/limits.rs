@@ -37,6 +37,7 @@ pub struct Limits {
     pub multicast_repeat: Duration,
     /// If all round trips are shorter than this, members acknowledge messages to their sender only, and the sender
     /// informs the others. This saves messages, but delivery takes one more hop. Zero disables it.
+    /// In groups of more than eight, this time is allowed for every four other members.
     pub multicast_near: Duration,
     /// How many local waiters get a lock in a row before its token moves to another node.
     pub turn: usize,

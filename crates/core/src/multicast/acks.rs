@@ -4,7 +4,12 @@
 //! sends the result to all. A message then takes 3 (n - 1) frames instead of n (n - 1).
 
 use super::{queue::Queue, types::UNSTABLE_MESSAGES_MAX};
+use crate::{id::InstanceId, rules};
 use alloc::vec::Vec;
+use core::time::Duration;
+
+/// The limit for a short round trip applies to this many other members, and grows in proportion beyond.
+const NEAR_MEMBERS: usize = 4;
 
 /// What this member has announced to the others, and what it owes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -93,6 +98,8 @@ pub(super) struct Collector {
     pub(super) supporting: u64,
     /// The members that have answered quickly enough: a bit for each position.
     pub(super) near: u64,
+    /// Answers within this time are quick enough.
+    pub(super) round_trip_max: Duration,
     /// The last own message that asked for clocks.
     last: u64,
     /// The progress that the others know of.
@@ -100,6 +107,16 @@ pub(super) struct Collector {
 }
 
 impl Collector {
+    /// The collector of this instance, in a view with this many other members.
+    pub(super) fn new(near: Duration, others: usize, instance: InstanceId) -> Self {
+        // Without a collector, each answer queues behind a frame to every member. A fixed limit
+        // would therefore exclude the large views, which gain most.
+        let is_scaled = rules::known_to(instance) >= rules::LARGE_VIEWS;
+        let factor = if is_scaled { (others / NEAR_MEMBERS).max(1) } else { 1 };
+
+        Self { round_trip_max: near.saturating_mul(factor as u32), ..Self::default() }
+    }
+
     /// Whether all other members can take part. With two others it would not save any frames.
     pub(super) fn is_possible(&self, others: usize) -> bool {
         others > 2 && (self.supporting & self.near).count_ones() as usize == others

@@ -143,7 +143,7 @@ impl Membership {
         let resend = &mut self.resends[member];
         let is_next_part_due = resend.acknowledge(acknowledged, &self.order.window, cx.now());
 
-        if resend.timeout.has_been_below(self.order.config.near) {
+        if resend.timeout.has_been_below(self.collector.round_trip_max) {
             self.collector.near |= 1 << member;
         }
         if is_next_part_due {

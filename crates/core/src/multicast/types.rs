@@ -44,6 +44,7 @@ pub struct Config {
     /// The shortest time-out for an acknowledgement.
     pub repeat: Duration,
     /// A sole sender collects the clocks of the others if all have answered faster than this (T11).
+    /// In a view with more than eight members, the limit is higher.
     pub near: Duration,
     /// Whether messages are written to disk before they are sent or acknowledged (T9).
     pub durable: bool,

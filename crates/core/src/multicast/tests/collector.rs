@@ -1,6 +1,11 @@
 //! A sole sender collects the clocks (T11).
 
 use super::*;
+use crate::{
+    rules,
+    testing::{member, view_of},
+    view::Member,
+};
 
 /// The member at `position` of four with short round trips.
 fn near(position: usize) -> Driver {
@@ -123,6 +128,30 @@ fn distant_or_durable_members_prevent_collecting() {
 
         assert_eq!(a.send(2, "b")[0], all(&[1, 2, 3], data(2, 2, "b")));
     }
+}
+
+#[test]
+fn large_views_allow_longer_round_trips() {
+    let collects_after = |members: usize, round_trip_ms, rules| {
+        let marked = |node| Member { life: rules::mark(member(node).life, rules), ..member(node) };
+        let mut a = Driver::outside(Config { near: Duration::from_millis(1), ..config(0) });
+        a.install(view_of(1, (0..members).map(marked)), &Cut::bootstrap(members));
+
+        a.send(1, "a");
+        a.pass(Duration::from_millis(round_trip_ms));
+        let received: Vec<u64> = (0..members).map(|sender| u64::from(sender == 0)).collect();
+        for member in 1..members {
+            a.receive(member, clock(1, 0, &received));
+        }
+
+        let others: Vec<usize> = (1..members).collect();
+        a.send(2, "b")[0] == all(&others, collects(2, 2, "b"))
+    };
+
+    assert!(collects_after(33, 7, rules::CURRENT));
+    assert!(!collects_after(33, 8, rules::CURRENT));
+    assert!(!collects_after(8, 1, rules::CURRENT));
+    assert!(!collects_after(33, 7, rules::NODE), "earlier recordings replay as they were made");
 }
 
 #[test]
