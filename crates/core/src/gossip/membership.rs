@@ -40,6 +40,7 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
+    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -147,7 +148,7 @@ impl Membership {
         if self.members.correct_address(id, &address) {
             self.links.request_again(id);
         }
-        self.contact.begin(name.clone(), address.clone());
+        self.contact.begin(name.clone(), address.clone(), cx.now());
 
         if self.links.is_wanted(id) {
             cx.emit(Event::LinkWanted { name, address });
@@ -454,6 +455,7 @@ impl Membership {
     /// Notes a sign of life from a member.
     pub(super) fn note_alive(&mut self, id: NodeId, now: Time) {
         self.detector.note_alive(id, now);
+        self.contact.note_alive(id, now);
     }
 
     /// Starts or stops expecting reports from a member.
@@ -553,10 +555,16 @@ impl Membership {
         next_comparison.into_iter().chain(self.links.next_answer(now)).min()
     }
 
-    /// Whether the contact cannot be reached, or has left.
+    /// Whether the contact cannot be reached, hangs, or has left.
     fn has_lost_contact(&self, neighbors: &NeighborTable, now: Time) -> bool {
         let Some(id) = self.contact.id() else { return false };
-        self.links.is_overdue(id, now) || neighbors.is_active(id) && self.members.has_left(id)
+
+        // Without the table, this node has no other link, and the contact reports to another watcher.
+        let knows_rule = rules::known_to(self.members.own().life) >= rules::SILENT_CONTACT;
+        let hangs = knows_rule && self.contact.is_silent(now);
+
+        self.links.is_overdue(id, now)
+            || neighbors.is_active(id) && (hangs || self.members.has_left(id))
     }
 
     /// Asks all neighbours to ping these members: this is rare, and few may have a link to them.

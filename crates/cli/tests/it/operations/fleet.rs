@@ -31,6 +31,12 @@ fn commands_end_only_on_lost_machines() {
         start(&mut group, index);
     }
 
+    // An observer that has just started may know only the member through which it has joined.
+    let last = MACHINES - 1;
+    wait_until("the member table", || {
+        group.ok(last, "members").matches(" is up").count() == MACHINES
+    });
+
     // The first member proposes the views, so its loss takes longest. One failure comes at a time.
     let [killed, frozen, witness] = [1, 0, 2];
     group.kill(&[killed]);

@@ -9,12 +9,16 @@ use core::time::Duration;
 
 /// How long a contact may take to join a network itself.
 const PROBATION: Duration = Duration::from_secs(30);
+/// A contact that is silent for this long hangs, although its link may stay open.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// The contact, and whether this node needs another one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Contact {
     /// The name and address of the contact, until it has sent its member table.
     current: Option<(Name, String)>,
+    /// When it became the contact, or has last sent a message.
+    heard: Time,
     /// The former contact. If it is gone before this time, it may never have been in the network.
     former: Option<(NodeId, Time)>,
     /// Whether this node has asked for another contact, and no link has come up since.
@@ -32,8 +36,19 @@ impl Contact {
     }
 
     /// This node joins through another one.
-    pub(super) fn begin(&mut self, name: Name, address: String) {
+    pub(super) fn begin(&mut self, name: Name, address: String, now: Time) {
         self.current = Some((name, address));
+        self.heard = now;
+    }
+
+    pub(super) fn note_alive(&mut self, id: NodeId, now: Time) {
+        if self.id() == Some(id) {
+            self.heard = now;
+        }
+    }
+
+    pub(super) fn is_silent(&self, now: Time) -> bool {
+        now.since(self.heard) >= SILENCE_MAX
     }
 
     /// This node has joined the network of the contact.

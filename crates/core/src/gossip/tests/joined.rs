@@ -107,6 +107,22 @@ fn dead_contact_is_given_up() {
     assert_eq!(network.hosts[2].contact_requests, 1);
 }
 
+#[test]
+fn contact_that_hangs_is_given_up() {
+    let mut network = Network::settled(1, 5);
+    network.command(1, Command::Leave);
+    network.run(1_000);
+    network.stop(1);
+    network.run(1_000);
+
+    network.faults.silent.insert(0);
+    network.restart(1, 0);
+    network.run(4_000);
+    assert_eq!((network.members(1), network.hosts[1].contact_requests), (1, 0));
+    network.run(4_000);
+    assert_eq!(network.hosts[1].contact_requests, 1);
+}
+
 /// Node 1 leaves before it has joined. Node 2 must not take its own joiner for the network.
 #[test]
 fn departed_contact_is_given_up() {
