@@ -1,13 +1,17 @@
 //! Keeps the [labels](crate::label) of ordered messages, and finds those that have to go wherever
 //! the core sends or writes a message.
 
+mod table;
+
 use crate::label::{Facts, Label, MessageKey};
+use foldhash::fast::RandomState;
 use roundelay_core::{
     Effect, EffectOf, NodeId,
     multicast::{self, Body, Delivery, Line, Multicast, Ticket},
     stack::{Event, Message, Stack},
 };
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use table::Table;
 
 /// This many labels stay even if the history has dropped their messages. A member may lack a whole
 /// window of another one, and fetches it when the view ends (T7).
@@ -17,23 +21,21 @@ const LABELS_MAX: usize = 1 << 19;
 
 pub(super) struct Labels {
     me: NodeId,
-    facts: BTreeMap<MessageKey, Facts>,
-    /// No label has a later time. This saves the search for most messages without a label.
-    latest: u64,
+    table: Table,
     /// The facts of own sends without a position. The core may number a send several times (T8, T10).
-    sends: BTreeMap<Ticket, Facts>,
+    sends: HashMap<Ticket, Facts, RandomState>,
     has_delivered: bool,
 }
 
 impl Labels {
     pub(super) fn new(me: NodeId) -> Self {
-        Self { me, facts: BTreeMap::new(), latest: 0, sends: BTreeMap::new(), has_delivered: false }
+        Self { me, table: Table::default(), sends: HashMap::default(), has_delivered: false }
     }
 
     /// Adds labels from a peer or from the durable log.
     pub(super) fn extend(&mut self, labels: Vec<Label>) {
-        for Label { message, facts } in labels {
-            self.insert(message, facts);
+        for label in labels {
+            self.table.insert(label);
         }
     }
 
@@ -87,15 +89,12 @@ impl Labels {
     /// Drops the labels of an earlier group when a new one begins, because its keys repeat.
     pub(super) fn on_view(&mut self, number: u64) {
         if number == 1 && self.has_delivered {
-            self.facts.clear();
+            self.table = Table::default();
         }
     }
 
     pub(super) fn facts_of(&self, delivery: &Delivery) -> Option<&Facts> {
-        if delivery.time > self.latest {
-            return None;
-        }
-        self.facts.get(&MessageKey::of(delivery))
+        self.table.get(MessageKey::of(delivery))
     }
 
     /// Returns the labels to send with a message. Only the first fragment has them.
@@ -123,25 +122,20 @@ impl Labels {
 
     /// Drops the oldest labels, if no reader and no peer can ask for their messages any more.
     pub(super) fn trim(&mut self, order: Option<&Multicast>) {
-        if self.facts.len() > LABELS_MIN {
+        if self.table.len() > LABELS_MIN {
             let oldest = order.and_then(|order| order.history(1).next());
             self.trim_before(oldest.map_or(0, |delivery| delivery.time));
         }
     }
 
     fn trim_before(&mut self, time: u64) {
-        while let Some((oldest, _)) = self.facts.first_key_value() {
+        while let Some(oldest) = self.table.oldest() {
             let limit = if oldest.time < time { LABELS_MIN } else { LABELS_MAX };
-            if self.facts.len() <= limit {
+            if self.table.len() <= limit {
                 return;
             }
-            self.facts.pop_first();
+            self.table.remove_first(oldest);
         }
-    }
-
-    fn insert(&mut self, message: MessageKey, facts: Facts) {
-        self.latest = self.latest.max(message.time);
-        self.facts.insert(message, facts);
     }
 
     /// Labels the own message with this sequence, if there is one that has facts and no position.
@@ -152,7 +146,8 @@ impl Labels {
         let Some(facts) = self.sends.get(&send.ticket).cloned() else { return };
 
         let multicast::PendingSend { time, incarnation, .. } = send;
-        self.insert(MessageKey { time, sequence, sender: self.me, incarnation }, facts);
+        let message = MessageKey { time, sequence, sender: self.me, incarnation };
+        self.table.insert(Label { message, facts });
     }
 
     /// Forgets a send. A sole member delivers its message at once, which gets its label only here.
@@ -160,7 +155,7 @@ impl Labels {
         if let Some(facts) = self.sends.remove(&ticket)
             && let Some(delivery) = delivery
         {
-            self.insert(MessageKey::of(delivery), facts);
+            self.table.insert(Label { message: MessageKey::of(delivery), facts });
         }
     }
 
@@ -172,14 +167,7 @@ impl Labels {
     /// Returns the labels of all senders with this time and sequence. The core names a sender only
     /// by its position in some view, and a label too many does no harm.
     fn at(&self, time: u64, sequence: u64) -> Vec<Label> {
-        if time > self.latest {
-            return Vec::new();
-        }
-
-        let first = MessageKey { time, sequence, sender: NodeId::from_raw(0), incarnation: 0 };
-        let later = self.facts.range(first..);
-        let matching = later.take_while(|(key, _)| key.time == time && key.sequence == sequence);
-        matching.map(|(key, facts)| Label { message: *key, facts: facts.clone() }).collect()
+        self.table.at(time, sequence)
     }
 }
 
@@ -269,7 +257,7 @@ mod tests {
     #[test]
     fn labels_outlive_the_history_by_a_window() {
         let mut labels = labels(1..=LABELS_MIN as u64 + 10);
-        let oldest = |labels: &Labels| labels.facts.first_key_value().unwrap().0.time;
+        let oldest = |labels: &Labels| labels.table.oldest().unwrap().time;
 
         labels.trim_before(4);
         assert_eq!(oldest(&labels), 4);

@@ -9,6 +9,7 @@ use crate::{
     rumor::Reach,
     values::RetainError,
 };
+use foldhash::fast::RandomState;
 use roundelay_core::{
     NodeId, View, bootstrap, change::ForceError, holders, holds, scheduler, tokenring,
 };
@@ -34,7 +35,7 @@ pub(crate) struct Replies {
 }
 
 /// Callers that wait for one answer each.
-type ByTicket<T> = HashMap<u64, oneshot::Sender<T>>;
+type ByTicket<T> = HashMap<u64, oneshot::Sender<T>, RandomState>;
 
 /// A caller that tracks how far a rumor has spread.
 type Follower = watch::Sender<Option<Reach>>;
