@@ -17,6 +17,7 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use departure::{end_locks, flush_rumors, postpone_kill};
+use futures_util::FutureExt as _;
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
 use roundelay::{
@@ -35,6 +36,8 @@ use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
 /// How long all members may run without a group before the agent reports a problem.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most deliveries that are stored before the events of the node get their turn.
+const DELIVERIES_PER_STEP: usize = 256;
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
 /// The command for recovery without a quorum.
@@ -228,14 +231,7 @@ impl Program for Daemon<'_> {
 
     async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
         match step {
-            Step::Delivered(delivered) => {
-                let Self { state, deliveries, .. } = self;
-                if let Some(after) =
-                    state.note_delivered(delivered, deliveries.origin(), deliveries.id())
-                {
-                    self.context.output.report(Report::Loss { after }).await;
-                }
-            }
+            Step::Delivered(first) => self.on_deliveries(first).await,
             Step::Join(address) => {
                 self.exit = Some(Exit::Join { address, given_up: self.node.origin() });
             }
@@ -310,6 +306,23 @@ impl Program for Daemon<'_> {
 }
 
 impl Daemon<'_> {
+    /// Stores a delivery and those that are ready after it. A turn of the event loop costs more than storing one.
+    async fn on_deliveries(&mut self, first: Delivered) {
+        self.store(first).await;
+
+        for _ in 1..DELIVERIES_PER_STEP {
+            let Some(Some(next)) = self.deliveries.next().now_or_never() else { return };
+            self.store(next).await;
+        }
+    }
+
+    async fn store(&self, delivered: Delivered) {
+        let Self { state, deliveries, context, .. } = self;
+        if let Some(after) = state.note_delivered(delivered, deliveries.origin(), deliveries.id()) {
+            context.output.report(Report::Loss { after }).await;
+        }
+    }
+
     /// The previous group has found this agent, which had forgotten it and created a new one. The
     /// agent gives the new group up if that has had no other member, lock or message.
     async fn on_previous_group(&mut self, name: &str, address: &str) {

@@ -30,7 +30,7 @@ impl Backlog {
     pub(super) async fn fill(&self, lines: &mut Lines) -> Result<(), Usage> {
         let ended = loop {
             match lines.next().await {
-                Ok(Some(line)) => self.0.send_modify(|state| state.push(line)),
+                Ok(Some(line)) => _ = self.0.send_if_modified(|state| state.push(line)),
                 ended => break ended.map(drop),
             }
             if !self.0.borrow().has_room() {
@@ -102,9 +102,11 @@ impl Backlog {
 }
 
 impl State {
-    fn push(&mut self, line: Bytes) {
+    /// Adds a line. Returns whether it is the only unsent one: nothing waits for further ones.
+    fn push(&mut self, line: Bytes) -> bool {
         self.bytes += line.len();
         self.lines.push_back(line);
+        self.lines.len() == self.under_way + 1
     }
 
     fn has_room(&self) -> bool {
