@@ -95,6 +95,10 @@ def start(
 
 def call(channel: grpc.Channel, name: str, fields: Mapping[str, object], timeout: float) -> Proto:
     """Makes a call with one answer, and waits for it. Unlike `start`, this needs no further thread."""
+    if _gevent.is_patched():
+        # If the greenlet were interrupted, gRPC would free a queue that its thread still uses.
+        return start(channel, name, fields, timeout).result()
+
     request, stub = _prepare(channel, name, fields)
     return stub(request, timeout=timeout)
 

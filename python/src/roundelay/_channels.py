@@ -1,16 +1,18 @@
 """The channels of locks. Each lock has its own, because closing it releases the lock.
 
-A connection takes longer to open than a lock to acquire, so the next lock uses that of a released one.
+Opening a connection takes longer than acquiring a lock, so locks in quick succession reuse one. An idle
+channel is closed soon: if a process forks while it has one, gRPC may hang in the child.
 """
 
 import os
+import threading
 from collections import deque
 from contextlib import suppress
 
 from . import _api
 
-#: The most channels that wait for their next lock.
-IDLE_MAX = 8
+#: Seconds for which a channel waits for its next lock at most.
+IDLE_MAX = 0.025
 
 
 class LockChannel:
@@ -18,54 +20,82 @@ class LockChannel:
 
     def __init__(self, address: str) -> None:
         self.address = address
-        self.grpc = _api.connect(address, *_api.QUICK_RECONNECT)
-        #: Whether it has served another lock. Its connection may have ended since.
-        self.is_reused = False
         self._forks = _forks
+        self.grpc = _api.connect(address, *_api.QUICK_RECONNECT)
 
     def is_shared(self) -> bool:
         """Whether a forked child has the connection, too. The agent would not see this process die."""
         return self._forks != _forks
 
 
-#: Each change of it is atomic, so threads need no mutex, which a fork could leave locked.
-_idle: deque[LockChannel] = deque()
+class _Pool:
+    """The idle channels of one process. The operations of a deque are atomic, so threads need no mutex."""
+
+    def __init__(self) -> None:
+        self.process = os.getpid()
+        self._idle: deque[LockChannel] = deque()
+        #: Held while a timer runs.
+        self._has_timer = threading.Lock()
+
+    def take(self, address: str) -> LockChannel:
+        with suppress(IndexError):
+            for _ in range(len(self._idle)):
+                channel = self._idle.pop()
+                if channel.address == address and not channel.is_shared():
+                    return channel
+                self.add(channel)
+
+        return LockChannel(address)
+
+    def add(self, channel: LockChannel) -> None:
+        self._idle.appendleft(channel)
+
+        if self._has_timer.acquire(blocking=False):
+            timer = threading.Timer(IDLE_MAX, self._on_timer)
+            timer.daemon = True
+            timer.start()
+
+    def close_all(self) -> None:
+        with suppress(IndexError):
+            while True:
+                self._idle.pop().grpc.close()
+
+    def _on_timer(self) -> None:
+        self._has_timer.release()
+        self.close_all()
+
+
+_pool = _Pool()
 _forks = 0
 
 
 def take(address: str) -> LockChannel:
     """Returns a channel without a lock. The caller closes it or gives it back."""
-    with suppress(IndexError):
-        for _ in range(len(_idle)):
-            channel = _idle.pop()
-            if channel.is_shared():
-                channel.grpc.close()
-            elif channel.address == address:
-                return channel
-            else:
-                _idle.appendleft(channel)
-
-    return LockChannel(address)
+    return _own_pool().take(address)
 
 
 def give_back(channel: LockChannel) -> None:
     """Keeps a channel for the next lock. The agent must have confirmed the release of the last one."""
-    channel.is_reused = True
-    _idle.append(channel)
-    _close_oldest(keep=IDLE_MAX)
+    _own_pool().add(channel)
 
 
-def _close_oldest(keep: int) -> None:
-    with suppress(IndexError):
-        while len(_idle) > keep:
-            _idle.popleft().grpc.close()
+def _own_pool() -> _Pool:
+    global _pool
+    # A fork in C runs no hooks of Python.
+    if _pool.process != os.getpid():
+        _pool = _Pool()
+    return _pool
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
 
 
 def _before_fork() -> None:
-    global _forks
-    _forks += 1
-    # With an open channel, gRPC may hang in the child.
-    _close_oldest(keep=0)
+    _count_fork()
+    _own_pool().close_all()
 
 
-os.register_at_fork(before=_before_fork, after_in_child=_idle.clear)
+# A fork counts twice, because another thread may open a channel in between.
+os.register_at_fork(before=_before_fork, after_in_parent=_count_fork)

@@ -141,6 +141,8 @@ class Session:
         self._unconfirmed: str | None = "the agent is away"
         #: A release ends the call, too. This keeps the lock from being resumed meanwhile.
         self._releasing = threading.Lock()
+        #: Acquired by the first `close`, and never released.
+        self._closed = threading.Lock()
 
     def request(self) -> Future[Lock]:
         """Requests the lock. The caller has to call `release` or `close` afterwards."""
@@ -208,11 +210,7 @@ class Session:
                     break
                 time.sleep(RETRY)
         finally:
-            self._is_over = True
-            if self._unconfirmed is None:
-                _channels.give_back(self._channel)
-            else:
-                self.close()
+            self.close()
 
         if exit_code != 0 or self._unconfirmed is None:
             return None
@@ -222,9 +220,15 @@ class Session:
         )
 
     def close(self) -> None:
-        """Withdraws the request."""
+        """Withdraws the request. Only the first call counts, because the channel may serve another lock."""
         self._is_over = True
-        self._channel.grpc.close()
+        if not self._closed.acquire(blocking=False):
+            return
+
+        if self._unconfirmed is None:
+            _channels.give_back(self._channel)
+        else:
+            self._channel.grpc.close()
 
     def _is_resumable(self) -> bool:
         return bool(self._hold) and not self._is_over
@@ -295,7 +299,7 @@ class Session:
     def _check_agent(self) -> None:
         asked = _now()
         with _calls.harmless(), _api.explained(self._address):
-            status = self._status()
+            status = _api.call(self._channel.grpc, "Status", {}, self._request.answer_timeout())
         if not asked <= status.clock_ns / 1e9 <= _now():
             raise Refused(
                 f"the agent at {self._address} has another clock; locks need an agent on this machine"
@@ -307,18 +311,6 @@ class Session:
                 f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
                 "holds; upgrade it to use ttl or note"
             )
-
-    def _status(self) -> _api.Proto:
-        def ask() -> _api.Proto:
-            return _api.call(self._channel.grpc, "Status", {}, self._request.answer_timeout())
-
-        try:
-            return ask()
-        except grpc.RpcError as failed:
-            # The agent may have restarted since the last lock, and gRPC notices that only now.
-            if self._channel.is_reused and failed.code() == grpc.StatusCode.UNAVAILABLE:
-                return ask()
-            raise
 
     def _follow_calls(self) -> str:
         """Reads the events of the first call and of those that resume it. Returns why the lock is lost."""

@@ -101,10 +101,10 @@ impl Network {
     pub(super) fn restart(&mut self, node: usize, contact: usize) {
         self.stop(node);
 
-        let life = crate::rules::current(instance_id(self.scheduler.rng.next_u64().into()));
+        let instance = instance_id(self.scheduler.rng.next_u64().into());
         let Config { strategy, origins_max, .. } = self.config;
         let gossip =
-            Gossip::keeping_id(Config { life, strategy, origins_max, ..joined(name(node)) });
+            Gossip::new(Config { life: instance, strategy, origins_max, ..joined(name(node)) });
         self.hosts[node] = Host { gossip: Some(gossip), ..Host::default() };
 
         self.input(node, Input::Start(None));
