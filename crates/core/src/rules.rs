@@ -40,12 +40,6 @@ pub const VALUES: u8 = 6;
 /// The first rules with the [`scheduler`](crate::scheduler).
 pub const SCHEDULES: u8 = 7;
 
-/// The first rules under which a sole sender of a large view allows longer round trips (T11).
-pub(crate) const LARGE_VIEWS: u8 = 7;
-
-/// The first rules under which a node that joins a network gives up a contact that hangs.
-pub(crate) const SILENT_CONTACT: u8 = 7;
-
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 

@@ -40,7 +40,6 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
-    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -558,13 +557,8 @@ impl Membership {
     /// Whether the contact cannot be reached, hangs, or has left.
     fn has_lost_contact(&self, neighbors: &NeighborTable, now: Time) -> bool {
         let Some(id) = self.contact.id() else { return false };
-
-        // Without the table, this node has no other link, and the contact reports to another watcher.
-        let knows_rule = rules::known_to(self.members.own().life) >= rules::SILENT_CONTACT;
-        let hangs = knows_rule && self.contact.is_silent(now);
-
-        self.links.is_overdue(id, now)
-            || neighbors.is_active(id) && (hangs || self.members.has_left(id))
+        let is_useless = self.contact.is_silent(now) || self.members.has_left(id);
+        self.links.is_overdue(id, now) || neighbors.is_active(id) && is_useless
     }
 
     /// Asks all neighbours to ping these members: this is rare, and few may have a link to them.

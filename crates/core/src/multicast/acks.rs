@@ -4,7 +4,6 @@
 //! sends the result to all. A message then takes 3 (n - 1) frames instead of n (n - 1).
 
 use super::{queue::Queue, types::UNSTABLE_MESSAGES_MAX};
-use crate::{id::InstanceId, rules};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -107,13 +106,11 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// The collector of this instance, in a view with this many other members.
-    pub(super) fn new(near: Duration, others: usize, instance: InstanceId) -> Self {
+    /// The collector in a view with this many other members.
+    pub(super) fn new(near: Duration, others: usize) -> Self {
         // Without a collector, each answer queues behind a frame to every member. A fixed limit
         // would therefore exclude the large views, which gain most.
-        let is_scaled = rules::known_to(instance) >= rules::LARGE_VIEWS;
-        let factor = if is_scaled { (others / NEAR_MEMBERS).max(1) } else { 1 };
-
+        let factor = (others / NEAR_MEMBERS).max(1);
         Self { round_trip_max: near.saturating_mul(factor as u32), ..Self::default() }
     }
 

@@ -103,7 +103,7 @@ impl Labels {
 
         match &message.body {
             Body::Data { time, sequence, index: 0, .. }
-            | Body::Fetched { time, sequence, index: 0, .. } => self.at(*time, *sequence),
+            | Body::Fetched { time, sequence, index: 0, .. } => self.table.at(*time, *sequence),
             Body::Lesson { deliveries, .. } => {
                 deliveries.iter().filter_map(|delivery| self.label_of(delivery)).collect()
             }
@@ -114,7 +114,7 @@ impl Labels {
     /// Returns the labels to write with a line of the durable log.
     pub(super) fn for_line(&self, line: &Line) -> Vec<Label> {
         match line {
-            Line::Message { time, sequence, .. } => self.at(*time, *sequence),
+            Line::Message { time, sequence, .. } => self.table.at(*time, *sequence),
             Line::Learned(delivery) => self.label_of(delivery).into_iter().collect(),
             _ => Vec::new(),
         }
@@ -162,12 +162,6 @@ impl Labels {
     fn label_of(&self, delivery: &Delivery) -> Option<Label> {
         let facts = self.facts_of(delivery)?.clone();
         Some(Label { message: MessageKey::of(delivery), facts })
-    }
-
-    /// Returns the labels of all senders with this time and sequence. The core names a sender only
-    /// by its position in some view, and a label too many does no harm.
-    fn at(&self, time: u64, sequence: u64) -> Vec<Label> {
-        self.table.at(time, sequence)
     }
 }
 

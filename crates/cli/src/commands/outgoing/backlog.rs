@@ -102,7 +102,7 @@ impl Backlog {
 }
 
 impl State {
-    /// Adds a line. Returns whether it is the only unsent one: nothing waits for further ones.
+    /// Adds a line. Returns whether it is the first unsent one, which has to wake the waiters.
     fn push(&mut self, line: Bytes) -> bool {
         self.bytes += line.len();
         self.lines.push_back(line);

@@ -121,6 +121,10 @@ fn contact_that_hangs_is_given_up() {
     assert_eq!((network.members(1), network.hosts[1].contact_requests), (1, 0));
     network.run(4_000);
     assert_eq!(network.hosts[1].contact_requests, 1);
+
+    network.command(1, join(name(2)));
+    network.run(1_000);
+    assert_eq!(network.members(1), 4);
 }
 
 /// Node 1 leaves before it has joined. Node 2 must not take its own joiner for the network.

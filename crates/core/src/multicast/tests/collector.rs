@@ -1,11 +1,6 @@
 //! A sole sender collects the clocks (T11).
 
 use super::*;
-use crate::{
-    rules,
-    testing::{member, view_of},
-    view::Member,
-};
 
 /// The member at `position` of four with short round trips.
 fn near(position: usize) -> Driver {
@@ -132,11 +127,8 @@ fn distant_or_durable_members_prevent_collecting() {
 
 #[test]
 fn large_views_allow_longer_round_trips() {
-    let collects_after = |members: usize, round_trip_ms, rules| {
-        let marked = |node| Member { life: rules::mark(member(node).life, rules), ..member(node) };
-        let mut a = Driver::outside(Config { near: Duration::from_millis(1), ..config(0) });
-        a.install(view_of(1, (0..members).map(marked)), &Cut::bootstrap(members));
-
+    let collects_after = |members: usize, round_trip_ms| {
+        let mut a = Driver::with(Config { near: Duration::from_millis(1), ..config(0) }, members);
         a.send(1, "a");
         a.pass(Duration::from_millis(round_trip_ms));
         let received: Vec<u64> = (0..members).map(|sender| u64::from(sender == 0)).collect();
@@ -148,10 +140,9 @@ fn large_views_allow_longer_round_trips() {
         a.send(2, "b")[0] == all(&others, collects(2, 2, "b"))
     };
 
-    assert!(collects_after(33, 7, rules::CURRENT));
-    assert!(!collects_after(33, 8, rules::CURRENT));
-    assert!(!collects_after(8, 1, rules::CURRENT));
-    assert!(!collects_after(33, 7, rules::NODE), "earlier recordings replay as they were made");
+    assert!(collects_after(33, 7));
+    assert!(!collects_after(33, 8));
+    assert!(!collects_after(8, 1));
 }
 
 #[test]

@@ -38,7 +38,8 @@ impl Table {
         Some(&queue[search(queue, key).ok()?].facts)
     }
 
-    /// Returns the labels of all senders with this time and sequence.
+    /// Returns the labels of all senders with this time and sequence. The core names a sender only
+    /// by its position in some view, and a label too many does no harm.
     pub(super) fn at(&self, time: u64, sequence: u64) -> Vec<Label> {
         if time > self.latest {
             return Vec::new();
