@@ -96,6 +96,16 @@ fn files_are_private_in_an_existing_directory() {
 }
 
 #[test]
+fn start_without_key_leaves_the_directory_to_another_name() {
+    let mut group = Group::new(2);
+    group.start(1, "--data-dir data --group-key missing.key").expect_exit(2);
+    group.remove(1);
+
+    group.join(0, "--data-dir data");
+    group.ok(0, "lock nightly -- true");
+}
+
+#[test]
 fn recording_is_private() {
     let (dir, _) = Dir::listing(["p1"]);
     dir.shell("touch old.rec; chmod 644 old.rec");

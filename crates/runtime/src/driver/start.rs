@@ -105,9 +105,10 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let instance = plan.mark(new_instance()?);
     let waker = DriverWaker::default();
 
+    // The credentials come first, so that a mistake in them does not tie a new directory to this name.
+    let tls = open_tls(&plan)?;
     let data_dir = DataDir::open(&plan, &waker)?;
     let job_file = open_job_file(&plan)?;
-    let tls = open_tls(&plan)?;
     let (listener, address) = sockets::listen(&plan).await?;
     let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
 
