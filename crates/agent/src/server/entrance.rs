@@ -61,7 +61,13 @@ impl Entrance {
         }
 
         let local = accept(node, self.guests.clone()).await.map_err(|error| {
-            Usage(format!("cannot listen on 127.0.0.1:{} for local commands: {error}", node.port()))
+            let remedy = if error.kind() == io::ErrorKind::AddrInUse {
+                "; each agent of a machine needs its own port in --listen"
+            } else {
+                ""
+            };
+            let port = node.port();
+            Usage(format!("cannot listen on 127.0.0.1:{port} for local commands: {error}{remedy}"))
         })?;
         self.local = Some(local);
         Ok(())

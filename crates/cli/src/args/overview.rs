@@ -41,7 +41,7 @@ fn with_tip(mut error: clap::Error, line: &[OsString]) -> clap::Error {
         && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg)
         && !word.starts_with('-')
     {
-        let tip = format!("to run it as the command, write '-- {word}'");
+        let tip = format!("to run it as the command, put '--' before '{word}'");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
@@ -103,7 +103,9 @@ mod tests {
             try_parse(&words).err().unwrap().to_string()
         };
 
-        assert!(error("roundelay lock a ./backup.sh --full").contains("write '-- ./backup.sh'"));
+        assert!(
+            error("roundelay lock a ./backup.sh --full").contains("put '--' before './backup.sh'")
+        );
         assert!(!error("roundelay lock a b -- true").contains("as the command"));
         assert!(!error("roundelay lock a --trie").contains("as the command"));
     }
