@@ -15,12 +15,13 @@ export PATH=/usr/sbin:/usr/bin:/sbin:/bin TMPDIR=/var/tmp
 as_user="setpriv --reuid roundelay --regid roundelay --clear-groups"
 
 dpkg --no-triggers --install "$1"
-$as_user sh -c "$walk" walk 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
+ROUNDELAY_CONFIG=/dev/null $as_user sh -c "$walk" walk 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 
-# The steps of docs/install.md. The address is that of the installed settings.
+# The steps of docs/install.md.
 ip address add 10.0.0.4/32 dev lo
 roundelay key generate
 install -o roundelay -m 600 group.key /etc/roundelay/
+echo "$(uname -n) 10.0.0.4 7464" >/etc/roundelay/machines.txt
 systemctl enable roundelay
 # systemd is not running, so this does what the unit asks for.
 setting() { sed -n "s/^$1=//p" /lib/systemd/system/roundelay.service; }
