@@ -1,5 +1,4 @@
-//! Thousands of clients at one agent. `CROWD=10000` sets their number for the figures in
-//! `docs/performance.md`.
+//! Thousands of clients at one agent. `CROWD=10000` sets their number.
 
 use super::allow_files;
 use crate::harness::{
