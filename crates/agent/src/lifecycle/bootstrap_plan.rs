@@ -419,6 +419,9 @@ fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
         return Ok(true);
     }
     let Some(dir) = &args.data_dir else { return Ok(false) };
+
+    // Opening a new directory ties it to this name, although the start may yet fail for a missing key.
+    identity::usable_credentials(args, name)?;
     remembers_group(dir, name).map_err(|error| Usage(error.to_string()))
 }
 

@@ -8,7 +8,10 @@
 
 mod survey;
 
-use super::fleet::{FOUNDERS, Fleet};
+use super::{
+    fleet::{FOUNDERS, Fleet},
+    identity::usable_credentials,
+};
 use crate::{
     args::Agent,
     server::{
@@ -87,13 +90,7 @@ impl DnsBootstrap {
         listener: &net::TcpListener,
     ) -> anyhow::Result<Option<Found>> {
         // The node would refuse them only after the wait, when the others count on this agent.
-        let credentials = args.security.keys.credentials();
-        if let Some(credentials) = &credentials
-            && let Err(error) = credentials.validity(&own.name)
-        {
-            let reason = format!("cannot use the credentials of {}: {error}", own.name);
-            return Err(Usage(reason).into());
-        }
+        let credentials = usable_credentials(args, &own.name)?;
 
         let listen = listener.local_addr()?;
         entrance.listen_locally(listen).await?;

@@ -1,6 +1,7 @@
-//! The name and the address of an agent whose command line gives neither.
+//! The name, the address and the credentials of an agent.
 
-use roundelay::Name;
+use crate::args::Agent;
+use roundelay::{Credentials, Name};
 use roundelay_client::address::Address;
 use roundelay_program::{
     Usage,
@@ -19,6 +20,16 @@ pub(super) fn own_name(flag: Option<&str>) -> Result<Name, Usage> {
     }
 
     name_of_host(&crate::os::host_name())
+}
+
+/// Returns the credentials, if there are any. Fails if a node with this name would refuse them.
+pub(super) fn usable_credentials(args: &Agent, name: &Name) -> Result<Option<Credentials>, Usage> {
+    let Some(credentials) = args.security.keys.credentials() else { return Ok(None) };
+
+    match credentials.validity(name) {
+        Ok(_) => Ok(Some(credentials)),
+        Err(error) => Err(Usage(format!("cannot use the credentials of {name}: {error}"))),
+    }
 }
 
 /// Returns the line of the machine with this host name. The line may have it as its name or as its
