@@ -146,6 +146,17 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Fails if the agent has dropped its messages since it named the end for `--once`, which would then never come. An open
+    /// stream reports that itself.
+    async fn confirm_end(&self, link: &mut Link) -> anyhow::Result<()> {
+        let Some(last) = self.last else { return Ok(()) };
+
+        let reason =
+            "a new group has just replaced the old one, or a backup was restored; try again";
+        anyhow::ensure!(link.local_status().await?.position >= last, reason);
+        Ok(())
+    }
+
     /// The last position that is known to have existed. `--from` may name one that does not exist yet.
     fn seen(&self) -> Option<u64> {
         let passed = self.next.filter(|next| Some(*next) != self.args.from).map(|next| next - 1);
@@ -162,6 +173,7 @@ impl Reader<'_> {
     }
 
     async fn read(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        let knew_end = self.last.is_some();
         self.prepare(link).await?;
         let is_in_reach = |it: &Landmark| self.last.is_none_or(|last| it.position <= last);
         self.expected = self.landmark.filter(is_in_reach);
@@ -170,6 +182,10 @@ impl Reader<'_> {
         let request = v1::DeliveriesRequest { from: from.unwrap_or(0) };
         let answer = link.agent.calls.deliveries(request).await;
         let (metadata, mut order, _) = link.check(answer)?.into_parts();
+        if !knew_end {
+            self.confirm_end(link).await?;
+        }
+
         let first = metadata.get(FROM).and_then(|first| first.to_str().ok()?.parse().ok());
         self.next = self.next.or(first.filter(|first| *first > 0));
 
