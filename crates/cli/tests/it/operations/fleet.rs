@@ -32,10 +32,8 @@ fn commands_end_only_on_lost_machines() {
     }
 
     // An observer that has just started may know only the member through which it has joined.
-    let last = MACHINES - 1;
-    wait_until("the member table", || {
-        group.ok(last, "members").matches(" is up").count() == MACHINES
-    });
+    let known = || group.json(MACHINES - 1, "members")["members"].as_array().unwrap().len();
+    wait_until("the member table", || known() == MACHINES);
 
     // The first member proposes the views, so its loss takes longest. One failure comes at a time.
     let [killed, frozen, witness] = [1, 0, 2];
