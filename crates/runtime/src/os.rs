@@ -16,22 +16,19 @@ use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
 
-// After a sleep, a clock that had stopped would show a lease as valid that has long ended.
-#[cfg(not(any(target_os = "linux", target_os = "android", target_os = "macos", windows)))]
-compile_error!(
-    "Roundelay needs a clock that continues while the machine sleeps, and knows one only on Linux, macOS and Windows"
-);
-
 /// Reads a clock that continues while the machine sleeps, as a lease does. All processes of a machine share it.
+///
+/// After a sleep, a clock that had stopped would show a lease as valid that has long ended. The time of day is no
+/// substitute: setting it forward would free a lock whose holder still works.
 #[cfg(unix)]
 pub fn boot_time() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
 
-    #[cfg(not(target_os = "macos"))]
-    const CLOCK: ClockId = ClockId::Boottime;
-    // `Instant` uses another clock there, which stops.
-    #[cfg(target_os = "macos")]
-    const CLOCK: ClockId = ClockId::Monotonic;
+    const CLOCK: ClockId = cfg_select! {
+        any(target_os = "linux", target_os = "android", target_os = "openbsd") => ClockId::Boottime,
+        // macOS and FreeBSD document that this clock counts sleep. The clock of `Instant` stops on macOS.
+        _ => ClockId::Monotonic,
+    };
 
     Duration::try_from(clock_gettime(CLOCK)).expect("the time since boot is not negative")
 }
