@@ -122,6 +122,25 @@ fn modified_node_is_detected() {
     assert!(found > 5, "{found} of 30");
 }
 
+#[test]
+fn recording_of_another_version_is_checked_while_its_effects_are_known() {
+    fn first_failure<P: SystemUnderTest>(files: &[Vec<u8>]) -> Option<Box<Failure>> {
+        let readers = files.iter().map(|file| Reader::new(&file[..]).unwrap()).collect();
+        let mut history = History::<P, _>::new(readers).unwrap();
+        let mut steps =
+            iter::repeat_with(|| history.advance_despite_changes("another", &mut |_, _| ()));
+        steps.find(|step| !matches!(step, Ok(true)))?.err()
+    }
+
+    let mut runs = (0..30).map(|seed| record(Scenario::new(seed), grant_all).files);
+    let files = runs.find(|files| replayed::<Modified>(files).failure.is_some()).unwrap();
+
+    let failure = first_failure::<Modified>(&files).expect("the wrong grant is replayed");
+    assert!(matches!(failure.problem, Problem::Violated(_)), "{failure:?}");
+    // A correct node does not repeat the grant, so the effects are unknown from there on.
+    assert!(first_failure::<Stack>(&files).is_none());
+}
+
 /// Returns a recording with each entry changed by `change`. It has correct hashes of the inputs,
 /// and the original hashes of the effects.
 fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Stack>)) -> Vec<u8> {

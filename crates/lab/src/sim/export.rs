@@ -31,17 +31,12 @@ const FORMAT: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})";
 /// Exports the joint history of several recordings.
 pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let (names, mut history) = replay::open_all(&args.files)?;
-    let has_other_rules = history.instances().iter().any(replay::is_of_other_version);
     let mut log = Log::begin(&names);
 
     loop {
-        let advanced = if has_other_rules {
-            history.advance_despite_changes(replay::VERSION, &mut |step, effects| {
-                log.write(step, effects);
-            })
-        } else {
-            history.advance(&mut |step| log.write(step, Effects::Replayed))
-        };
+        let advanced = history.advance_despite_changes(replay::VERSION, &mut |step, effects| {
+            log.write(step, effects)
+        });
         match advanced {
             Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
             Ok(true) => {}
@@ -65,9 +60,9 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     }
     if log.unknown > 0 {
         print_warning(&format!(
-            "the rules have changed since the recording, so {} of {} inputs have unknown effects, \
-             and later arrows may be missing or begin too late; for an exact log, export with the \
-             version that recorded",
+            "the rules have changed since the recording, so {} of {} inputs have unknown effects; \
+             after the first of them, no guarantee was checked, and arrows may be missing or begin \
+             too late; for an exact log, export with the version that recorded",
             log.unknown,
             history.inputs()
         ));

@@ -60,18 +60,13 @@ fn run_to_end(
     Ok(true)
 }
 
-/// Whether another version made this recording, so that its node may have followed other rules.
-pub(super) fn is_of_other_version(instance: &RecordedInstance<Stack, File>) -> bool {
-    instance.reader().header().version != VERSION
-}
-
 /// Whether changed rules explain a divergence.
 fn has_other_rules(instance: &RecordedInstance<Stack, File>, divergence: Divergence) -> bool {
     match divergence {
         Divergence::Input => false,
         // The recording ends with this input, so the recorded node has probably panicked, too.
         Divergence::Panic if instance.reader().is_torn() => false,
-        Divergence::Panic | Divergence::Effects => is_of_other_version(instance),
+        Divergence::Panic | Divergence::Effects => instance.reader().header().version != VERSION,
     }
 }
 

@@ -184,9 +184,10 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         Ok(true)
     }
 
-    /// Like [`Self::advance`], for a history in which some nodes followed other rules. No invariant
-    /// is checked. If a node that another than this `version` recorded reacts differently, its
-    /// effects are unknown: `watch` then receives a step without effects, and the replay goes on.
+    /// Like [`Self::advance`], for a history in which some nodes may have followed other rules. If a
+    /// node that another than this `version` recorded reacts differently, its effects are unknown:
+    /// `watch` then receives a step without effects, and the replay goes on. The invariants need all
+    /// effects, so they are checked only up to that input.
     pub fn advance_despite_changes(
         &mut self,
         version: &str,
@@ -208,6 +209,12 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
             }
             Ok(()) if !is_doubtful => {
                 watch(&step, Effects::Replayed);
+                if self.diverged.is_empty()
+                    && let Err(violation) = self.invariants.check(instance.who, &step)
+                {
+                    let problem = Problem::Violated(violation);
+                    return Err(self.failure(at, Some((time, step.input)), problem));
+                }
                 self.note_effects(at);
             }
             Ok(()) | Err(_) => {
