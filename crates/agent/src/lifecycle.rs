@@ -17,7 +17,7 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use departure::{end_locks, flush_rumors, postpone_kill};
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
 use roundelay::{
@@ -45,7 +45,17 @@ const FORCE: &str = "roundelay force --dead";
 
 /// Runs the agent until its exit is requested. It calls `read_settings` at the start and after each
 /// SIGHUP.
-pub async fn run(
+pub fn run(
+    args: Agent,
+    context: Context,
+    level: Level,
+    read_settings: ReadSettings,
+) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    // Without the box, the calling crate would compile the agent again.
+    Box::pin(run_until_exit(args, context, level, read_settings))
+}
+
+async fn run_until_exit(
     args: Agent,
     context: Context,
     level: Level,

@@ -22,6 +22,7 @@ use crate::{
     status::{StatusSource, examine::Examiner, roster::Roster},
 };
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use roundelay::{
     Delivered, Guest, MessageId, Name, Node, PublishError, Rumors, SendError, Topic, View,
 };
@@ -125,9 +126,12 @@ impl AgentState {
     }
 
     /// Serves clients until [`AgentState::close`].
-    pub async fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) {
-        let admission = Admission::new(&self.options.security, None);
-        self.serve_with(Server::start(admission, guests, None)).await;
+    pub fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) -> BoxFuture<'static, ()> {
+        // Without the box, each calling crate would compile the server again.
+        Box::pin(async move {
+            let admission = Admission::new(&self.options.security, None);
+            self.serve_with(Server::start(admission, guests, None)).await;
+        })
     }
 
     /// Takes over a server that may have clients already.

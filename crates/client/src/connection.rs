@@ -141,7 +141,8 @@ impl Agent {
         })?;
 
         let socket = SockRef::from(&stream).try_clone()?;
-        let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+        let calls =
+            handshake(Box::new(stream), None).await.map_err(|error| absent(&address, &error))?;
         Ok(Self { address, calls, socket, is_here: true, waits_until: None })
     }
 
@@ -163,7 +164,9 @@ impl Agent {
                 is_here,
                 Misconfigured(format!("an agent on another machine ({address}) {text}"))
             );
-            let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+            let calls = handshake(Box::new(stream), None)
+                .await
+                .map_err(|error| absent(&address, &error))?;
             return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
@@ -176,7 +179,8 @@ impl Agent {
 
         let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
         let keep_alive = (!is_here).then_some(PING_INTERVAL);
-        let calls = handshake(secured.map_err(refused)?, keep_alive).await.map_err(refused)?;
+        let stream = secured.map_err(refused)?;
+        let calls = handshake(Box::new(stream), keep_alive).await.map_err(refused)?;
         Ok(Self { address, calls, socket, is_here, waits_until: None })
     }
 
@@ -262,11 +266,16 @@ async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> 
     timeout(CONNECT_TIMEOUT, step).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
+/// A TCP, TLS or Unix stream. As a trait object, it lets all three share one copy of the HTTP/2 client.
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
 /// Opens an HTTP/2 connection, with pings at the interval `keep_alive`.
-async fn handshake(
-    io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+fn handshake(
+    io: Box<dyn Transport>,
     keep_alive: Option<Duration>,
-) -> io::Result<Client> {
+) -> Pin<Box<dyn Future<Output = io::Result<Client>> + Send>> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
@@ -275,17 +284,20 @@ async fn handshake(
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
 
-    let (calls, connection) =
-        builder.handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(target: crate::LOG_TARGET, %error, "the connection to the agent failed");
-        }
-    });
+    // Without the box, each crate that awaits this future would compile it again.
+    Box::pin(async move {
+        let (calls, connection) =
+            builder.handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
+        tokio::spawn(async move {
+            if let Err(error) = connection.await {
+                tracing::debug!(target: crate::LOG_TARGET, %error, "the connection to the agent failed");
+            }
+        });
 
-    Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
-        .max_decoding_message_size(ANSWER_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+        Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    })
 }
 
 /// An HTTP/2 connection, which is closed when its last clone is dropped.

@@ -27,6 +27,7 @@ use crate::{
     args::bench::{ReportArgs, Workload},
     json::Object,
 };
+use futures_util::future::LocalBoxFuture;
 use hdrhistogram::Histogram;
 use roundelay_program::{Shutdown, args::Format, output::print_line};
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,10 @@ use std::process::ExitCode;
 use table::Table;
 
 /// Runs a benchmark. The exit code tells whether the guarantees and the assertions held.
-pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
+pub fn run(
+    workload: Workload,
+    shutdown: Shutdown,
+) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     let run = async {
         match workload {
             Workload::Lock(args) => lock::run(args).await,
@@ -45,11 +49,15 @@ pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitC
             Workload::Fleet(args) => Box::pin(fleet::run(args)).await,
         }
     };
-    tokio::select! {
-        ended = run => ended,
-        // Dropping the benchmark ends everything that it started.
-        () = shutdown.requested() => Ok(ExitCode::from(INTERRUPTED)),
-    }
+
+    // Without the box, the calling crate would compile the benchmarks again, with its own optimization level.
+    Box::pin(async move {
+        tokio::select! {
+            ended = run => ended,
+            // Dropping the benchmark ends everything that it started.
+            () = shutdown.requested() => Ok(ExitCode::from(INTERRUPTED)),
+        }
+    })
 }
 
 /// Starts the result of a benchmark with `n` nodes. `args/fields` defines all fields.

@@ -24,6 +24,7 @@ use crate::{
     stray::Strays,
     transport::{Identity, admission::Admission},
 };
+use futures_util::future::BoxFuture;
 use roundelay_core::{InstanceId, roles, rules, stack, stray::JoinCheck};
 use std::{io, sync::Arc, thread, time::SystemTime};
 use tokio::{runtime, sync::oneshot};
@@ -43,10 +44,13 @@ pub(crate) async fn start(plan: Plan) -> Result<Node, StartError> {
 }
 
 /// Starts a node as a task of this runtime, and returns once it listens.
-pub(crate) async fn spawn(plan: Plan) -> Result<Node, StartError> {
-    let (node, task) = prepare(plan).await?;
-    tokio::spawn(task.run());
-    Ok(node)
+pub(crate) fn spawn(plan: Plan) -> BoxFuture<'static, Result<Node, StartError>> {
+    // Without the box, each calling crate would compile the driver again.
+    Box::pin(async move {
+        let (node, task) = prepare(plan).await?;
+        tokio::spawn(task.run());
+        Ok(node)
+    })
 }
 
 fn run_thread(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
