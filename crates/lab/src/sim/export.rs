@@ -35,7 +35,7 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
 
     loop {
         let advanced = history.advance_despite_changes(replay::VERSION, &mut |step, effects| {
-            log.write(step, effects)
+            log.write(step, effects);
         });
         match advanced {
             Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
