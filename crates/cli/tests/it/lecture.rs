@@ -46,7 +46,9 @@ pub(crate) fn serve_by_program(dir: &Dir, args: &str) -> (Process, String) {
 fn serve_folder() -> Option<String> {
     let folder = env::var_os("LECTURE").map(PathBuf::from).filter(|folder| folder.is_dir());
     let Some(folder) = folder else {
-        skip("the folder of the lecture is missing; `make test-lecture` builds it");
+        skip(
+            "the folder of the lecture is missing; `make test-lecture` builds it after `rustup target add wasm32-unknown-unknown`",
+        );
         return None;
     };
 

@@ -1,10 +1,11 @@
 //! Compatibility with released versions: their stored data and their interfaces keep working.
 //!
-//! Each directory in `tests/released` is named after a released commit.
+//! Each directory in `tests/released` is named after a released commit. `commits.txt` lists them, the newest last.
 //! `make released COMMIT=...` adds one.
 
 mod commands;
 mod events;
+mod fleet;
 mod interfaces;
 mod lists;
 mod make;
@@ -20,22 +21,31 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The programs that `make before` has built: those of all releases, or of the commits in `BEFORE`.
+/// The programs that agents are upgraded from: that of the newest release, or those of the commits in `BEFORE`.
 pub(crate) fn programs() -> Vec<String> {
-    let mut commits: Vec<String> =
-        env::var("BEFORE").unwrap_or_default().split_whitespace().map(str::to_owned).collect();
-    if commits.is_empty() {
-        let name = |release: &PathBuf| release.file_name().unwrap().display().to_string();
-        commits = releases().iter().map(name).collect();
+    match env::var("BEFORE") {
+        Ok(chosen) if !chosen.trim().is_empty() => built(chosen.split_whitespace()),
+        _ => built(commits().last().map(String::as_str)),
     }
+}
 
+/// The programs of 0.1.0 and 0.1.1, which have no holds, values, ids, schedules or fleets. `make ci-full` selects
+/// their tests by the name `older_release`.
+pub(crate) fn older_programs() -> Vec<String> {
+    built(["5321107", "251e7268"])
+}
+
+/// The programs of these commits, as far as `make before` has built them.
+fn built<'a>(commits: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let mut programs = Vec::new();
     for commit in commits {
-        let program = build_dir(&commit).join("roundelay");
+        let program = build_dir(commit).join("roundelay");
         if program.exists() {
             programs.push(program.display().to_string());
         } else {
-            skip(&format!("the program of commit {commit} is missing; `make before` builds it"));
+            skip(&format!(
+                "the program of commit {commit} is missing; `make before BEFORE={commit}` builds it"
+            ));
         }
     }
     programs
@@ -52,11 +62,14 @@ fn home() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
+/// The released commits, the newest last.
+fn commits() -> Vec<String> {
+    let list = fs::read_to_string(home().join("commits.txt")).unwrap();
+    assert!(!list.is_empty(), "no version has been released");
+    list.lines().map(str::to_owned).collect()
+}
+
 /// The directories of all released versions.
 fn releases() -> Vec<PathBuf> {
-    let entries = fs::read_dir(home()).unwrap().map(|entry| entry.unwrap().path());
-    let mut releases: Vec<PathBuf> = entries.filter(|path| path.is_dir()).collect();
-    releases.sort();
-    assert!(!releases.is_empty(), "no version has been released");
-    releases
+    commits().iter().map(|commit| home().join(commit)).collect()
 }

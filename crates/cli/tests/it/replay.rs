@@ -4,7 +4,7 @@ use crate::harness::{Dir, Ended, SOON, end_all, json_lines, ms, wait_until};
 use roundelay::{Group, Node};
 use roundelay_core::{
     protocol::Input,
-    recording::{self, Entry},
+    recording::{self, StackEntry},
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, io::Read, thread};
@@ -30,10 +30,10 @@ fn replays(dir: &Dir, files: &str) -> (Vec<Value>, Value) {
 }
 
 /// The entries of a recording, with their offsets.
-pub(crate) fn entries(bytes: &[u8]) -> Vec<(usize, Entry)> {
+pub(crate) fn entries(bytes: &[u8]) -> Vec<(usize, StackEntry)> {
     let (_, mut at) = recording::header(bytes).unwrap().unwrap();
     let mut entries = Vec::new();
-    while let Some((entry, length)) = recording::entry(&bytes[at..], true).unwrap() {
+    while let Some((entry, length)) = recording::read_entry(&bytes[at..], true).unwrap() {
         entries.push((at, entry));
         at += length;
     }

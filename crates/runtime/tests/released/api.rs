@@ -1,4 +1,4 @@
-//! The public API of release 251e7268. `make released` writes this file: do not edit it.
+//! The public API of release 2ca6885d. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -15,6 +15,7 @@ fn core__bootstrap__Bootstrap__new(a0: core::bootstrap::Config) -> core::bootstr
 fn core__bootstrap__Bootstrap__lists(a0: &core::bootstrap::Bootstrap, a1: core::id::NodeId) -> bool { core::bootstrap::Bootstrap::lists(a0, a1) }
 fn core__bootstrap__Bootstrap__is_active_with(a0: &core::bootstrap::Bootstrap, a1: core::id::NodeId) -> bool { core::bootstrap::Bootstrap::is_active_with(a0, a1) }
 fn core__bootstrap__Bootstrap__status(a0: &core::bootstrap::Bootstrap) -> core::bootstrap::Status { core::bootstrap::Bootstrap::status(a0) }
+fn core__bootstrap__Bootstrap__group_id(a0: &core::bootstrap::Bootstrap) -> Option<u64> { core::bootstrap::Bootstrap::group_id(a0) }
 fn core__bootstrap__Bootstrap__run(a0: &core::bootstrap::Bootstrap) -> Option<u64> { core::bootstrap::Bootstrap::run(a0) }
 fn core__bootstrap__Bootstrap__open_group(a0: &core::bootstrap::Bootstrap) -> Option<core::bootstrap::GroupId> { core::bootstrap::Bootstrap::open_group(a0) }
 
@@ -38,7 +39,7 @@ fn core__bootstrap__Config() where core::bootstrap::Config: Clone + Eq + Partial
     let _ = |name: core::id::Name, life: core::id::InstanceId, list: Vec<core::id::Name>, next: Option<core::id::Name>, trigger: core::bootstrap::Trigger, mode: core::tokenring::Mode, lease: std::time::Duration, first_view: u64, open: bool| -> It { core::bootstrap::Config { name, life, list, next, trigger, mode, lease, first_view, open } };
 }
 
-fn core__bootstrap__Event() where core::bootstrap::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::bootstrap::Event> {
+fn core__bootstrap__Event() where core::bootstrap::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::bootstrap::Event>, core::stack::Event: From<core::bootstrap::Event> {
     type It = core::bootstrap::Event;
     let _ = |it: It| -> core::founding::Event { it };
     let _ = |a0: Vec<core::id::Name>| -> It { It::WaitingFor(a0) };
@@ -65,7 +66,7 @@ fn core__bootstrap__Kin() where core::bootstrap::Kin: Clone + Copy + Eq + Partia
     let _ = |it: It| match it { It::Older { .. } | It::Newer { .. } | It::Apart { .. } => {} };
 }
 
-fn core__bootstrap__Message() where core::bootstrap::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::bootstrap::Message> {
+fn core__bootstrap__Message() where core::bootstrap::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::bootstrap::Message>, core::stack::Message: From<core::bootstrap::Message> {
     type It = core::bootstrap::Message;
     let _ = |it: It| -> core::founding::Message { it };
     let _ = |start: core::bootstrap::Start, digest: u64, path: Vec<core::bootstrap::Step>| -> It { It::Walk { start, digest, path } };
@@ -132,7 +133,7 @@ fn core__bootstrap__Step() where core::bootstrap::Step: Clone + Copy + Eq + Part
     let _ = |position: u16, life: core::id::InstanceId, next: u16| -> It { core::bootstrap::Step { position, life, next } };
 }
 
-fn core__bootstrap__Timer() where core::bootstrap::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::bootstrap::Timer> {
+fn core__bootstrap__Timer() where core::bootstrap::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::bootstrap::Timer>, core::stack::Timer: From<core::bootstrap::Timer> {
     type It = core::bootstrap::Timer;
     let _ = |it: It| -> core::founding::Timer { it };
     let _: It = It::Repeat;
@@ -216,7 +217,7 @@ fn core__change__Config() where core::change::Config: Clone + Eq + PartialEq + S
     let _ = |name: core::id::Name, life: core::id::InstanceId, next: Option<core::id::Name>, grace: std::time::Duration, patience: std::time::Duration, repeat: std::time::Duration, evict_slow: Option<std::time::Duration>| -> It { core::change::Config { name, life, next, grace, patience, repeat, evict_slow } };
 }
 
-fn core__change__Event() where core::change::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::change::Event> {
+fn core__change__Event() where core::change::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::change::Event>, core::stack::Event: From<core::change::Event> {
     type It = core::change::Event;
     let _ = |value: Box<core::view::Value>| -> It { It::Restored { value } };
     let _: It = It::Wedged;
@@ -253,7 +254,7 @@ fn core__change__JoinRefusal() where core::change::JoinRefusal: Clone + Copy + E
     let _ = |it: It| match it { It::NameTaken { .. } | It::Full { .. } | It::Unheard { .. } => {} };
 }
 
-fn core__change__Message() where core::change::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::change::Message> {
+fn core__change__Message() where core::change::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::change::Message>, core::stack::Message: From<core::change::Message> {
     type It = core::change::Message;
     let _ = |cluster: u64, view: u64, body: core::change::Body| -> It { core::change::Message { cluster, view, body } };
 }
@@ -268,7 +269,7 @@ fn core__change__Status() where core::change::Status: Clone + Default + Eq + Par
     let _ = |view: Option<core::view::View>, member: bool, wedged: bool, mute: bool, quorum: bool, unheard: Vec<core::id::NodeId>, complete: bool, ignored: u64| -> It { core::change::Status { view, member, wedged, mute, quorum, unheard, complete, ignored } };
 }
 
-fn core__change__Timer() where core::change::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::change::Timer> {
+fn core__change__Timer() where core::change::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::change::Timer>, core::stack::Timer: From<core::change::Timer> {
     type It = core::change::Timer;
     let _: It = It::Grace;
     let _: It = It::Repeat;
@@ -279,6 +280,7 @@ fn core__change__Timer() where core::change::Timer: Clone + Copy + Eq + Ord + Pa
 fn core__change__ViewChange() where core::change::ViewChange: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::change::Message, Timer = core::change::Timer, Command = core::change::Command, Event = core::change::Event> + std::fmt::Debug + std::hash::Hash {
     type It = core::change::ViewChange;
 }
+fn core__change__ViewChange__group_id(a0: &core::change::ViewChange) -> u64 { core::change::ViewChange::group_id(a0) }
 fn core__change__ViewChange__cluster(a0: &core::change::ViewChange) -> u64 { core::change::ViewChange::cluster(a0) }
 fn core__change__ViewChange__view<'this>(a0: &'this core::change::ViewChange) -> Option<&'this core::view::View> { core::change::ViewChange::view(a0) }
 fn core__change__ViewChange__is_open(a0: &core::change::ViewChange, a1: u64) -> bool { core::change::ViewChange::is_open(a0, a1) }
@@ -319,13 +321,13 @@ fn core__detector__Detector__latency(a0: &core::detector::Detector) -> Option<st
 fn core__detector__Detector__hears_as_ever(a0: &mut core::detector::Detector, a1: core::id::NodeId, a2: core::time::Time) -> bool { core::detector::Detector::hears_as_ever(a0, a1, a2) }
 fn core__detector__Detector__hear_if_up(a0: &mut core::detector::Detector, a1: core::id::NodeId, a2: core::time::Time) -> bool { core::detector::Detector::hear_if_up(a0, a1, a2) }
 
-fn core__detector__Event() where core::detector::Event: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::detector::Event> {
+fn core__detector__Event() where core::detector::Event: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::detector::Event>, core::stack::Event: From<core::detector::Event> {
     type It = core::detector::Event;
     let _ = |peer: core::id::NodeId, state: core::detector::State| -> It { It::Changed { peer, state } };
     let _ = |it: It| match it { It::Changed { .. } => {} };
 }
 
-fn core__detector__Message() where core::detector::Message: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::detector::Message> {
+fn core__detector__Message() where core::detector::Message: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::detector::Message>, core::stack::Message: From<core::detector::Message> {
     type It = core::detector::Message;
     let _ = |a0: core::detector::Beat| -> It { It::Heartbeat(a0) };
     let _: It = It::Goodbye;
@@ -342,7 +344,7 @@ fn core__detector__State() where core::detector::State: Clone + Copy + Eq + Ord 
     let _ = |it: It| match it { It::Up { .. } | It::Suspect { .. } | It::Down { .. } | It::Left { .. } => {} };
 }
 
-fn core__detector__Timer() where core::detector::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::detector::Timer> {
+fn core__detector__Timer() where core::detector::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::detector::Timer>, core::stack::Timer: From<core::detector::Timer> {
     type It = core::detector::Timer;
     let _: It = It::Tick;
     let _ = |it: It| match it { It::Tick { .. } => {} };
@@ -384,7 +386,7 @@ fn core__gossip__Content() where core::gossip::Content: Clone + Eq + PartialEq +
     let _ = |it: It| match it { It::Record { .. } | It::User { .. } | It::Piece { .. } => {} };
 }
 
-fn core__gossip__Event() where core::gossip::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::gossip::Event> {
+fn core__gossip__Event() where core::gossip::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::gossip::Event>, core::stack::Event: From<core::gossip::Event> {
     type It = core::gossip::Event;
     let _ = |a0: core::gossip::Heard| -> It { It::Heard(a0) };
     let _ = |missed: u64, heard: core::gossip::Heard| -> It { It::InOrder { missed, heard } };
@@ -406,21 +408,22 @@ const _: usize = core::gossip::FOLLOWED_MAX;
 fn core__gossip__Gossip() where core::gossip::Gossip: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::gossip::Message, Timer = core::gossip::Timer, Command = core::gossip::Command, Event = core::gossip::Event> + std::fmt::Debug + std::hash::Hash {
     type It = core::gossip::Gossip;
 }
-fn core__gossip__Gossip__hears_of_silence(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::hears_of_silence(a0, a1) }
-fn core__gossip__Gossip__is_silent(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::is_silent(a0, a1) }
 fn core__gossip__Gossip__new(a0: core::gossip::Config) -> core::gossip::Gossip { core::gossip::Gossip::new(a0) }
 fn core__gossip__Gossip__within(a0: core::gossip::Config, a1: &core::gossip::Roster, a2: std::time::Duration) -> core::gossip::Gossip { core::gossip::Gossip::within(a0, a1, a2) }
 fn core__gossip__Gossip__accepts_rumors(a0: &core::gossip::Gossip) -> bool { core::gossip::Gossip::accepts_rumors(a0) }
+fn core__gossip__Gossip__settled(a0: &core::gossip::Gossip) -> impl Iterator<Item = (core::gossip::Origin, u64)> { core::gossip::Gossip::settled(a0) }
+fn core__gossip__Gossip__retained<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Rumor> { core::gossip::Gossip::retained(a0) }
+fn core__gossip__Gossip__brought_by(a0: &core::gossip::Gossip, a1: core::gossip::Origin, a2: u64) -> Option<core::id::NodeId> { core::gossip::Gossip::brought_by(a0, a1, a2) }
 fn core__gossip__Gossip__is_joining(a0: &core::gossip::Gossip) -> bool { core::gossip::Gossip::is_joining(a0) }
-fn core__gossip__Gossip__group_members<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Member> { core::gossip::Gossip::group_members(a0) }
 fn core__gossip__Gossip__members<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Member> { core::gossip::Gossip::members(a0) }
 fn core__gossip__Gossip__former_members<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Member> { core::gossip::Gossip::former_members(a0) }
-fn core__gossip__Gossip__settled(a0: &core::gossip::Gossip) -> impl Iterator<Item = (core::gossip::Origin, u64)> { core::gossip::Gossip::settled(a0) }
+fn core__gossip__Gossip__group_members<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Member> { core::gossip::Gossip::group_members(a0) }
 fn core__gossip__Gossip__member<'this>(a0: &'this core::gossip::Gossip, a1: core::id::NodeId) -> Option<&'this core::gossip::Member> { core::gossip::Gossip::member(a0, a1) }
 fn core__gossip__Gossip__misses(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::misses(a0, a1) }
 fn core__gossip__Gossip__is_gone(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::is_gone(a0, a1) }
-fn core__gossip__Gossip__retained<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Rumor> { core::gossip::Gossip::retained(a0) }
-fn core__gossip__Gossip__brought_by(a0: &core::gossip::Gossip, a1: core::gossip::Origin, a2: u64) -> Option<core::id::NodeId> { core::gossip::Gossip::brought_by(a0, a1, a2) }
+fn core__gossip__Gossip__is_silent(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::is_silent(a0, a1) }
+fn core__gossip__Gossip__monitors(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::monitors(a0, a1) }
+fn core__gossip__Gossip__hears_of_silence(a0: &core::gossip::Gossip, a1: core::id::NodeId) -> bool { core::gossip::Gossip::hears_of_silence(a0, a1) }
 fn core__gossip__Gossip__status(a0: &core::gossip::Gossip) -> core::gossip::Status { core::gossip::Gossip::status(a0) }
 
 fn core__gossip__Have() where core::gossip::Have: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -444,6 +447,7 @@ fn core__gossip__Member() where core::gossip::Member: Clone + Eq + PartialEq + S
     type It = core::gossip::Member;
     let _ = |name: core::id::Name, life: core::id::InstanceId, address: String, incarnation: u64, state: core::gossip::MemberState, in_group: bool| -> It { core::gossip::Member { name, life, address, incarnation, state, in_group } };
 }
+fn core__gossip__Member__is_announced(a0: &core::gossip::Member) -> bool { core::gossip::Member::is_announced(a0) }
 
 fn core__gossip__MemberState() where core::gossip::MemberState: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::gossip::MemberState;
@@ -454,7 +458,7 @@ fn core__gossip__MemberState() where core::gossip::MemberState: Clone + Copy + E
     let _ = |it: It| match it { It::Alive { .. } | It::Dead { .. } | It::Left { .. } => {} };
 }
 
-fn core__gossip__Message() where core::gossip::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::gossip::Message> {
+fn core__gossip__Message() where core::gossip::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::gossip::Message>, core::stack::Message: From<core::gossip::Message> {
     type It = core::gossip::Message;
     let _ = |hash: u64, answer: bool, by_parts: bool| -> It { It::Neighbor { hash, answer, by_parts } };
     let _ = |a0: core::gossip::Rumor| -> It { It::Rumor(a0) };
@@ -514,6 +518,20 @@ fn core__gossip__Rumor() where core::gossip::Rumor: Clone + Eq + PartialEq + Sen
     let _ = |origin: core::gossip::Origin, sequence: u64, hops: u32, content: core::gossip::Content| -> It { core::gossip::Rumor { origin, sequence, hops, content } };
 }
 
+fn core__gossip__SharedTables() where core::gossip::SharedTables: Default + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::gossip::SharedTables;
+}
+
+fn core__gossip__Stamp() where core::gossip::Stamp: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::gossip::Stamp;
+    let _ = |it: It| -> roundelay::Stamp { it };
+    let _ = |it: &mut It, new: u64| if let core::gossip::Stamp { time_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::gossip::Stamp { age_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::id::MessageId>| if let core::gossip::Stamp { id: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::gossip::Version>| if let core::gossip::Stamp { version: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::gossip::Stamp { is_removal: old, .. } = it { *old = new };
+}
+
 fn core__gossip__Status() where core::gossip::Status: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::gossip::Status;
     let _ = |neighbors: Vec<(core::id::NodeId, bool)>, retained: usize, retained_bytes: usize, origins: usize, members: usize, group: Vec<core::gossip::Member>, gone: Vec<core::gossip::Member>, missing: u64, received: u64, duplicates: u64, repaired: u64, unconfirmed: usize, ignored: u64| -> It { core::gossip::Status { neighbors, retained, retained_bytes, origins, members, group, gone, missing, received, duplicates, repaired, unconfirmed, ignored } };
@@ -534,7 +552,7 @@ const _: usize = core::gossip::TOPIC_BYTES_MAX;
 
 fn core__gossip__Ticket(it: core::gossip::Ticket) { let _: u64 = it; }
 
-fn core__gossip__Timer() where core::gossip::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::gossip::Timer> {
+fn core__gossip__Timer() where core::gossip::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::gossip::Timer>, core::stack::Timer: From<core::gossip::Timer> {
     type It = core::gossip::Timer;
     let _: It = It::Flush;
     let _: It = It::Round;
@@ -553,6 +571,18 @@ fn core__gossip__Topic() where String: From<core::gossip::Topic>, core::gossip::
 fn core__gossip__Topic__new(a0: &str) -> Option<core::gossip::Topic> { core::gossip::Topic::new(a0) }
 fn core__gossip__Topic__is_default(a0: &core::gossip::Topic) -> bool { core::gossip::Topic::is_default(a0) }
 fn core__gossip__Topic__as_str<'this>(a0: &'this core::gossip::Topic) -> &'this str { core::gossip::Topic::as_str(a0) }
+fn core__gossip__Topic__stamp<'this>(a0: &'this core::gossip::Topic) -> Option<&'this core::gossip::Stamp> { core::gossip::Topic::stamp(a0) }
+fn core__gossip__Topic__with_stamp(a0: &core::gossip::Topic, a1: core::gossip::Stamp) -> core::gossip::Topic { core::gossip::Topic::with_stamp(a0, a1) }
+
+fn core__gossip__Version() where core::gossip::Version: Clone + Copy + Default + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::gossip::Version;
+    let _ = |it: It| -> core::values::Version { it };
+    let _ = |it: It| -> roundelay::values::Version { it };
+}
+const fn core__gossip__Version__new(a0: u64, a1: u64) -> core::gossip::Version { core::gossip::Version::new(a0, a1) }
+const fn core__gossip__Version__counter(a0: core::gossip::Version) -> u64 { core::gossip::Version::counter(a0) }
+const fn core__gossip__Version__writer(a0: core::gossip::Version) -> u64 { core::gossip::Version::writer(a0) }
+const fn core__gossip__Version__to_number(a0: core::gossip::Version) -> u128 { core::gossip::Version::to_number(a0) }
 
 fn core__holders__Clients() where core::holders::Clients: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::holders::Clients;
@@ -573,6 +603,209 @@ fn core__holders__Question() where core::holders::Question: Clone + Eq + Partial
     let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, members: Vec<core::id::NodeId>| -> It { core::holders::Question { ticket, lock, members } };
 }
 
+fn core__holds__Answer() where core::holds::Answer: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Answer;
+    let _ = |a0: Box<core::holds::Hold>| -> It { It::Taken(a0) };
+    let _ = |a0: Vec<core::holds::Renewal>| -> It { It::Renewed(a0) };
+    let _: It = It::Released;
+    let _ = |a0: Vec<core::holds::Hold>| -> It { It::Broken(a0) };
+    let _ = |remaining: u64| -> It { It::Switched { remaining } };
+    let _ = |a0: core::holds::Refusal| -> It { It::Refused(a0) };
+}
+
+fn core__holds__BadHoldId() where core::holds::BadHoldId: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = core::holds::BadHoldId;
+    let _ = |it: It| -> roundelay::holds::BadHoldId { it };
+    let _ = |it: It| matches!(it, core::holds::BadHoldId { .. });
+}
+
+fn core__holds__BadNote() where core::holds::BadNote: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = core::holds::BadNote;
+    let _ = |it: It| -> roundelay::holds::BadNote { it };
+    let _ = |it: It| matches!(it, core::holds::BadNote { .. });
+}
+
+fn core__holds__Body() where core::holds::Body: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Body;
+    let _ = |number: u64, changes: Vec<core::holds::Change>| -> It { It::Changes { number, changes } };
+    let _ = |number: u64, refused: Vec<core::holds::HoldId>, has_disk: bool, holds: u64| -> It { It::Changed { number, refused, has_disk, holds } };
+    let _ = |number: u64, ids: Vec<core::holds::HoldId>| -> It { It::Renew { number, ids } };
+    let _ = |number: u64, refused: Vec<core::holds::HoldId>| -> It { It::Renewed { number, refused } };
+    let _: It = It::AskTable;
+    let _ = |table: bytes::Bytes, is_complete: bool| -> It { It::Table { table, is_complete } };
+}
+
+fn core__holds__Change() where core::holds::Change: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Change;
+    let _ = |a0: Box<core::holds::Hold>| -> It { It::Take(a0) };
+    let _ = |ids: Vec<core::holds::HoldId>, by: core::holds::Note| -> It { It::Break { ids, by } };
+    let _ = |a0: core::holds::HoldId| -> It { It::Close(a0) };
+    let _ = |a0: core::holds::HoldId| -> It { It::End(a0) };
+    let _ = |a0: u64| -> It { It::Switch(a0) };
+}
+
+fn core__holds__Command() where core::holds::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Command;
+    let _ = |a0: Box<core::holds::Saved>| -> It { It::Load(a0) };
+    let _ = |a0: u64| -> It { It::Saved(a0) };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, fence: u64, access: core::tokenring::Access, slot: u16, terms: Box<core::holds::Terms>| -> It { It::Take { ticket, lock, fence, access, slot, terms } };
+    let _ = |ticket: core::tokenring::Ticket, ids: Vec<core::holds::HoldId>| -> It { It::Renew { ticket, ids } };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, id: core::holds::HoldId, is_holder: bool| -> It { It::Release { ticket, lock, id, is_holder } };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, by: core::holds::Note| -> It { It::Break { ticket, lock, by } };
+    let _ = |ticket: core::tokenring::Ticket, is_on: bool| -> It { It::Switch { ticket, is_on } };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, id: core::holds::HoldId| -> It { It::Return { ticket, lock, id } };
+    let _ = |a0: core::tokenring::Ticket| -> It { It::Cancel(a0) };
+}
+
+fn core__holds__Event() where core::holds::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::holds::Event> {
+    type It = core::holds::Event;
+    let _ = |ticket: core::tokenring::Ticket, answer: core::holds::Answer| -> It { It::Answered { ticket, answer } };
+    let _ = |a0: Box<core::holds::Save>| -> It { It::Save(a0) };
+    let _ = |a0: core::id::Name| -> It { It::JoinerWaits(a0) };
+}
+
+fn core__holds__Hold() where core::holds::Hold: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Hold;
+    let _ = |it: It| -> roundelay::holds::Hold { it };
+    let _ = |it: &mut It, new: core::holds::HoldId| if let core::holds::Hold { id: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::holds::Hold { lock: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::holds::Hold { fence: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::tokenring::Access| if let core::holds::Hold { access: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u16| if let core::holds::Hold { slot: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::holds::Terms| if let core::holds::Hold { terms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::holds::State| if let core::holds::Hold { state: old, .. } = it { *old = new };
+}
+fn core__holds__Hold__encode(a0: &core::holds::Hold) -> Vec<u8> { core::holds::Hold::encode(a0) }
+fn core__holds__Hold__decode(a0: &[u8]) -> Option<core::holds::Hold> { core::holds::Hold::decode(a0) }
+
+fn core__holds__HoldId() where core::holds::HoldId: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::fmt::Display + std::hash::Hash + std::str::FromStr<Err = core::holds::BadHoldId> {
+    type It = core::holds::HoldId;
+    let _ = |it: It| -> roundelay::holds::HoldId { it };
+    let _ = |a0: u64| -> It { core::holds::HoldId(a0) };
+}
+
+fn core__holds__Holds() where core::holds::Holds: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::holds::Message, Timer = core::holds::Timer, Command = core::holds::Command, Event = core::holds::Event> + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Holds;
+}
+fn core__holds__Holds__get<'this>(a0: &'this core::holds::Holds, a1: core::holds::HoldId) -> Option<&'this core::holds::Hold> { core::holds::Holds::get(a0, a1) }
+fn core__holds__Holds__of_lock<'this>(a0: &'this core::holds::Holds, a1: &core::tokenring::LockName) -> impl Iterator<Item = &'this core::holds::Hold> { core::holds::Holds::of_lock(a0, a1) }
+fn core__holds__Holds__starting_at<'this>(a0: &'this core::holds::Holds, a1: Option<&core::tokenring::LockName>) -> impl Iterator<Item = &'this core::holds::Hold> { core::holds::Holds::starting_at(a0, a1) }
+fn core__holds__Holds__count(a0: &core::holds::Holds) -> usize { core::holds::Holds::count(a0) }
+fn core__holds__Holds__expiry(a0: &core::holds::Holds, a1: core::holds::HoldId) -> Option<core::time::Time> { core::holds::Holds::expiry(a0, a1) }
+fn core__holds__Holds__obstacle(a0: &core::holds::Holds) -> Option<core::holds::Refusal> { core::holds::Holds::obstacle(a0) }
+
+fn core__holds__Message() where core::holds::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::holds::Message> {
+    type It = core::holds::Message;
+    let _ = |view: u64, body: core::holds::Body| -> It { core::holds::Message { view, body } };
+}
+
+fn core__holds__Mutation() where core::holds::Mutation: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Mutation;
+    let _: It = It::TakenWithoutGuard;
+    let _: It = It::ChangedByMajority;
+    let _: It = It::GrantsDespiteHold;
+    let _: It = It::RenewedByMajority;
+    let _: It = It::RenewsClosed;
+    let _: It = It::NoClockMargin;
+    let _: It = It::EndsAtOnce;
+    let _: It = It::BreakEnds;
+    let _: It = It::AnyView;
+    let _: It = It::WedgedReplies;
+    let _: It = It::NewcomerWithoutTable;
+    let _: It = It::NewcomerExpires;
+    let _: It = It::RepliesBeforeSave;
+    let _: It = It::TakenBesideOld;
+    let _: It = It::AdmitsOld;
+    let _: It = It::TrustsOwnDisk;
+    let _: It = It::ReturnsClosed;
+}
+const _: &'static [core::holds::Mutation] = core::holds::Mutation::ALL;
+
+use roundelay::holds::NOTE_BYTES_MAX as _;
+const _: usize = core::holds::NOTE_BYTES_MAX;
+
+fn core__holds__Note() where core::holds::Note: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + TryFrom<String, Error = core::holds::BadNote> + Unpin + std::fmt::Debug + std::fmt::Display + std::hash::Hash + std::str::FromStr<Err = core::holds::BadNote> {
+    type It = core::holds::Note;
+    let _ = |it: It| -> roundelay::holds::Note { it };
+}
+fn core__holds__Note__as_str<'this>(a0: &'this core::holds::Note) -> &'this str { core::holds::Note::as_str(a0) }
+
+fn core__holds__Refusal() where core::holds::Refusal: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Refusal;
+    let _: It = It::Outside;
+    let _ = |a0: core::id::Name| -> It { It::OldMember(a0) };
+    let _: It = It::Off;
+    let _ = |a0: core::id::Name| -> It { It::NoDisk(a0) };
+    let _: It = It::TooMany;
+    let _: It = It::Lost;
+    let _ = |a0: core::holds::Note| -> It { It::Broken(a0) };
+    let _: It = It::TooLate;
+    let _: It = It::Unknown;
+    let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
+    let _ = |a0: core::id::Name| -> It { It::Running(a0) };
+    let _ = |a0: core::tokenring::LockName| -> It { It::Detached(a0) };
+    let _: It = It::Stalled;
+}
+
+fn core__holds__Renewal() where core::holds::Renewal: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Renewal;
+    let _ = |it: It| -> roundelay::holds::Renewal { it };
+    let _ = |a0: std::time::Duration| -> It { It::Extended(a0) };
+    let _ = |a0: core::holds::Note| -> It { It::Broken(a0) };
+    let _: It = It::Ended;
+    let _: It = It::Undecided;
+}
+
+fn core__holds__Save() where core::holds::Save: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Save;
+    let _ = |it: &mut It, new: u64| if let core::holds::Save { number: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::holds::Save { view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::holds::Save { switches: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::holds::Hold>| if let core::holds::Save { holds: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::holds::HoldId>| if let core::holds::Save { ended: old, .. } = it { *old = new };
+}
+
+fn core__holds__Saved() where core::holds::Saved: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Saved;
+    let _ = |it: &mut It, new: u64| if let core::holds::Saved { view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::holds::Saved { switches: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::collections::BTreeMap<core::holds::HoldId, core::holds::Hold>| if let core::holds::Saved { holds: old, .. } = it { *old = new };
+}
+fn core__holds__Saved__apply(a0: &mut core::holds::Saved, a1: &core::holds::Save) { core::holds::Saved::apply(a0, a1) }
+
+fn core__holds__State() where core::holds::State: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::State;
+    let _ = |it: It| -> roundelay::holds::State { it };
+    let _: It = It::Held;
+    let _ = |a0: core::holds::Note| -> It { It::Broken(a0) };
+    let _: It = It::Closed;
+}
+
+const _: usize = core::holds::TABLE_BYTES_MAX;
+
+fn core__holds__Terms() where core::holds::Terms: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::holds::Terms;
+    let _ = |it: It| -> roundelay::holds::Terms { it };
+    let _ = |it: &mut It, new: core::id::Name| if let core::holds::Terms { machine: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::time::Duration| if let core::holds::Terms { ttl: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::holds::Terms { since_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::holds::Note>| if let core::holds::Terms { note: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::holds::Terms { is_detached: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<u64>| if let core::holds::Terms { first_fence: old, .. } = it { *old = new };
+}
+fn core__holds__Terms__new(a0: core::id::Name, a1: std::time::Duration, a2: u64) -> core::holds::Terms { core::holds::Terms::new(a0, a1, a2) }
+
+fn core__holds__Timer() where core::holds::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Timer: From<core::holds::Timer> {
+    type It = core::holds::Timer;
+    let _: It = It::Tick;
+    let _: It = It::Expiry;
+}
+
+use roundelay::holds::default_ttl as _;
+fn core__holds__default_ttl(a0: std::time::Duration) -> std::time::Duration { core::holds::default_ttl(a0) }
+
+fn core__holds__forbids_downgrade(a0: &core::view::Record, a1: u64, a2: u64) -> bool { core::holds::forbids_downgrade(a0, a1, a2) }
+
 fn core__id__InstanceId() where core::id::InstanceId: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::id::InstanceId;
     let _ = |it: It| -> core::InstanceId { it };
@@ -582,6 +815,16 @@ fn core__id__InstanceId() where core::id::InstanceId: Clone + Copy + Eq + Ord + 
     let _ = |it: It| -> roundelay::Life { it };
     let _ = |a0: u128| -> It { core::id::InstanceId(a0) };
 }
+
+fn core__id__MessageId() where core::id::MessageId: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::id::MessageId;
+    let _ = |it: It| -> roundelay::MessageId { it };
+    let _ = |it: &mut It, new: u64| if let core::id::MessageId { series: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::id::MessageId { number: old, .. } = it { *old = new };
+}
+fn core__id__MessageId__new(a0: &str, a1: u64) -> core::id::MessageId { core::id::MessageId::new(a0, a1) }
+const fn core__id__MessageId__from_raw(a0: u64, a1: u64) -> core::id::MessageId { core::id::MessageId::from_raw(a0, a1) }
+const fn core__id__MessageId__next(a0: core::id::MessageId) -> core::id::MessageId { core::id::MessageId::next(a0) }
 
 const _: usize = core::id::NAME_BYTES_MAX;
 
@@ -644,7 +887,7 @@ fn core__jobs__Command() where core::jobs::Command: Clone + Eq + PartialEq + Sen
     let _ = |it: It| match it { It::Install { .. } | It::Out { .. } | It::Restore { .. } | It::Begin { .. } | It::Finish { .. } | It::Forget { .. } | It::Cancel { .. } => {} };
 }
 
-fn core__jobs__Event() where core::jobs::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::jobs::Event> {
+fn core__jobs__Event() where core::jobs::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::jobs::Event>, core::stack::Event: From<core::jobs::Event> {
     type It = core::jobs::Event;
     let _ = |ticket: core::tokenring::Ticket, answer: core::jobs::Answer| -> It { It::Answered { ticket, answer } };
     let _: It = It::Changed;
@@ -661,7 +904,7 @@ fn core__jobs__Jobs__new(a0: core::id::NodeId) -> core::jobs::Jobs { core::jobs:
 fn core__jobs__Jobs__records<'this>(a0: &'this core::jobs::Jobs) -> impl Iterator<Item = &'this core::jobs::Record> { core::jobs::Jobs::records(a0) }
 fn core__jobs__Jobs__old_member(a0: &core::view::View) -> Option<&core::view::Member> { core::jobs::Jobs::old_member(a0) }
 
-fn core__jobs__Message() where core::jobs::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::jobs::Message> {
+fn core__jobs__Message() where core::jobs::Message: Clone + Eq + From<&'static core::scheduler::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::jobs::Message>, core::scheduler::Message: From<core::jobs::Message>, core::stack::Message: From<core::jobs::Message> {
     type It = core::jobs::Message;
     let _ = |view: u64, exchange: u64, is_reply: bool, records: Vec<core::jobs::Record>| -> It { core::jobs::Message { view, exchange, is_reply, records } };
 }
@@ -672,7 +915,7 @@ fn core__jobs__Outcome() where core::jobs::Outcome: Clone + Copy + Eq + Ord + Pa
     let _ = |duration_ms: u64, exit_code: u32| -> It { core::jobs::Outcome { duration_ms, exit_code } };
 }
 
-fn core__jobs__Record() where core::jobs::Record: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__jobs__Record() where core::jobs::Record: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::scheduler::Job: From<core::jobs::Record> {
     type It = core::jobs::Record;
     let _ = |it: It| -> roundelay::jobs::Record { it };
     let _ = |lock: core::tokenring::LockName, last: Option<core::jobs::Run>, success: Option<core::jobs::Run>, forgotten: u64| -> It { core::jobs::Record { lock, last, success, forgotten } };
@@ -694,7 +937,7 @@ fn core__jobs__Run() where core::jobs::Run: Clone + Eq + Ord + PartialEq + Parti
     let _ = |number: u64, fence: u64, call: core::jobs::Call, outcome: Option<core::jobs::Outcome>| -> It { core::jobs::Run { number, fence, call, outcome } };
 }
 
-fn core__jobs__Timer() where core::jobs::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::jobs::Timer> {
+fn core__jobs__Timer() where core::jobs::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::jobs::Timer>, core::stack::Timer: From<core::jobs::Timer> {
     type It = core::jobs::Timer;
     let _: It = It::Repeat;
     let _ = |it: It| match it { It::Repeat { .. } => {} };
@@ -702,6 +945,29 @@ fn core__jobs__Timer() where core::jobs::Timer: Clone + Copy + Eq + Ord + Partia
 
 use roundelay::jobs::longest_wait as _;
 fn core__jobs__longest_wait(a0: std::time::Duration) -> std::time::Duration { core::jobs::longest_wait(a0) }
+
+fn core__link__Lane() where core::link::Lane: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::link::Lane;
+    let _: It = It::Order;
+    let _: It = It::Gossip;
+    let _: It = It::State;
+    let _: It = It::Urgent;
+}
+const _: [core::link::Lane; 3] = core::link::Lane::BULK;
+fn core__link__Lane__of(a0: &core::stack::Message) -> core::link::Lane { core::link::Lane::of(a0) }
+
+fn core__link__Subject() where core::link::Subject: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::link::Subject;
+}
+fn core__link__Subject__of(a0: &core::stack::Message) -> Option<core::link::Subject> { core::link::Subject::of(a0) }
+fn core__link__Subject__exactly(a0: &core::stack::Message) -> core::link::Subject { core::link::Subject::exactly(a0) }
+
+fn core__link__Underway() where core::link::Underway: Clone + Default + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::link::Underway;
+}
+fn core__link__Underway__admits(a0: &mut core::link::Underway, a1: core::link::Subject, a2: core::time::Time) -> bool { core::link::Underway::admits(a0, a1, a2) }
+fn core__link__Underway__on_queued(a0: &mut core::link::Underway, a1: u64) { core::link::Underway::on_queued(a0, a1) }
+fn core__link__Underway__on_sent(a0: &mut core::link::Underway, a1: u64, a2: std::time::Duration, a3: core::time::Time) { core::link::Underway::on_sent(a0, a1, a2, a3) }
 
 fn core__multicast__Body() where core::multicast::Body: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::multicast::Body;
@@ -758,7 +1024,7 @@ fn core__multicast__Delivery() where core::multicast::Delivery: Clone + Eq + Par
     let _ = |position: u64, time: u64, sender: core::id::NodeId, incarnation: u64, sequence: u64, payload: bytes::Bytes| -> It { core::multicast::Delivery { position, time, sender, incarnation, sequence, payload } };
 }
 
-fn core__multicast__Event() where core::multicast::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::multicast::Event> {
+fn core__multicast__Event() where core::multicast::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Event: From<core::multicast::Event>, core::stack::Event: From<core::multicast::Event> {
     type It = core::multicast::Event;
     let _ = |a0: core::multicast::Delivery| -> It { It::Delivered(a0) };
     let _ = |ticket: core::multicast::Ticket, position: u64| -> It { It::Sent { ticket, position } };
@@ -802,7 +1068,7 @@ fn core__multicast__LogEntry() where core::multicast::LogEntry: Clone + Eq + Par
     let _ = |number: u64, line: core::multicast::Line| -> It { core::multicast::LogEntry { number, line } };
 }
 
-fn core__multicast__Message() where core::multicast::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::multicast::Message> {
+fn core__multicast__Message() where core::multicast::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Message: From<core::multicast::Message>, core::stack::Message: From<core::multicast::Message> {
     type It = core::multicast::Message;
     let _ = |view: u64, body: core::multicast::Body| -> It { core::multicast::Message { view, body } };
 }
@@ -817,12 +1083,21 @@ fn core__multicast__Multicast__pace(a0: &core::multicast::Multicast) -> core::mu
 fn core__multicast__Multicast__is_behind(a0: &core::multicast::Multicast) -> bool { core::multicast::Multicast::is_behind(a0) }
 fn core__multicast__Multicast__is_durable(a0: &core::multicast::Multicast) -> bool { core::multicast::Multicast::is_durable(a0) }
 fn core__multicast__Multicast__position(a0: &core::multicast::Multicast) -> u64 { core::multicast::Multicast::position(a0) }
+fn core__multicast__Multicast__pending_send(a0: &core::multicast::Multicast, a1: u64) -> Option<core::multicast::PendingSend> { core::multicast::Multicast::pending_send(a0, a1) }
 fn core__multicast__Multicast__history<'this>(a0: &'this core::multicast::Multicast, a1: u64) -> impl Iterator<Item = &'this core::multicast::Delivery> { core::multicast::Multicast::history(a0, a1) }
 fn core__multicast__Multicast__status(a0: &core::multicast::Multicast) -> core::multicast::Status { core::multicast::Multicast::status(a0) }
 
 fn core__multicast__Pace() where core::multicast::Pace: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::multicast::Pace;
     let _ = |accused: u64, underway: u64, behind: bool| -> It { core::multicast::Pace { accused, underway, behind } };
+}
+fn core__multicast__Pace__is_loading(a0: &core::multicast::Pace) -> bool { core::multicast::Pace::is_loading(a0) }
+
+fn core__multicast__PendingSend() where core::multicast::PendingSend: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::multicast::PendingSend;
+    let _ = |it: &mut It, new: core::multicast::Ticket| if let core::multicast::PendingSend { ticket: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::multicast::PendingSend { incarnation: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::multicast::PendingSend { time: old, .. } = it { *old = new };
 }
 
 fn core__multicast__Refusal() where core::multicast::Refusal: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -850,7 +1125,7 @@ fn core__multicast__Status() where core::multicast::Status: Clone + Default + Eq
 
 fn core__multicast__Ticket(it: core::multicast::Ticket) { let _: u64 = it; }
 
-fn core__multicast__Timer() where core::multicast::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::multicast::Timer> {
+fn core__multicast__Timer() where core::multicast::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::node::Timer: From<core::multicast::Timer>, core::stack::Timer: From<core::multicast::Timer> {
     type It = core::multicast::Timer;
     let _: It = It::Flush;
     let _: It = It::Heartbeat;
@@ -914,7 +1189,7 @@ fn core__mutation__Mutation() where core::mutation::Mutation: Clone + Copy + Eq 
 const _: &'static [core::mutation::Mutation] = core::mutation::Mutation::ALL;
 const fn core__mutation__Mutation__rule(a0: core::mutation::Mutation) -> &'static str { core::mutation::Mutation::rule(a0) }
 
-fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Command: From<core::node::Command> {
     type It = core::node::Command;
     let _: It = It::Start;
     let _ = |a0: core::tokenring::Command| -> It { It::Lock(a0) };
@@ -929,12 +1204,7 @@ fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Sen
     let _ = |it: It| match it { It::Start { .. } | It::Lock { .. } | It::Order { .. } | It::Gossip { .. } | It::Leave { .. } | It::Force { .. } | It::StartWithout { .. } | It::AllowAbsent { .. } | It::Jobs { .. } | It::Holders { .. } => {} };
 }
 
-fn core__node__Config() where core::node::Config: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
-    type It = core::node::Config;
-    let _ = |name: core::id::Name, life: core::id::InstanceId, detector: core::detector::Config, group: Option<core::node::GroupConfig>, gossip: Option<core::gossip::Config>| -> It { core::node::Config { name, life, detector, group, gossip } };
-}
-
-fn core__node__Event() where core::node::Event: Clone + Eq + From<core::bootstrap::Event> + From<core::change::Event> + From<core::detector::Event> + From<core::gossip::Event> + From<core::jobs::Event> + From<core::multicast::Event> + From<core::tokenring::Event> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__node__Event() where core::node::Event: Clone + Eq + From<core::bootstrap::Event> + From<core::change::Event> + From<core::detector::Event> + From<core::gossip::Event> + From<core::jobs::Event> + From<core::multicast::Event> + From<core::tokenring::Event> + PartialEq + Send + Sync + TryFrom<core::stack::Event, Error = core::stack::Event> + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::node::Event;
     let _ = |peer: core::id::NodeId, state: core::detector::State| -> It { It::Peer { peer, state } };
     let _ = |a0: core::bootstrap::Event| -> It { It::Founding(a0) };
@@ -950,12 +1220,7 @@ fn core__node__Event() where core::node::Event: Clone + Eq + From<core::bootstra
     let _ = |it: It| match it { It::Peer { .. } | It::Founding { .. } | It::View { .. } | It::Out { .. } | It::Change { .. } | It::Lock { .. } | It::Order { .. } | It::Gossip { .. } | It::LeaveDone { .. } | It::Jobs { .. } | It::Holders { .. } => {} };
 }
 
-fn core__node__GroupConfig() where core::node::GroupConfig: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
-    type It = core::node::GroupConfig;
-    let _ = |founding: core::bootstrap::Config, change: core::change::Config, lock: Option<core::tokenring::Config>, order: Option<core::multicast::Config>| -> It { core::node::GroupConfig { founding, change, lock, order } };
-}
-
-fn core__node__Message() where core::node::Message: Clone + Eq + From<core::bootstrap::Message> + From<core::change::Message> + From<core::detector::Message> + From<core::gossip::Message> + From<core::jobs::Message> + From<core::multicast::Message> + From<core::tokenring::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__node__Message() where core::node::Message: Clone + Eq + From<core::bootstrap::Message> + From<core::change::Message> + From<core::detector::Message> + From<core::gossip::Message> + From<core::jobs::Message> + From<core::multicast::Message> + From<core::tokenring::Message> + PartialEq + Send + Sync + TryFrom<core::stack::Message, Error = core::stack::Message> + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::node::Message> {
     type It = core::node::Message;
     let _ = |a0: core::detector::Message| -> It { It::Detector(a0) };
     let _ = |a0: core::bootstrap::Message| -> It { It::Founding(a0) };
@@ -971,9 +1236,10 @@ fn core__node__Message() where core::node::Message: Clone + Eq + From<core::boot
 fn core__node__Node() where core::node::Node: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::node::Message, Timer = core::node::Timer, Command = core::node::Command, Event = core::node::Event> + std::fmt::Debug + std::hash::Hash {
     type It = core::node::Node;
 }
-fn core__node__Node__new(a0: core::node::Config) -> core::node::Node { core::node::Node::new(a0) }
+fn core__node__Node__new(a0: core::stack::Config) -> core::node::Node { core::node::Node::new(a0) }
 fn core__node__Node__id(a0: &core::node::Node) -> core::id::NodeId { core::node::Node::id(a0) }
-fn core__node__Node__status(a0: &core::node::Node) -> core::node::Status { core::node::Node::status(a0) }
+fn core__node__Node__instance(a0: &core::node::Node) -> core::id::InstanceId { core::node::Node::instance(a0) }
+fn core__node__Node__status(a0: &core::node::Node) -> core::stack::Status { core::node::Node::status(a0) }
 fn core__node__Node__round_trip(a0: &core::node::Node, a1: core::id::NodeId) -> Option<std::time::Duration> { core::node::Node::round_trip(a0, a1) }
 fn core__node__Node__view<'this>(a0: &'this core::node::Node) -> Option<&'this core::view::View> { core::node::Node::view(a0) }
 fn core__node__Node__open_group(a0: &core::node::Node) -> Option<core::bootstrap::GroupId> { core::node::Node::open_group(a0) }
@@ -985,12 +1251,7 @@ fn core__node__Node__gossip<'this>(a0: &'this core::node::Node) -> Option<&'this
 fn core__node__Node__accepts_sends(a0: &core::node::Node) -> bool { core::node::Node::accepts_sends(a0) }
 fn core__node__Node__accepts_rumors(a0: &core::node::Node) -> bool { core::node::Node::accepts_rumors(a0) }
 
-fn core__node__Status() where core::node::Status: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
-    type It = core::node::Status;
-    let _ = |peers: Vec<(core::id::NodeId, core::detector::State)>, silent: Vec<(core::id::NodeId, core::time::Time)>, founding: Option<core::bootstrap::Status>, change: Option<core::change::Status>, lock: Option<core::tokenring::Status>, order: Option<core::multicast::Status>, gossip: Option<core::gossip::Status>| -> It { core::node::Status { peers, silent, founding, change, lock, order, gossip } };
-}
-
-fn core__node__Timer() where core::node::Timer: Clone + Copy + Eq + From<core::bootstrap::Timer> + From<core::change::Timer> + From<core::detector::Timer> + From<core::gossip::Timer> + From<core::jobs::Timer> + From<core::multicast::Timer> + From<core::tokenring::Timer> + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__node__Timer() where core::node::Timer: Clone + Copy + Eq + From<core::bootstrap::Timer> + From<core::change::Timer> + From<core::detector::Timer> + From<core::gossip::Timer> + From<core::jobs::Timer> + From<core::multicast::Timer> + From<core::tokenring::Timer> + Ord + PartialEq + PartialOrd + Send + Sync + TryFrom<core::stack::Timer, Error = core::stack::Timer> + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Timer: From<core::node::Timer> {
     type It = core::node::Timer;
     let _ = |a0: core::detector::Timer| -> It { It::Detector(a0) };
     let _ = |a0: core::bootstrap::Timer| -> It { It::Founding(a0) };
@@ -1009,6 +1270,7 @@ fn core__protocol__Context() where core::protocol::Context<'static, core::node::
     let _ = |it: It| -> core::Context<'static, core::node::Node> { it };
 }
 fn core__protocol__Context__new<'a, P>(a0: core::time::Time, a1: &'a mut core::protocol::Rng, a2: &'a mut Vec<core::protocol::EffectOf<P>>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::new(a0, a1, a2) }
+fn core__protocol__Context__with_checks<'a, P>(a0: core::protocol::Context<'a, P>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::with_checks(a0) }
 fn core__protocol__Context__with_mutation<'a, P>(a0: core::protocol::Context<'a, P>, a1: Option<core::mutation::Mutation>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::with_mutation(a0, a1) }
 fn core__protocol__Context__planting<'a, P>(a0: core::protocol::Context<'a, P>, a1: Option<core::mutation::Mutation>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::planting(a0, a1) }
 fn core__protocol__Context__has<'a, P>(a0: &core::protocol::Context<'a, P>, a1: core::mutation::Mutation) -> bool where P: core::protocol::Protocol + ?Sized { core::protocol::Context::has(a0, a1) }
@@ -1080,10 +1342,12 @@ fn core__protocol__To() where core::protocol::To: Clone + Eq + PartialEq + Send 
 }
 fn core__protocol__To__peers<'this>(a0: &'this core::protocol::To) -> &'this [core::id::NodeId] { core::protocol::To::peers(a0) }
 
-fn core__recording__Entry() where core::recording::Entry: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    type It = core::recording::Entry;
-    let _ = |time: core::time::Time, input: core::protocol::InputOf<core::node::Node>, arrived: u64, handled: Option<u64>| -> It { core::recording::Entry { time, input, arrived, handled } };
+fn core__recording__Entry() where core::recording::Entry<u8>: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::recording::Entry<u8>;
+    let _ = |time: core::time::Time, input: u8, arrived: u64, handled: Option<u64>| -> It { core::recording::Entry { time, input, arrived, handled } };
 }
+fn core__recording__Entry__follows(a0: &core::recording::Entry<core::protocol::Input<<core::stack::Stack as core::protocol::Protocol>::Message, <core::stack::Stack as core::protocol::Protocol>::Timer, <core::stack::Stack as core::protocol::Protocol>::Command>>, a1: u64) -> bool { core::recording::Entry::follows(a0, a1) }
+fn core__recording__Entry__hash_after(a0: &core::recording::Entry<core::protocol::Input<<core::stack::Stack as core::protocol::Protocol>::Message, <core::stack::Stack as core::protocol::Protocol>::Timer, <core::stack::Stack as core::protocol::Protocol>::Command>>, a1: &[core::protocol::EffectOf<core::stack::Stack>]) -> u64 { core::recording::Entry::hash_after(a0, a1) }
 
 fn core__recording__Error() where core::recording::Error: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = core::recording::Error;
@@ -1099,7 +1363,7 @@ const _: usize = core::recording::HEADER_BYTES_MAX;
 
 fn core__recording__Header() where core::recording::Header: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = core::recording::Header;
-    let _ = |version: String, config: core::node::Config, seed: [u8; 32], started: u64| -> It { core::recording::Header { version, config, seed, started } };
+    let _ = |version: String, config: core::stack::Config, seed: [u8; 32], started: u64| -> It { core::recording::Header { version, config, seed, started } };
 }
 
 const _: usize = core::recording::INPUT_BYTES_MAX;
@@ -1107,10 +1371,14 @@ const _: usize = core::recording::INPUT_BYTES_MAX;
 fn core__recording__Recorder() where core::recording::Recorder: Clone + Default + Send + Sync + Unpin + std::fmt::Debug {
     type It = core::recording::Recorder;
 }
-fn core__recording__Recorder__new(a0: &core::recording::Header, a1: &mut Vec<u8>) -> Result<core::recording::Recorder, core::recording::Error> { core::recording::Recorder::new(a0, a1) }
 fn core__recording__Recorder__input(a0: &mut core::recording::Recorder, a1: core::time::Time, a2: &core::protocol::InputOf<core::node::Node>, a3: &mut Vec<u8>) -> Result<(), core::recording::Error> { core::recording::Recorder::input(a0, a1, a2, a3) }
 fn core__recording__Recorder__effects(a0: &mut core::recording::Recorder, a1: &[core::protocol::EffectOf<core::node::Node>], a2: &mut Vec<u8>) { core::recording::Recorder::effects(a0, a1, a2) }
+fn core__recording__Recorder__new(a0: &core::recording::Header, a1: &mut Vec<u8>) -> Result<core::recording::Recorder, core::recording::Error> { core::recording::Recorder::new(a0, a1) }
+fn core__recording__Recorder__write_input(a0: &mut core::recording::Recorder, a1: core::time::Time, a2: &core::protocol::InputOf<core::stack::Stack>, a3: &mut Vec<u8>) -> Result<(), core::recording::Error> { core::recording::Recorder::write_input(a0, a1, a2, a3) }
+fn core__recording__Recorder__write_effects(a0: &mut core::recording::Recorder, a1: &[core::protocol::EffectOf<core::stack::Stack>], a2: &mut Vec<u8>) { core::recording::Recorder::write_effects(a0, a1, a2) }
 fn core__recording__Recorder__hash(a0: &core::recording::Recorder) -> u64 { core::recording::Recorder::hash(a0) }
+
+fn core__recording__StackEntry(it: core::recording::StackEntry) { let _: core::recording::Entry<core::protocol::InputOf<core::stack::Stack>> = it; }
 
 fn core__recording__arrive(a0: &mut core::trace::TraceHasher, a1: core::time::Time, a2: &core::protocol::InputOf<core::node::Node>) -> u64 { core::recording::arrive(a0, a1, a2) }
 
@@ -1120,6 +1388,86 @@ fn core__recording__handle(a0: &mut core::trace::TraceHasher, a1: &[core::protoc
 
 fn core__recording__header(a0: &[u8]) -> Result<Option<(core::recording::Header, usize)>, core::recording::Error> { core::recording::header(a0) }
 
+fn core__recording__read_entry(a0: &[u8], a1: bool) -> Result<Option<(core::recording::StackEntry, usize)>, core::recording::Error> { core::recording::read_entry(a0, a1) }
+
+fn core__roles__Command() where core::roles::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::roles::Command;
+    let _ = |zone: Option<core::id::Name>, expected: usize| -> It { It::Configure { zone, expected } };
+    let _ = |a0: usize| -> It { It::Resize(a0) };
+    let _ = |origin: u64| -> It { It::Observe { origin } };
+}
+
+fn core__roles__Event() where core::roles::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::roles::Event> {
+    type It = core::roles::Event;
+    let _ = |a0: std::sync::Arc<core::roles::Plan>| -> It { It::Plan(a0) };
+    let _ = |observes: bool| -> It { It::Role { observes } };
+}
+
+fn core__roles__Message() where core::roles::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::roles::Message> {
+    type It = core::roles::Message;
+    let _ = |a0: std::sync::Arc<core::roles::Plan>| -> It { It::Plan(a0) };
+    let _ = |a0: core::id::Name| -> It { It::Zone(a0) };
+}
+
+fn core__roles__Plan() where core::roles::Plan: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::roles::Plan;
+    let _ = |it: It| -> roundelay::roles::Plan { it };
+    let _ = |it: &mut It, new: u64| if let core::roles::Plan { group_id: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::roles::Plan { origin: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::roles::Plan { view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<usize>| if let core::roles::Plan { size: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::roles::Voter>| if let core::roles::Plan { voters: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::roles::Plan { size_age: old, .. } = it { *old = new };
+}
+fn core__roles__Plan__new(a0: u64, a1: u64, a2: u64, a3: Option<usize>, a4: Vec<core::roles::Voter>) -> core::roles::Plan { core::roles::Plan::new(a0, a1, a2, a3, a4) }
+fn core__roles__Plan__places(a0: &core::roles::Plan) -> usize { core::roles::Plan::places(a0) }
+fn core__roles__Plan__vacancies(a0: &core::roles::Plan) -> usize { core::roles::Plan::vacancies(a0) }
+fn core__roles__Plan__storage(a0: &core::roles::Plan) -> Option<core::roles::Storage> { core::roles::Plan::storage(a0) }
+fn core__roles__Plan__accepts(a0: &core::roles::Plan, a1: core::id::InstanceId) -> bool { core::roles::Plan::accepts(a0, a1) }
+fn core__roles__Plan__voter<'this>(a0: &'this core::roles::Plan, a1: &core::id::Name) -> Option<&'this core::roles::Voter> { core::roles::Plan::voter(a0, a1) }
+fn core__roles__Plan__lists(a0: &core::roles::Plan, a1: &core::id::Name, a2: core::id::InstanceId) -> bool { core::roles::Plan::lists(a0, a1, a2) }
+fn core__roles__Plan__without_surplus(a0: &core::roles::Plan) -> core::roles::Plan { core::roles::Plan::without_surplus(a0) }
+fn core__roles__Plan__gains_from(a0: &core::roles::Plan, a1: &core::roles::Voter) -> bool { core::roles::Plan::gains_from(a0, a1) }
+
+fn core__roles__Roles() where core::roles::Roles: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::roles::Message, Timer = core::roles::Timer, Command = core::roles::Command, Event = core::roles::Event> + std::fmt::Debug + std::hash::Hash {
+    type It = core::roles::Roles;
+}
+fn core__roles__Roles__plan<'this>(a0: &'this core::roles::Roles) -> Option<&'this std::sync::Arc<core::roles::Plan>> { core::roles::Roles::plan(a0) }
+fn core__roles__Roles__observes(a0: &core::roles::Roles) -> bool { core::roles::Roles::observes(a0) }
+
+use roundelay::roles::SIZE_DEFAULT as _;
+const _: usize = core::roles::SIZE_DEFAULT;
+
+use roundelay::roles::SIZE_MIN as _;
+const _: usize = core::roles::SIZE_MIN;
+
+fn core__roles__Storage() where core::roles::Storage: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::roles::Storage;
+    let _ = |it: It| -> roundelay::roles::Storage { it };
+    let _: It = It::Memory;
+    let _: It = It::DataDir;
+    let _: It = It::Durable;
+}
+
+fn core__roles__Timer() where core::roles::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Timer: From<core::roles::Timer> {
+    type It = core::roles::Timer;
+    let _: It = It::Round;
+}
+
+fn core__roles__Voter() where core::roles::Voter: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::roles::Voter;
+    let _ = |it: It| -> roundelay::roles::Voter { it };
+    let _ = |it: &mut It, new: core::id::Name| if let core::roles::Voter { name: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::id::InstanceId| if let core::roles::Voter { instance: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::id::Name>| if let core::roles::Voter { zone: old, .. } = it { *old = new };
+}
+fn core__roles__Voter__new(a0: core::id::Name, a1: core::id::InstanceId, a2: Option<core::id::Name>) -> core::roles::Voter { core::roles::Voter::new(a0, a1, a2) }
+
+const fn core__roles__automatic(a0: core::id::InstanceId, a1: core::roles::Storage) -> core::id::InstanceId { core::roles::automatic(a0, a1) }
+
+use roundelay::roles::storage_of as _;
+const fn core__roles__storage_of(a0: core::id::InstanceId) -> Option<core::roles::Storage> { core::roles::storage_of(a0) }
+
 const _: u8 = core::rules::BRANCHES;
 
 const _: u8 = core::rules::COMMON_GAPS;
@@ -1128,15 +1476,377 @@ const _: u8 = core::rules::CURRENT;
 
 const _: u8 = core::rules::FIRST_BEAT;
 
+const _: u8 = core::rules::HOLDS;
+
 const _: u8 = core::rules::JOBS;
 
 const _: u8 = core::rules::LAST_FETCH;
+
+const _: u8 = core::rules::ROLES;
+
+const _: u8 = core::rules::SCHEDULES;
+
+const _: u8 = core::rules::VALUES;
+
+const fn core__rules__current(a0: core::id::InstanceId) -> core::id::InstanceId { core::rules::current(a0) }
 
 const fn core__rules__instance(a0: core::id::InstanceId) -> core::id::InstanceId { core::rules::instance(a0) }
 
 const fn core__rules__known_to(a0: core::id::InstanceId) -> u8 { core::rules::known_to(a0) }
 
 fn core__rules__known_to_all(a0: impl Iterator<Item = core::id::InstanceId>) -> u8 { core::rules::known_to_all(a0) }
+
+fn core__scheduler__Announcement() where core::scheduler::Announcement: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Announcement;
+    let _ = |it: It| -> roundelay::jobs::Announcement { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Announcement { number: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::scheduler::Announcement { lock: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::scheduler::Schedule| if let core::scheduler::Announcement { schedule: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Announcement { after_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Announcement { first_ms: old, .. } = it { *old = new };
+}
+fn core__scheduler__Announcement__new(a0: u64, a1: core::tokenring::LockName, a2: core::scheduler::Schedule, a3: u64, a4: u64) -> core::scheduler::Announcement { core::scheduler::Announcement::new(a0, a1, a2, a3, a4) }
+
+fn core__scheduler__Answer() where core::scheduler::Answer: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Answer;
+    let _ = |attempt: Box<core::scheduler::Attempt>, previous: Option<Box<core::scheduler::Attempt>>| -> It { It::Started { attempt, previous } };
+    let _ = |a0: Box<core::scheduler::Skip>| -> It { It::Skipped(a0) };
+    let _: It = It::Recorded;
+    let _ = |a0: core::scheduler::Refusal| -> It { It::Refused(a0) };
+}
+
+fn core__scheduler__Attempt() where core::scheduler::Attempt: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Attempt;
+    let _ = |it: It| -> roundelay::jobs::Attempt { it };
+    let _ = |it: &mut It, new: core::jobs::Run| if let core::scheduler::Attempt { run: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::tokenring::LockName>| if let core::scheduler::Attempt { lock: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Slot>| if let core::scheduler::Attempt { slot: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Attempt { is_out_of_turn: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Attempt { is_broken: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::holds::Note>| if let core::scheduler::Attempt { leftover: old, .. } = it { *old = new };
+}
+fn core__scheduler__Attempt__new(a0: core::jobs::Run) -> core::scheduler::Attempt { core::scheduler::Attempt::new(a0) }
+fn core__scheduler__Attempt__has_succeeded(a0: &core::scheduler::Attempt) -> bool { core::scheduler::Attempt::has_succeeded(a0) }
+fn core__scheduler__Attempt__slot_ms(a0: &core::scheduler::Attempt) -> u64 { core::scheduler::Attempt::slot_ms(a0) }
+fn core__scheduler__Attempt__schedule<'this>(a0: &'this core::scheduler::Attempt) -> Option<&'this core::scheduler::Schedule> { core::scheduler::Attempt::schedule(a0) }
+
+fn core__scheduler__ClockChange() where core::scheduler::ClockChange: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::ClockChange;
+    let _ = |it: It| -> roundelay::jobs::ClockChange { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::ClockChange { time_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::ClockChange { skipped_ms: old, .. } = it { *old = new };
+}
+fn core__scheduler__ClockChange__new(a0: u64, a1: u64) -> core::scheduler::ClockChange { core::scheduler::ClockChange::new(a0, a1) }
+
+fn core__scheduler__Command() where core::scheduler::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Command;
+    let _ = |a0: core::view::View| -> It { It::Install(a0) };
+    let _: It = It::Out;
+    let _ = |a0: Vec<std::sync::Arc<core::scheduler::Job>>| -> It { It::Restore(a0) };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, fence: u64, request: Box<core::scheduler::Request>, waited: std::time::Duration| -> It { It::Begin { ticket, lock, fence, request, waited } };
+    let _ = |ticket: core::tokenring::Ticket, job: Option<core::tokenring::LockName>, lock: core::tokenring::LockName, fence: u64, report: core::scheduler::Report| -> It { It::Report { ticket, job, lock, fence, report } };
+    let _ = |ticket: core::tokenring::Ticket, job: core::tokenring::LockName| -> It { It::Read { ticket, job } };
+    let _ = |ticket: core::tokenring::Ticket, job: core::tokenring::LockName, is_paused: bool, machine: core::id::Name, time_ms: u64| -> It { It::Pause { ticket, job, is_paused, machine, time_ms } };
+    let _ = |ticket: core::tokenring::Ticket, job: core::tokenring::LockName, fence: u64| -> It { It::Forget { ticket, job, fence } };
+    let _ = |a0: core::tokenring::Ticket| -> It { It::Cancel(a0) };
+}
+
+fn core__scheduler__Event() where core::scheduler::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::scheduler::Event> {
+    type It = core::scheduler::Event;
+    let _ = |ticket: core::tokenring::Ticket, answer: core::scheduler::Answer| -> It { It::Answered { ticket, answer } };
+    let _ = |a0: Vec<core::tokenring::LockName>| -> It { It::Changed(a0) };
+}
+
+use roundelay::jobs::HISTORY_MAX as _;
+const _: usize = core::scheduler::HISTORY_MAX;
+
+fn core__scheduler__Job() where core::scheduler::Job: Clone + Eq + From<core::jobs::Record> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Job;
+    let _ = |it: It| -> roundelay::jobs::Job { it };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::scheduler::Job { name: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::scheduler::Attempt>| if let core::scheduler::Job { attempts: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Pause>| if let core::scheduler::Job { pause: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Announcement>| if let core::scheduler::Job { announcement: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Job { forgotten: old, .. } = it { *old = new };
+}
+fn core__scheduler__Job__skip_for(a0: &core::scheduler::Job, a1: &core::scheduler::Request) -> Option<core::scheduler::Skip> { core::scheduler::Job::skip_for(a0, a1) }
+fn core__scheduler__Job__skip_without_lock(a0: &core::scheduler::Job, a1: &core::scheduler::Request) -> Option<core::scheduler::Skip> { core::scheduler::Job::skip_without_lock(a0, a1) }
+fn core__scheduler__Job__new(a0: core::tokenring::LockName) -> core::scheduler::Job { core::scheduler::Job::new(a0) }
+fn core__scheduler__Job__exists(a0: &core::scheduler::Job) -> bool { core::scheduler::Job::exists(a0) }
+fn core__scheduler__Job__last<'this>(a0: &'this core::scheduler::Job) -> Option<&'this core::scheduler::Attempt> { core::scheduler::Job::last(a0) }
+fn core__scheduler__Job__success<'this>(a0: &'this core::scheduler::Job) -> Option<&'this core::scheduler::Attempt> { core::scheduler::Job::success(a0) }
+fn core__scheduler__Job__history<'this>(a0: &'this core::scheduler::Job) -> &'this [core::scheduler::Attempt] { core::scheduler::Job::history(a0) }
+fn core__scheduler__Job__in_turn<'this>(a0: &'this core::scheduler::Job) -> impl std::iter::DoubleEndedIterator<Item = &'this core::scheduler::Attempt> { core::scheduler::Job::in_turn(a0) }
+fn core__scheduler__Job__paused<'this>(a0: &'this core::scheduler::Job) -> Option<&'this core::scheduler::Pause> { core::scheduler::Job::paused(a0) }
+fn core__scheduler__Job__lock<'this>(a0: &'this core::scheduler::Job) -> &'this core::tokenring::LockName { core::scheduler::Job::lock(a0) }
+fn core__scheduler__Job__allows(a0: &core::scheduler::Job, a1: &core::tokenring::LockName) -> bool { core::scheduler::Job::allows(a0, a1) }
+fn core__scheduler__Job__to_record(a0: &core::scheduler::Job) -> core::jobs::Record { core::scheduler::Job::to_record(a0) }
+fn core__scheduler__Job__merge(a0: &mut core::scheduler::Job, a1: core::scheduler::Job) { core::scheduler::Job::merge(a0, a1) }
+
+fn core__scheduler__Message() where core::jobs::Message: From<&'static core::scheduler::Message>, core::scheduler::Message: Clone + Eq + From<core::jobs::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::scheduler::Message> {
+    type It = core::scheduler::Message;
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Message { view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Message { exchange: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Message { is_reply: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<std::sync::Arc<core::scheduler::Job>>| if let core::scheduler::Message { jobs: old, .. } = it { *old = new };
+}
+fn core__scheduler__Message__new(a0: u64, a1: u64, a2: bool, a3: Vec<std::sync::Arc<core::scheduler::Job>>) -> core::scheduler::Message { core::scheduler::Message::new(a0, a1, a2, a3) }
+
+fn core__scheduler__Pause() where core::scheduler::Pause: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Pause;
+    let _ = |it: It| -> roundelay::jobs::Pause { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Pause { number: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Pause { is_paused: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Pause { time_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::id::Name| if let core::scheduler::Pause { machine: old, .. } = it { *old = new };
+}
+fn core__scheduler__Pause__new(a0: u64, a1: bool, a2: u64, a3: core::id::Name) -> core::scheduler::Pause { core::scheduler::Pause::new(a0, a1, a2, a3) }
+
+fn core__scheduler__Refusal() where core::scheduler::Refusal: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Refusal;
+    let _: It = It::Outside;
+    let _ = |a0: core::id::Name| -> It { It::OldMember(a0) };
+    let _: It = It::TooLate;
+    let _: It = It::TooMany;
+    let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
+    let _: It = It::Unknown;
+}
+
+fn core__scheduler__Report() where core::scheduler::Report: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Report;
+    let _ = |it: It| -> roundelay::jobs::Report { it };
+    let _ = |a0: core::jobs::Outcome| -> It { It::Ended(a0) };
+    let _: It = It::Broken;
+    let _ = |a0: core::holds::Note| -> It { It::Leftover(a0) };
+}
+
+fn core__scheduler__Request() where core::scheduler::Request: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Request;
+    let _ = |it: It| -> roundelay::jobs::Request { it };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::scheduler::Request { job: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::jobs::Call| if let core::scheduler::Request { call: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::scheduler::Timing| if let core::scheduler::Request { timing: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<std::num::NonZeroU32>| if let core::scheduler::Request { attempts: old, .. } = it { *old = new };
+}
+fn core__scheduler__Request__new(a0: core::tokenring::LockName, a1: core::jobs::Call, a2: core::scheduler::Timing) -> core::scheduler::Request { core::scheduler::Request::new(a0, a1, a2) }
+fn core__scheduler__Request__schedule<'this>(a0: &'this core::scheduler::Request) -> Option<&'this core::scheduler::Schedule> { core::scheduler::Request::schedule(a0) }
+fn core__scheduler__Request__longest_wait(a0: &core::scheduler::Request) -> Option<std::time::Duration> { core::scheduler::Request::longest_wait(a0) }
+fn core__scheduler__Request__next_due_ms(a0: &core::scheduler::Request, a1: u64) -> u64 { core::scheduler::Request::next_due_ms(a0, a1) }
+
+fn core__scheduler__Schedule() where core::scheduler::Schedule: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Schedule;
+    let _ = |it: It| -> roundelay::jobs::Schedule { it };
+    let _ = |it: &mut It, new: core::holds::Note| if let core::scheduler::Schedule { expression: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::holds::Note| if let core::scheduler::Schedule { zone: old, .. } = it { *old = new };
+}
+fn core__scheduler__Schedule__new(a0: core::holds::Note, a1: core::holds::Note) -> core::scheduler::Schedule { core::scheduler::Schedule::new(a0, a1) }
+
+fn core__scheduler__Scheduler() where core::scheduler::Scheduler: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::scheduler::Message, Timer = core::jobs::Timer, Command = core::scheduler::Command, Event = core::scheduler::Event> + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Scheduler;
+}
+fn core__scheduler__Scheduler__new(a0: core::id::NodeId) -> core::scheduler::Scheduler { core::scheduler::Scheduler::new(a0) }
+fn core__scheduler__Scheduler__jobs<'this>(a0: &'this core::scheduler::Scheduler) -> impl Iterator<Item = &'this std::sync::Arc<core::scheduler::Job>> { core::scheduler::Scheduler::jobs(a0) }
+fn core__scheduler__Scheduler__job(a0: &core::scheduler::Scheduler, a1: &core::tokenring::LockName) -> std::sync::Arc<core::scheduler::Job> { core::scheduler::Scheduler::job(a0, a1) }
+fn core__scheduler__Scheduler__old_member<'a>(a0: &'a core::view::View, a1: &core::scheduler::Request, a2: &core::tokenring::LockName) -> Option<&'a core::view::Member> { core::scheduler::Scheduler::old_member(a0, a1, a2) }
+
+fn core__scheduler__Skip() where core::scheduler::Skip: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Skip;
+    let _ = |it: It| -> roundelay::jobs::Skip { it };
+    let _ = |a0: core::scheduler::Attempt| -> It { It::Done(a0) };
+    let _ = |a0: core::scheduler::Pause| -> It { It::Paused(a0) };
+    let _ = |a0: core::scheduler::Attempt| -> It { It::Exhausted(a0) };
+    let _ = |a0: core::scheduler::Attempt| -> It { It::Broken(a0) };
+    let _ = |a0: core::scheduler::Announcement| -> It { It::New(a0) };
+}
+
+fn core__scheduler__Slot() where core::scheduler::Slot: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Slot;
+    let _ = |it: It| -> roundelay::jobs::Slot { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Slot { time_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u32| if let core::scheduler::Slot { attempt: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Schedule>| if let core::scheduler::Slot { schedule: old, .. } = it { *old = new };
+}
+fn core__scheduler__Slot__new(a0: u64, a1: u32, a2: Option<core::scheduler::Schedule>) -> core::scheduler::Slot { core::scheduler::Slot::new(a0, a1, a2) }
+
+fn core__scheduler__Timing() where core::scheduler::Timing: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Timing;
+    let _ = |it: It| -> roundelay::jobs::Timing { it };
+    let _ = |a0: Option<core::scheduler::ClockChange>| -> It { It::Period(a0) };
+    let _ = |schedule: core::scheduler::Schedule, time_ms: u64, catches_up: bool| -> It { It::Schedule { schedule, time_ms, catches_up } };
+    let _: It = It::OutOfTurn;
+}
+fn core__scheduler__Timing__allowance_ms(a0: u64) -> u64 { core::scheduler::Timing::allowance_ms(a0) }
+
+fn core__stack__Command() where core::stack::Command: Clone + Eq + From<core::node::Command> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Command;
+    let _: It = It::Start;
+    let _ = |a0: core::tokenring::Command| -> It { It::Lock(a0) };
+    let _ = |a0: core::multicast::Command| -> It { It::Order(a0) };
+    let _ = |a0: core::gossip::Command| -> It { It::Gossip(a0) };
+    let _: It = It::Leave;
+    let _ = |a0: Vec<core::id::Name>| -> It { It::Force(a0) };
+    let _ = |a0: Vec<core::id::Name>| -> It { It::StartWithout(a0) };
+    let _: It = It::AllowAbsent;
+    let _ = |a0: core::jobs::Command| -> It { It::Jobs(a0) };
+    let _ = |a0: core::holders::Question| -> It { It::Holders(a0) };
+    let _ = |a0: core::holds::Command| -> It { It::Holds(a0) };
+    let _ = |a0: core::roles::Command| -> It { It::Roles(a0) };
+    let _ = |a0: core::values::Command| -> It { It::Values(a0) };
+    let _ = |a0: core::scheduler::Command| -> It { It::Scheduler(a0) };
+}
+
+fn core__stack__Config() where core::stack::Config: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Config;
+    let _ = |it: It| -> core::node::Config { it };
+    let _ = |name: core::id::Name, life: core::id::InstanceId, detector: core::detector::Config, group: Option<core::stack::GroupConfig>, gossip: Option<core::gossip::Config>| -> It { core::stack::Config { name, life, detector, group, gossip } };
+}
+
+fn core__stack__Event() where core::node::Event: TryFrom<core::stack::Event, Error = core::stack::Event>, core::stack::Event: Clone + Eq + From<core::bootstrap::Event> + From<core::change::Event> + From<core::detector::Event> + From<core::gossip::Event> + From<core::holds::Event> + From<core::jobs::Event> + From<core::multicast::Event> + From<core::roles::Event> + From<core::scheduler::Event> + From<core::tokenring::Event> + From<core::values::Event> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Event;
+    let _ = |peer: core::id::NodeId, state: core::detector::State| -> It { It::Peer { peer, state } };
+    let _ = |a0: core::bootstrap::Event| -> It { It::Bootstrap(a0) };
+    let _ = |view: core::view::View, joins: bool, loss: bool, position: u64| -> It { It::View { view, joins, loss, position } };
+    let _ = |left: bool, slow: bool| -> It { It::Out { left, slow } };
+    let _ = |a0: core::change::Event| -> It { It::Change(a0) };
+    let _ = |a0: core::tokenring::Event| -> It { It::Lock(a0) };
+    let _ = |a0: core::multicast::Event| -> It { It::Order(a0) };
+    let _ = |a0: core::gossip::Event| -> It { It::Gossip(a0) };
+    let _: It = It::LeaveDone;
+    let _ = |a0: core::jobs::Event| -> It { It::Jobs(a0) };
+    let _ = |a0: core::id::NodeId, a1: core::holders::Clients| -> It { It::Holders(a0, a1) };
+    let _ = |a0: core::holds::Event| -> It { It::Holds(a0) };
+    let _ = |a0: core::roles::Event| -> It { It::Roles(a0) };
+    let _ = |a0: core::values::Event| -> It { It::Values(a0) };
+    let _ = |a0: core::scheduler::Event| -> It { It::Scheduler(a0) };
+}
+
+fn core__stack__GroupConfig() where core::stack::GroupConfig: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::GroupConfig;
+    let _ = |it: It| -> core::node::GroupConfig { it };
+    let _ = |founding: core::bootstrap::Config, change: core::change::Config, lock: Option<core::tokenring::Config>, order: Option<core::multicast::Config>| -> It { core::stack::GroupConfig { founding, change, lock, order } };
+}
+
+fn core__stack__Message() where core::node::Message: TryFrom<core::stack::Message, Error = core::stack::Message>, core::stack::Message: Clone + Eq + From<core::bootstrap::Message> + From<core::change::Message> + From<core::detector::Message> + From<core::gossip::Message> + From<core::holds::Message> + From<core::jobs::Message> + From<core::multicast::Message> + From<core::node::Message> + From<core::roles::Message> + From<core::scheduler::Message> + From<core::tokenring::Message> + From<core::values::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Message;
+    let _ = |a0: core::detector::Message| -> It { It::Detector(a0) };
+    let _ = |a0: core::bootstrap::Message| -> It { It::Bootstrap(a0) };
+    let _ = |a0: core::change::Message| -> It { It::Change(a0) };
+    let _ = |a0: core::tokenring::Message| -> It { It::Lock(a0) };
+    let _ = |a0: core::multicast::Message| -> It { It::Order(a0) };
+    let _ = |a0: core::gossip::Message| -> It { It::Gossip(a0) };
+    let _ = |a0: core::jobs::Message| -> It { It::Jobs(a0) };
+    let _ = |a0: core::holders::Message| -> It { It::Holders(a0) };
+    let _ = |a0: core::holds::Message| -> It { It::Holds(a0) };
+    let _ = |a0: core::roles::Message| -> It { It::Roles(a0) };
+    let _ = |a0: core::values::Message| -> It { It::Values(a0) };
+    let _ = |a0: core::scheduler::Message| -> It { It::Scheduler(a0) };
+}
+
+fn core__stack__Stack() where core::stack::Stack: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::stack::Message, Timer = core::stack::Timer, Command = core::stack::Command, Event = core::stack::Event> + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Stack;
+}
+fn core__stack__Stack__within(a0: core::stack::Config, a1: &core::gossip::Roster, a2: std::time::Duration) -> core::stack::Stack { core::stack::Stack::within(a0, a1, a2) }
+fn core__stack__Stack__share_table(a0: &mut core::stack::Stack, a1: &mut core::gossip::SharedTables) { core::stack::Stack::share_table(a0, a1) }
+fn core__stack__Stack__values<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::values::Values> { core::stack::Stack::values(a0) }
+fn core__stack__Stack__has_caught_up(a0: &core::stack::Stack) -> bool { core::stack::Stack::has_caught_up(a0) }
+fn core__stack__Stack__new(a0: core::stack::Config) -> core::stack::Stack { core::stack::Stack::new(a0) }
+fn core__stack__Stack__for_replay(a0: &core::recording::Header) -> core::stack::Stack { core::stack::Stack::for_replay(a0) }
+fn core__stack__Stack__omit(a0: &mut core::stack::Stack, a1: core::holds::Mutation) { core::stack::Stack::omit(a0, a1) }
+fn core__stack__Stack__id(a0: &core::stack::Stack) -> core::id::NodeId { core::stack::Stack::id(a0) }
+fn core__stack__Stack__instance(a0: &core::stack::Stack) -> core::id::InstanceId { core::stack::Stack::instance(a0) }
+fn core__stack__Stack__status(a0: &core::stack::Stack) -> core::stack::Status { core::stack::Stack::status(a0) }
+fn core__stack__Stack__brief_status(a0: &core::stack::Stack) -> core::stack::Status { core::stack::Stack::brief_status(a0) }
+fn core__stack__Stack__round_trip(a0: &core::stack::Stack, a1: core::id::NodeId) -> Option<std::time::Duration> { core::stack::Stack::round_trip(a0, a1) }
+fn core__stack__Stack__view<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::view::View> { core::stack::Stack::view(a0) }
+fn core__stack__Stack__open_group(a0: &core::stack::Stack) -> Option<core::bootstrap::GroupId> { core::stack::Stack::open_group(a0) }
+fn core__stack__Stack__branch<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::branch::Branch> { core::stack::Stack::branch(a0) }
+fn core__stack__Stack__order<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::multicast::Multicast> { core::stack::Stack::order(a0) }
+fn core__stack__Stack__lock<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::tokenring::TokenRing> { core::stack::Stack::lock(a0) }
+fn core__stack__Stack__jobs<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::jobs::Jobs> { core::stack::Stack::jobs(a0) }
+fn core__stack__Stack__scheduler<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::scheduler::Scheduler> { core::stack::Stack::scheduler(a0) }
+fn core__stack__Stack__holds<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::holds::Holds> { core::stack::Stack::holds(a0) }
+fn core__stack__Stack__plan<'this>(a0: &'this core::stack::Stack) -> Option<&'this std::sync::Arc<core::roles::Plan>> { core::stack::Stack::plan(a0) }
+fn core__stack__Stack__observes(a0: &core::stack::Stack) -> bool { core::stack::Stack::observes(a0) }
+fn core__stack__Stack__gossip<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::gossip::Gossip> { core::stack::Stack::gossip(a0) }
+fn core__stack__Stack__accepts_sends(a0: &core::stack::Stack) -> bool { core::stack::Stack::accepts_sends(a0) }
+fn core__stack__Stack__has_slow_transfers(a0: &core::stack::Stack) -> bool { core::stack::Stack::has_slow_transfers(a0) }
+fn core__stack__Stack__accepts_rumors(a0: &core::stack::Stack) -> bool { core::stack::Stack::accepts_rumors(a0) }
+
+fn core__stack__Status() where core::stack::Status: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Status;
+    let _ = |it: It| -> core::node::Status { it };
+    let _ = |peers: Vec<(core::id::NodeId, core::detector::State)>, silent: Vec<(core::id::NodeId, core::time::Time)>, founding: Option<core::bootstrap::Status>, change: Option<core::change::Status>, lock: Option<core::tokenring::Status>, order: Option<core::multicast::Status>, gossip: Option<core::gossip::Status>| -> It { core::stack::Status { peers, silent, founding, change, lock, order, gossip } };
+}
+
+fn core__stack__Timer() where core::node::Timer: TryFrom<core::stack::Timer, Error = core::stack::Timer>, core::stack::Timer: Clone + Copy + Eq + From<core::bootstrap::Timer> + From<core::change::Timer> + From<core::detector::Timer> + From<core::gossip::Timer> + From<core::holds::Timer> + From<core::jobs::Timer> + From<core::multicast::Timer> + From<core::node::Timer> + From<core::roles::Timer> + From<core::tokenring::Timer> + From<core::values::Timer> + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stack::Timer;
+    let _ = |a0: core::detector::Timer| -> It { It::Detector(a0) };
+    let _ = |a0: core::bootstrap::Timer| -> It { It::Bootstrap(a0) };
+    let _ = |a0: core::change::Timer| -> It { It::Change(a0) };
+    let _ = |a0: core::tokenring::Timer| -> It { It::Lock(a0) };
+    let _ = |a0: core::multicast::Timer| -> It { It::Order(a0) };
+    let _ = |a0: core::gossip::Timer| -> It { It::Gossip(a0) };
+    let _ = |a0: core::jobs::Timer| -> It { It::Jobs(a0) };
+    let _ = |a0: core::holds::Timer| -> It { It::Holds(a0) };
+    let _ = |a0: core::roles::Timer| -> It { It::Roles(a0) };
+    let _ = |a0: core::values::Timer| -> It { It::Values(a0) };
+}
+
+const _: usize = core::stray::ADDRESSES_MAX;
+
+fn core__stray__Answer() where core::stray::Answer: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::Answer;
+    let _: It = It::OwnGroup;
+    let _ = |a0: core::id::Name| -> It { It::Welcome(a0) };
+    let _ = |a0: Option<core::id::Name>, a1: core::stray::Stance| -> It { It::OtherGroup(a0, a1) };
+}
+
+fn core__stray__Contact() where core::stray::Contact: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::Contact;
+    let _ = |it: &mut It, new: String| if let core::stray::Contact { address: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::id::Name>| if let core::stray::Contact { name: old, .. } = it { *old = new };
+}
+fn core__stray__Contact__new(a0: impl Into<String>, a1: Option<core::id::Name>) -> core::stray::Contact { core::stray::Contact::new(a0, a1) }
+
+fn core__stray__JoinCheck() where core::stray::JoinCheck: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::JoinCheck;
+}
+fn core__stray__JoinCheck__new(a0: core::id::Name, a1: Vec<String>, a2: Option<core::stray::Memory>) -> core::stray::JoinCheck { core::stray::JoinCheck::new(a0, a1, a2) }
+fn core__stray__JoinCheck__standing(a0: &core::stray::JoinCheck) -> core::stray::Standing { core::stray::JoinCheck::standing(a0) }
+fn core__stray__JoinCheck__stance(a0: &core::stray::JoinCheck) -> core::stray::Stance { core::stray::JoinCheck::stance(a0) }
+fn core__stray__JoinCheck__memory<'this>(a0: &'this core::stray::JoinCheck) -> &'this core::stray::Memory { core::stray::JoinCheck::memory(a0) }
+fn core__stray__JoinCheck__joins<'this>(a0: &'this core::stray::JoinCheck) -> &'this [String] { core::stray::JoinCheck::joins(a0) }
+fn core__stray__JoinCheck__is_settled(a0: &core::stray::JoinCheck) -> bool { core::stray::JoinCheck::is_settled(a0) }
+fn core__stray__JoinCheck__doubts(a0: &core::stray::JoinCheck, a1: &core::id::Name) -> bool { core::stray::JoinCheck::doubts(a0, a1) }
+fn core__stray__JoinCheck__on_member(a0: &mut core::stray::JoinCheck, a1: &core::id::Name) { core::stray::JoinCheck::on_member(a0, a1) }
+fn core__stray__JoinCheck__on_unknown_history(a0: &mut core::stray::JoinCheck) { core::stray::JoinCheck::on_unknown_history(a0) }
+fn core__stray__JoinCheck__on_address(a0: &mut core::stray::JoinCheck, a1: &core::id::Name, a2: &str) { core::stray::JoinCheck::on_address(a0, a1, a2) }
+fn core__stray__JoinCheck__on_resolved(a0: &mut core::stray::JoinCheck, a1: &str, a2: &str) { core::stray::JoinCheck::on_resolved(a0, a1, a2) }
+fn core__stray__JoinCheck__on_answer(a0: &mut core::stray::JoinCheck, a1: &str, a2: core::stray::Answer) { core::stray::JoinCheck::on_answer(a0, a1, a2) }
+fn core__stray__JoinCheck__end_round(a0: &mut core::stray::JoinCheck) { core::stray::JoinCheck::end_round(a0) }
+
+fn core__stray__Memory() where core::stray::Memory: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::Memory;
+    let _ = |it: &mut It, new: Vec<String>| if let core::stray::Memory { own: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::stray::Contact>| if let core::stray::Memory { other: old, .. } = it { *old = new };
+}
+
+fn core__stray__Stance() where core::stray::Stance: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::Stance;
+    let _: It = It::Grants;
+    let _: It = It::New;
+    let _: It = It::Checking;
+    let _ = |a0: core::id::Name| -> It { It::YieldsTo(a0) };
+    let _: It = It::Shares;
+}
+
+fn core__stray__Standing() where core::stray::Standing: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::stray::Standing;
+    let _ = |it: It| -> roundelay::Standing { it };
+    let _: It = It::Checking;
+    let _: It = It::Clear;
+    let _ = |a0: core::stray::Contact| -> It { It::Stray(a0) };
+}
 
 fn core__time__Time() where core::time::Time: Clone + Copy + Default + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash + std::ops::Add<std::time::Duration, Output = core::time::Time> {
     type It = core::time::Time;
@@ -1153,7 +1863,7 @@ fn core__time__longest_elsewhere(a0: std::time::Duration) -> std::time::Duration
 
 fn core__time__shortest_elsewhere(a0: std::time::Duration) -> std::time::Duration { core::time::shortest_elsewhere(a0) }
 
-fn core__tokenring__Access() where core::tokenring::Access: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__tokenring__Access() where core::tokenring::Access: Clone + Copy + Default + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::tokenring::Access;
     let _ = |it: It| -> roundelay::Access { it };
     let _: It = It::Exclusive;
@@ -1200,7 +1910,7 @@ fn core__tokenring__Config() where core::tokenring::Config: Clone + Eq + Partial
     let _ = |me: core::id::NodeId, hold: std::time::Duration, turn: usize, waiters_max: usize, locks_max: usize, repeat: std::time::Duration, try_timeout: std::time::Duration, idle: Option<std::time::Duration>| -> It { core::tokenring::Config { me, hold, turn, waiters_max, locks_max, repeat, try_timeout, idle } };
 }
 
-fn core__tokenring__Event() where core::node::Event: From<core::tokenring::Event>, core::tokenring::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__tokenring__Event() where core::node::Event: From<core::tokenring::Event>, core::stack::Event: From<core::tokenring::Event>, core::tokenring::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::tokenring::Event;
     let _ = |lock: core::tokenring::LockName, ticket: core::tokenring::Ticket, fence: u64, access: core::tokenring::Access, slot: u16| -> It { It::Granted { lock, ticket, fence, access, slot } };
     let _ = |lock: core::tokenring::LockName, ticket: core::tokenring::Ticket, fence: u64| -> It { It::Released { lock, ticket, fence } };
@@ -1255,7 +1965,7 @@ fn core__tokenring__Loss() where core::tokenring::Loss: Clone + Copy + Eq + Part
     let _ = |it: It| match it { It::LeaseEnded { .. } | It::Excluded { .. } | It::Elsewhere { .. } => {} };
 }
 
-fn core__tokenring__Message() where core::node::Message: From<core::tokenring::Message>, core::tokenring::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__tokenring__Message() where core::node::Message: From<core::tokenring::Message>, core::stack::Message: From<core::tokenring::Message>, core::tokenring::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::tokenring::Message;
     let _ = |view: u64, body: core::tokenring::Body| -> It { core::tokenring::Message { view, body } };
 }
@@ -1330,7 +2040,7 @@ fn core__tokenring__Taken() where core::tokenring::Taken: Clone + Eq + PartialEq
 
 fn core__tokenring__Ticket(it: core::tokenring::Ticket) { let _: u64 = it; }
 
-fn core__tokenring__Timer() where core::node::Timer: From<core::tokenring::Timer>, core::tokenring::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__tokenring__Timer() where core::node::Timer: From<core::tokenring::Timer>, core::stack::Timer: From<core::tokenring::Timer>, core::tokenring::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::tokenring::Timer;
     let _: It = It::Acknowledge;
     let _: It = It::Repeat;
@@ -1375,6 +2085,97 @@ fn core__tokenring__home(a0: &core::view::View, a1: &core::tokenring::LockName) 
 fn core__trace__TraceHasher() where core::trace::TraceHasher: Clone + Default + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hasher {
     type It = core::trace::TraceHasher;
 }
+
+use roundelay::values::BYTES_MAX as _;
+const _: usize = core::values::BYTES_MAX;
+
+fn core__values__Command() where core::values::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Command;
+    let _ = |a0: Vec<std::sync::Arc<core::values::Value>>| -> It { It::Load(a0) };
+    let _ = |ticket: core::gossip::Ticket, topic: core::gossip::Topic, payload: Option<bytes::Bytes>| -> It { It::Set { ticket, topic, payload } };
+}
+
+fn core__values__Event() where core::stack::Event: From<core::values::Event>, core::values::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Event;
+    let _ = |a0: std::sync::Arc<core::values::Value>| -> It { It::Changed(a0) };
+    let _ = |a0: core::gossip::Topic| -> It { It::Forgotten(a0) };
+    let _ = |ticket: core::gossip::Ticket, reason: core::values::Refusal| -> It { It::Refused { ticket, reason } };
+    let _ = |ticket: core::gossip::Ticket, topic: core::gossip::Topic, payload: bytes::Bytes| -> It { It::Publish { ticket, topic, payload } };
+}
+
+const _: usize = core::values::LIST_MAX;
+
+fn core__values__Message() where core::stack::Message: From<core::values::Message>, core::values::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Message;
+    let _ = |summary: core::values::Summary, answer: bool| -> It { It::Summary { summary, answer } };
+    let _ = |a0: core::values::Summary| -> It { It::Confirm(a0) };
+    let _ = |request: u64, instance: core::id::InstanceId, after: u64| -> It { It::Ask { request, instance, after } };
+    let _ = |request: u64, last: u64, versions: Vec<(core::gossip::Topic, core::gossip::Version)>| -> It { It::Changes { request, last, versions } };
+    let _ = |request: u64, topics: Vec<core::gossip::Topic>| -> It { It::Want { request, topics } };
+    let _ = |request: u64, covered: u64, values: Vec<std::sync::Arc<core::values::Value>>| -> It { It::Values { request, covered, values } };
+}
+
+const _: usize = core::values::REMOVALS_MAX;
+
+fn core__values__Refusal() where core::values::Refusal: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Refusal;
+    let _: It = It::TooLarge;
+    let _: It = It::TooMany;
+    let _: It = It::Full;
+}
+
+fn core__values__Summary() where core::values::Summary: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Summary;
+    let _ = |it: &mut It, new: core::id::InstanceId| if let core::values::Summary { instance: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::values::Summary { end: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::values::Summary { hash: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::values::Summary { is_informed: old, .. } = it { *old = new };
+}
+fn core__values__Summary__new(a0: core::id::InstanceId, a1: u64, a2: u64, a3: bool) -> core::values::Summary { core::values::Summary::new(a0, a1, a2, a3) }
+
+use roundelay::values::TOPICS_MAX as _;
+const _: usize = core::values::TOPICS_MAX;
+
+fn core__values__Table() where core::values::Table: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Table;
+}
+fn core__values__Table__get<'this>(a0: &'this core::values::Table, a1: &core::gossip::Topic) -> Option<&'this std::sync::Arc<core::values::Value>> { core::values::Table::get(a0, a1) }
+fn core__values__Table__number(a0: &core::values::Table, a1: &core::gossip::Topic) -> Option<u64> { core::values::Table::number(a0, a1) }
+fn core__values__Table__after<'this>(a0: &'this core::values::Table, a1: Option<&core::gossip::Topic>) -> impl Iterator<Item = &'this std::sync::Arc<core::values::Value>> { core::values::Table::after(a0, a1) }
+fn core__values__Table__changes_after<'this>(a0: &'this core::values::Table, a1: u64) -> impl Iterator<Item = (u64, &'this std::sync::Arc<core::values::Value>)> { core::values::Table::changes_after(a0, a1) }
+fn core__values__Table__end(a0: &core::values::Table) -> u64 { core::values::Table::end(a0) }
+fn core__values__Table__topics(a0: &core::values::Table) -> usize { core::values::Table::topics(a0) }
+fn core__values__Table__bytes(a0: &core::values::Table) -> usize { core::values::Table::bytes(a0) }
+fn core__values__Table__merge(a0: &mut core::values::Table, a1: std::sync::Arc<core::values::Value>) -> bool { core::values::Table::merge(a0, a1) }
+fn core__values__Table__trim(a0: &mut core::values::Table) -> Option<core::gossip::Topic> { core::values::Table::trim(a0) }
+
+fn core__values__Timer() where core::stack::Timer: From<core::values::Timer>, core::values::Timer: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Timer;
+    let _: It = It::Announce;
+    let _: It = It::Fetch;
+}
+
+use roundelay::values::VALUE_BYTES_MAX as _;
+const _: usize = core::values::VALUE_BYTES_MAX;
+
+fn core__values__Value() where core::values::Value: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Value;
+    let _ = |it: It| -> roundelay::values::Value { it };
+    let _ = |it: &mut It, new: core::gossip::Topic| if let core::values::Value { topic: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::gossip::Version| if let core::values::Value { version: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::id::Name| if let core::values::Value { origin: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::values::Value { time_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<bytes::Bytes>| if let core::values::Value { payload: old, .. } = it { *old = new };
+}
+fn core__values__Value__new(a0: core::gossip::Topic, a1: core::gossip::Version, a2: core::id::Name, a3: u64, a4: Option<bytes::Bytes>) -> core::values::Value { core::values::Value::new(a0, a1, a2, a3, a4) }
+fn core__values__Value__bytes(a0: &core::values::Value) -> usize { core::values::Value::bytes(a0) }
+
+fn core__values__Values() where core::values::Values: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::values::Message, Timer = core::values::Timer, Command = core::values::Command, Event = core::values::Event> + std::fmt::Debug + std::hash::Hash {
+    type It = core::values::Values;
+}
+fn core__values__Values__new(a0: core::id::InstanceId) -> core::values::Values { core::values::Values::new(a0) }
+fn core__values__Values__table<'this>(a0: &'this core::values::Values) -> &'this core::values::Table { core::values::Values::table(a0) }
+fn core__values__Values__is_informed(a0: &core::values::Values) -> bool { core::values::Values::is_informed(a0) }
 
 fn core__view__Ballot() where core::view::Ballot: Clone + Copy + Default + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::view::Ballot;
@@ -1451,6 +2252,7 @@ fn roundelay__Builder() where roundelay::Builder: Clone + Send + Sync + Unpin + 
     type It = roundelay::Builder;
 }
 fn roundelay__Builder__listen(a0: roundelay::Builder, a1: impl Into<String>) -> roundelay::Builder { roundelay::Builder::listen(a0, a1) }
+fn roundelay__Builder__listener(a0: roundelay::Builder, a1: std::net::TcpListener) -> roundelay::Builder { roundelay::Builder::listener(a0, a1) }
 fn roundelay__Builder__advertise(a0: roundelay::Builder, a1: impl Into<String>) -> roundelay::Builder { roundelay::Builder::advertise(a0, a1) }
 fn roundelay__Builder__peer(a0: roundelay::Builder, a1: impl Into<String>, a2: impl Into<String>) -> roundelay::Builder { roundelay::Builder::peer(a0, a1, a2) }
 fn roundelay__Builder__group(a0: roundelay::Builder, a1: roundelay::Group) -> roundelay::Builder { roundelay::Builder::group(a0, a1) }
@@ -1459,6 +2261,7 @@ fn roundelay__Builder__insecure(a0: roundelay::Builder, a1: bool) -> roundelay::
 fn roundelay__Builder__credentials(a0: roundelay::Builder, a1: roundelay::Credentials) -> roundelay::Builder { roundelay::Builder::credentials(a0, a1) }
 fn roundelay__Builder__limits(a0: roundelay::Builder, a1: roundelay::Limits) -> roundelay::Builder { roundelay::Builder::limits(a0, a1) }
 fn roundelay__Builder__data_dir(a0: roundelay::Builder, a1: impl Into<std::path::PathBuf>) -> roundelay::Builder { roundelay::Builder::data_dir(a0, a1) }
+fn roundelay__Builder__check_join(a0: roundelay::Builder, a1: impl IntoIterator<Item = impl Into<String>>) -> roundelay::Builder { roundelay::Builder::check_join(a0, a1) }
 fn roundelay__Builder__durable(a0: roundelay::Builder, a1: bool) -> roundelay::Builder { roundelay::Builder::durable(a0, a1) }
 fn roundelay__Builder__snapshots(a0: roundelay::Builder, a1: bool) -> roundelay::Builder { roundelay::Builder::snapshots(a0, a1) }
 fn roundelay__Builder__evict_slow(a0: roundelay::Builder, a1: std::time::Duration) -> roundelay::Builder { roundelay::Builder::evict_slow(a0, a1) }
@@ -1473,10 +2276,10 @@ fn roundelay__Builder__engine(a0: roundelay::Builder) -> Result<roundelay::Engin
 fn roundelay__Credentials() where roundelay::Credentials: Clone + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::Credentials;
 }
-fn roundelay__Credentials__validity(a0: &roundelay::Credentials, a1: &core::id::Name) -> Result<Option<(std::time::SystemTime, std::time::SystemTime)>, roundelay::CredentialsError> { roundelay::Credentials::validity(a0, a1) }
 fn roundelay__Credentials__group_key(a0: impl Into<std::path::PathBuf>) -> roundelay::Credentials { roundelay::Credentials::group_key(a0) }
 fn roundelay__Credentials__certificates(a0: impl Into<std::path::PathBuf>, a1: impl Into<std::path::PathBuf>, a2: impl Into<std::path::PathBuf>) -> roundelay::Credentials { roundelay::Credentials::certificates(a0, a1, a2) }
 fn roundelay__Credentials__new_group_key() -> std::io::Result<String> { roundelay::Credentials::new_group_key() }
+fn roundelay__Credentials__validity(a0: &roundelay::Credentials, a1: &core::id::Name) -> Result<Option<(std::time::SystemTime, std::time::SystemTime)>, roundelay::CredentialsError> { roundelay::Credentials::validity(a0, a1) }
 async fn roundelay__Credentials__call(a0: &roundelay::Credentials, a1: tokio::net::TcpStream, a2: &[u8]) -> std::io::Result<impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static> { is_send(roundelay::Credentials::call(a0, a1, a2)).await }
 
 fn roundelay__CredentialsError() where roundelay::CredentialsError: Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display, roundelay::StartError: From<roundelay::CredentialsError> {
@@ -1503,6 +2306,8 @@ fn roundelay__Deliveries() where roundelay::Deliveries: Send + Sync + Unpin + fu
 }
 async fn roundelay__Deliveries__next(a0: &mut roundelay::Deliveries) -> Option<roundelay::Delivered> { is_send(roundelay::Deliveries::next(a0)).await }
 async fn roundelay__Deliveries__next_message(a0: &mut roundelay::Deliveries) -> Option<core::multicast::Delivery> { is_send(roundelay::Deliveries::next_message(a0)).await }
+fn roundelay__Deliveries__origin<'this>(a0: &'this roundelay::Deliveries) -> Option<&'this core::id::Name> { roundelay::Deliveries::origin(a0) }
+fn roundelay__Deliveries__id(a0: &roundelay::Deliveries) -> Option<core::id::MessageId> { roundelay::Deliveries::id(a0) }
 
 fn roundelay__Engine() where roundelay::Engine: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::Engine;
@@ -1590,6 +2395,11 @@ const _: u64 = roundelay::Group::FENCES_ABOVE_MAX;
 fn roundelay__Group__create() -> roundelay::Group { roundelay::Group::create() }
 fn roundelay__Group__join<S>(a0: impl IntoIterator<Item = S>) -> roundelay::Group where S: Into<String> { roundelay::Group::join(a0) }
 fn roundelay__Group__of<S>(a0: impl IntoIterator<Item = S>) -> roundelay::Group where S: Into<String> { roundelay::Group::of(a0) }
+fn roundelay__Group__automatic(a0: roundelay::Group, a1: bool) -> roundelay::Group { roundelay::Group::automatic(a0, a1) }
+fn roundelay__Group__zone(a0: roundelay::Group, a1: impl Into<String>) -> roundelay::Group { roundelay::Group::zone(a0, a1) }
+fn roundelay__Group__expect(a0: roundelay::Group, a1: usize) -> roundelay::Group { roundelay::Group::expect(a0, a1) }
+fn roundelay__Group__delay_joins(a0: roundelay::Group, a1: std::time::Duration) -> roundelay::Group { roundelay::Group::delay_joins(a0, a1) }
+fn roundelay__Group__avoid(a0: roundelay::Group, a1: u64) -> roundelay::Group { roundelay::Group::avoid(a0, a1) }
 fn roundelay__Group__next(a0: roundelay::Group, a1: impl Into<String>) -> roundelay::Group { roundelay::Group::next(a0, a1) }
 fn roundelay__Group__trigger(a0: roundelay::Group, a1: core::bootstrap::Trigger) -> roundelay::Group { roundelay::Group::trigger(a0, a1) }
 fn roundelay__Group__mode(a0: roundelay::Group, a1: core::tokenring::Mode) -> roundelay::Group { roundelay::Group::mode(a0, a1) }
@@ -1603,9 +2413,13 @@ fn roundelay__Group__order(a0: roundelay::Group, a1: bool) -> roundelay::Group {
 fn roundelay__Guard() where roundelay::Guard: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::Guard;
 }
+async fn roundelay__Guard__hold(a0: &roundelay::Guard, a1: core::holds::Terms) -> Result<core::holds::Hold, roundelay::holds::HoldError> { is_send(roundelay::Guard::hold(a0, a1)).await }
+async fn roundelay__Guard__detach(a0: roundelay::Guard, a1: core::holds::Terms) -> Result<core::holds::Hold, roundelay::holds::HoldError> { is_send(roundelay::Guard::detach(a0, a1)).await }
 async fn roundelay__Guard__begin_job(a0: &roundelay::Guard, a1: core::jobs::Call) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_job(a0, a1)).await }
+async fn roundelay__Guard__begin_request(a0: &roundelay::Guard, a1: core::scheduler::Request) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_request(a0, a1)).await }
 async fn roundelay__Guard__finish_job(a0: &roundelay::Guard, a1: roundelay::jobs::Running, a2: u32) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::finish_job(a0, a1, a2)).await }
 async fn roundelay__Guard__forget_job(a0: &roundelay::Guard) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_job(a0)).await }
+async fn roundelay__Guard__forget_named_job(a0: &roundelay::Guard, a1: core::tokenring::LockName) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_named_job(a0, a1)).await }
 fn roundelay__Guard__fence(a0: &roundelay::Guard) -> u64 { roundelay::Guard::fence(a0) }
 fn roundelay__Guard__slot(a0: &roundelay::Guard) -> u16 { roundelay::Guard::slot(a0) }
 fn roundelay__Guard__access(a0: &roundelay::Guard) -> core::tokenring::Access { roundelay::Guard::access(a0) }
@@ -1620,6 +2434,7 @@ fn roundelay__Guest() where roundelay::Guest: From<tokio::net::TcpStream> + Send
     type It = roundelay::Guest;
 }
 fn roundelay__Guest__remote(a0: &roundelay::Guest) -> std::io::Result<std::net::SocketAddr> { roundelay::Guest::remote(a0) }
+fn roundelay__Guest__local(a0: &roundelay::Guest) -> std::io::Result<std::net::SocketAddr> { roundelay::Guest::local(a0) }
 fn roundelay__Guest__is_trusted(a0: &roundelay::Guest) -> bool { roundelay::Guest::is_trusted(a0) }
 async fn roundelay__Guest__open(a0: roundelay::Guest) -> std::io::Result<impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static> { is_send(roundelay::Guest::open(a0)).await }
 
@@ -1628,6 +2443,7 @@ fn roundelay__Holder() where roundelay::Holder: Clone + Eq + PartialEq + Send + 
     let _ = |it: &mut It, new: core::id::Name| if let roundelay::Holder { member: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: u64| if let roundelay::Holder { fence: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: std::time::Duration| if let roundelay::Holder { held_for: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay::holds::Listed>| if let roundelay::Holder { hold: old, .. } = it { *old = new };
 }
 
 fn roundelay__HolderChanges() where roundelay::HolderChanges: Send + Unpin + futures_core::stream::Stream<Item = roundelay::Holders> + std::fmt::Debug {
@@ -1691,6 +2507,8 @@ fn roundelay__Loss() where roundelay::Loss: Clone + Copy + Eq + From<core::token
 fn roundelay__Multicast() where roundelay::Multicast: Clone + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::Multicast;
 }
+fn roundelay__Multicast__on_behalf_of(a0: roundelay::Multicast, a1: core::id::Name) -> roundelay::Multicast { roundelay::Multicast::on_behalf_of(a0, a1) }
+fn roundelay__Multicast__with_id(a0: roundelay::Multicast, a1: core::id::MessageId) -> roundelay::Multicast { roundelay::Multicast::with_id(a0, a1) }
 async fn roundelay__Multicast__send(a0: &roundelay::Multicast, a1: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::SendError> { is_send(roundelay::Multicast::send(a0, a1)).await }
 async fn roundelay__Multicast__submit(a0: &roundelay::Multicast, a1: impl Into<bytes::Bytes> + Send) -> Result<(), roundelay::SendError> { is_send(roundelay::Multicast::submit(a0, a1)).await }
 async fn roundelay__Multicast__enqueue(a0: &roundelay::Multicast, a1: bytes::Bytes) -> Result<impl Future<Output = Result<u64, roundelay::SendError>> + use<>, roundelay::SendError> { is_send(roundelay::Multicast::enqueue(a0, a1)).await }
@@ -1702,10 +2520,12 @@ fn roundelay__Node__builder(a0: impl Into<String>) -> roundelay::Builder { round
 async fn roundelay__Node__publish(a0: &roundelay::Node, a1: core::gossip::Topic, a2: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::PublishError> { is_send(roundelay::Node::publish(a0, a1, a2)).await }
 async fn roundelay__Node__publish_to(a0: &roundelay::Node, a1: &str, a2: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::TopicError> { is_send(roundelay::Node::publish_to(a0, a1, a2)).await }
 async fn roundelay__Node__enqueue_rumor(a0: &roundelay::Node, a1: core::gossip::Topic, a2: bytes::Bytes) -> Result<impl Future<Output = Result<u64, roundelay::PublishError>> + use<>, roundelay::PublishError> { is_send(roundelay::Node::enqueue_rumor(a0, a1, a2)).await }
+fn roundelay__Node__publisher<'this>(a0: &'this roundelay::Node, a1: core::gossip::Topic) -> roundelay::Publisher<'this> { roundelay::Node::publisher(a0, a1) }
 async fn roundelay__Node__spread(a0: &roundelay::Node, a1: u64) -> Option<roundelay::Spread> { is_send(roundelay::Node::spread(a0, a1)).await }
 async fn roundelay__Node__unconfirmed(a0: &roundelay::Node) -> usize { is_send(roundelay::Node::unconfirmed(a0)).await }
 async fn roundelay__Node__settled_rumors(a0: &roundelay::Node) -> Vec<(core::gossip::Origin, u64)> { is_send(roundelay::Node::settled_rumors(a0)).await }
 async fn roundelay__Node__former_members(a0: &roundelay::Node) -> Vec<core::gossip::Member> { is_send(roundelay::Node::former_members(a0)).await }
+async fn roundelay__Node__node_without_stamps(a0: &roundelay::Node) -> Option<core::id::Name> { is_send(roundelay::Node::node_without_stamps(a0)).await }
 fn roundelay__Node__subscribe(a0: &roundelay::Node, a1: core::gossip::Topic) -> roundelay::Rumors { roundelay::Node::subscribe(a0, a1) }
 fn roundelay__Node__subscribe_to(a0: &roundelay::Node, a1: &str) -> Result<roundelay::Rumors, roundelay::TopicError> { roundelay::Node::subscribe_to(a0, a1) }
 fn roundelay__Node__subscribe_all(a0: &roundelay::Node) -> roundelay::Rumors { roundelay::Node::subscribe_all(a0) }
@@ -1714,8 +2534,25 @@ async fn roundelay__Node__brought_by(a0: &roundelay::Node, a1: &[roundelay::Rumo
 async fn roundelay__Node__holders<N>(a0: &roundelay::Node, a1: N) -> Result<roundelay::Holders, roundelay::LockError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>>, N: Send { is_send(roundelay::Node::holders(a0, a1)).await }
 fn roundelay__Node__watch_holders<N>(a0: &roundelay::Node, a1: N) -> Result<roundelay::HolderChanges, roundelay::LockError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::watch_holders(a0, a1) }
 async fn roundelay__Node__known_locks(a0: &roundelay::Node, a1: std::ops::Bound<core::tokenring::LockName>, a2: usize) -> Vec<core::tokenring::LockStatus> { is_send(roundelay::Node::known_locks(a0, a1, a2)).await }
+async fn roundelay__Node__holds_status(a0: &roundelay::Node) -> roundelay::holds::HoldsStatus { is_send(roundelay::Node::holds_status(a0)).await }
+async fn roundelay__Node__known_holds(a0: &roundelay::Node, a1: std::ops::Bound<core::tokenring::LockName>, a2: usize) -> Vec<roundelay::holds::Listed> { is_send(roundelay::Node::known_holds(a0, a1, a2)).await }
+fn roundelay__Node__hold_terms(a0: &roundelay::Node, a1: std::time::Duration) -> core::holds::Terms { roundelay::Node::hold_terms(a0, a1) }
+async fn roundelay__Node__renew_hold<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<core::holds::Hold, roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::renew_hold(a0, a1, a2)).await }
+async fn roundelay__Node__renew_holds(a0: &roundelay::Node, a1: Vec<core::holds::HoldId>) -> Result<Vec<core::holds::Renewal>, roundelay::holds::HoldError> { is_send(roundelay::Node::renew_holds(a0, a1)).await }
+async fn roundelay__Node__unlock<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<(), roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::unlock(a0, a1, a2)).await }
+async fn roundelay__Node__end_hold<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<(), roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::end_hold(a0, a1, a2)).await }
+async fn roundelay__Node__break_lock<N>(a0: &roundelay::Node, a1: N, a2: core::holds::Note) -> Result<Vec<core::holds::Hold>, roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::break_lock(a0, a1, a2)).await }
+async fn roundelay__Node__switch_holds(a0: &roundelay::Node, a1: bool) -> Result<u64, roundelay::holds::HoldError> { is_send(roundelay::Node::switch_holds(a0, a1)).await }
+async fn roundelay__Node__return_hold(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: core::holds::HoldId) -> Result<roundelay::Guard, roundelay::holds::HoldError> { is_send(roundelay::Node::return_hold(a0, a1, a2)).await }
 fn roundelay__Node__job_call(a0: &roundelay::Node, a1: std::time::Duration) -> core::jobs::Call { roundelay::Node::job_call(a0, a1) }
 async fn roundelay__Node__jobs(a0: &roundelay::Node) -> Vec<core::jobs::Record> { is_send(roundelay::Node::jobs(a0)).await }
+async fn roundelay__Node__job_histories(a0: &roundelay::Node) -> Vec<std::sync::Arc<core::scheduler::Job>> { is_send(roundelay::Node::job_histories(a0)).await }
+async fn roundelay__Node__job(a0: &roundelay::Node, a1: core::tokenring::LockName) -> Option<std::sync::Arc<core::scheduler::Job>> { is_send(roundelay::Node::job(a0, a1)).await }
+async fn roundelay__Node__read_job(a0: &roundelay::Node, a1: core::tokenring::LockName) -> Result<Option<std::sync::Arc<core::scheduler::Job>>, roundelay::jobs::JobError> { is_send(roundelay::Node::read_job(a0, a1)).await }
+async fn roundelay__Node__wait_for_job<T>(a0: &roundelay::Node, a1: &core::tokenring::LockName, a2: impl Fn(&core::scheduler::Job) -> Option<T> + Send) -> T where T: Send { is_send(roundelay::Node::wait_for_job(a0, a1, a2)).await }
+async fn roundelay__Node__pause_job(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: bool, a3: core::id::Name) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::pause_job(a0, a1, a2, a3)).await }
+async fn roundelay__Node__report_run(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: u64, a3: core::scheduler::Report) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::report_run(a0, a1, a2, a3)).await }
+async fn roundelay__Node__finish_job_of(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: u64, a3: core::jobs::Outcome) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::finish_job_of(a0, a1, a2, a3)).await }
 fn roundelay__Node__lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::lock(a0, a1) }
 fn roundelay__Node__try_lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::try_lock(a0, a1) }
 fn roundelay__Node__lock_as<N>(a0: &roundelay::Node, a1: N, a2: core::tokenring::Access) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::lock_as(a0, a1, a2) }
@@ -1737,15 +2574,33 @@ fn roundelay__Node__failed_links(a0: &roundelay::Node) -> Vec<roundelay::FailedL
 fn roundelay__Node__refused_calls(a0: &roundelay::Node) -> roundelay::RefusedCalls { roundelay::Node::refused_calls(a0) }
 fn roundelay__Node__view(a0: &roundelay::Node) -> Option<core::view::View> { roundelay::Node::view(a0) }
 async fn roundelay__Node__wait_installed(a0: &roundelay::Node) -> core::view::View { is_send(roundelay::Node::wait_installed(a0)).await }
-async fn roundelay__Node__status(a0: &roundelay::Node) -> core::node::Status { is_send(roundelay::Node::status(a0)).await }
+async fn roundelay__Node__status(a0: &roundelay::Node) -> core::stack::Status { is_send(roundelay::Node::status(a0)).await }
+async fn roundelay__Node__brief_status(a0: &roundelay::Node) -> core::stack::Status { is_send(roundelay::Node::brief_status(a0)).await }
 async fn roundelay__Node__members(a0: &roundelay::Node) -> Vec<core::gossip::Member> { is_send(roundelay::Node::members(a0)).await }
 async fn roundelay__Node__links(a0: &roundelay::Node) -> Vec<roundelay::LinkStatus> { is_send(roundelay::Node::links(a0)).await }
 fn roundelay__Node__now(a0: &roundelay::Node) -> core::time::Time { roundelay::Node::now(a0) }
 fn roundelay__Node__traffic(a0: &roundelay::Node) -> roundelay::Traffic { roundelay::Node::traffic(a0) }
 fn roundelay__Node__check_data_dir(a0: &roundelay::Node) -> Result<(), roundelay::StorageError> { roundelay::Node::check_data_dir(a0) }
+fn roundelay__Node__credentials(a0: &roundelay::Node) -> Option<roundelay::Credentials> { roundelay::Node::credentials(a0) }
+async fn roundelay__Node__has_slow_transfers(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::has_slow_transfers(a0)).await }
 async fn roundelay__Node__leave(a0: &roundelay::Node) { is_send(roundelay::Node::leave(a0)).await }
 fn roundelay__Node__failure<'this>(a0: &'this roundelay::Node) -> Option<&'this roundelay::Failure> { roundelay::Node::failure(a0) }
 async fn roundelay__Node__wait_ready(a0: &roundelay::Node, a1: std::time::Duration) -> Result<core::view::View, roundelay::NotReady> { is_send(roundelay::Node::wait_ready(a0, a1)).await }
+fn roundelay__Node__observes(a0: &roundelay::Node) -> bool { roundelay::Node::observes(a0) }
+async fn roundelay__Node__wait_role(a0: &roundelay::Node, a1: bool) { is_send(roundelay::Node::wait_role(a0, a1)).await }
+fn roundelay__Node__plan(a0: &roundelay::Node) -> Option<std::sync::Arc<core::roles::Plan>> { roundelay::Node::plan(a0) }
+async fn roundelay__Node__wait_plan(a0: &roundelay::Node, a1: impl FnMut(&core::roles::Plan) -> bool + Send) -> std::sync::Arc<core::roles::Plan> { is_send(roundelay::Node::wait_plan(a0, a1)).await }
+async fn roundelay__Node__resize(a0: &roundelay::Node, a1: usize) -> Result<(), roundelay::roles::ResizeError> { is_send(roundelay::Node::resize(a0, a1)).await }
+fn roundelay__Node__standing(a0: &roundelay::Node) -> core::stray::Standing { roundelay::Node::standing(a0) }
+async fn roundelay__Node__wait_standing(a0: &roundelay::Node, a1: impl FnMut(&core::stray::Standing) -> bool + Send) -> core::stray::Standing { is_send(roundelay::Node::wait_standing(a0, a1)).await }
+async fn roundelay__Node__find_other_group(a0: &roundelay::Node) -> Option<core::stray::Contact> { is_send(roundelay::Node::find_other_group(a0)).await }
+fn roundelay__Node__strays(a0: &roundelay::Node) -> Vec<core::stray::Contact> { roundelay::Node::strays(a0) }
+fn roundelay__Node__origin(a0: &roundelay::Node) -> u64 { roundelay::Node::origin(a0) }
+fn roundelay__Node__observe_group(a0: &roundelay::Node, a1: Option<(core::bootstrap::GroupId, u64)>) { roundelay::Node::observe_group(a0, a1) }
+async fn roundelay__Node__value(a0: &roundelay::Node, a1: &core::gossip::Topic) -> Option<std::sync::Arc<core::values::Value>> { is_send(roundelay::Node::value(a0, a1)).await }
+async fn roundelay__Node__save_values(a0: &roundelay::Node) -> Result<(), roundelay::values::RetainError> { is_send(roundelay::Node::save_values(a0)).await }
+fn roundelay__Node__value_changes(a0: &roundelay::Node) -> roundelay::values::ValueChanges { roundelay::Node::value_changes(a0) }
+async fn roundelay__Node__has_caught_up(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::has_caught_up(a0)).await }
 
 fn roundelay__NotReady() where roundelay::NotReady: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = roundelay::NotReady;
@@ -1753,11 +2608,12 @@ fn roundelay__NotReady() where roundelay::NotReady: Clone + Eq + PartialEq + Sen
     let _ = |a0: Vec<String>| -> It { It::Joining(a0) };
     let _ = |a0: roundelay::FailedLink| -> It { It::Link(a0) };
     let _: It = It::NotAgreed;
+    let _: It = It::Observing;
     let _: It = It::NoGroup;
     let _: It = It::Stopped;
 }
 
-fn roundelay__PublishError() where roundelay::PublishError: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display, roundelay::TopicError: From<roundelay::PublishError> {
+fn roundelay__PublishError() where roundelay::PublishError: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display, roundelay::TopicError: From<roundelay::PublishError>, roundelay::values::RetainError: From<roundelay::PublishError> {
     type It = roundelay::PublishError;
     let _: It = It::NoGossip;
     let _ = |limit: usize| -> It { It::TooLarge { limit } };
@@ -1765,6 +2621,14 @@ fn roundelay__PublishError() where roundelay::PublishError: Clone + Copy + Eq + 
     let _: It = It::Stopped;
     let _ = |it: It| match it { It::NoGossip { .. } | It::TooLarge { .. } | It::Full { .. } | It::Stopped { .. } => {} };
 }
+
+fn roundelay__Publisher() where roundelay::Publisher<'static>: Clone + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::Publisher<'static>;
+}
+fn roundelay__Publisher__with_id(a0: roundelay::Publisher<'_>, a1: core::id::MessageId) -> roundelay::Publisher<'_> { roundelay::Publisher::with_id(a0, a1) }
+async fn roundelay__Publisher__enqueue(a0: &roundelay::Publisher<'_>, a1: bytes::Bytes) -> Result<impl Future<Output = Result<u64, roundelay::PublishError>> + use<>, roundelay::PublishError> { is_send(roundelay::Publisher::enqueue(a0, a1)).await }
+async fn roundelay__Publisher__retain(a0: &roundelay::Publisher<'_>, a1: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::values::RetainError> { is_send(roundelay::Publisher::retain(a0, a1)).await }
+async fn roundelay__Publisher__remove(a0: &roundelay::Publisher<'_>) -> Result<u64, roundelay::values::RetainError> { is_send(roundelay::Publisher::remove(a0)).await }
 
 const _: usize = roundelay::RUMOR_BYTES_MAX;
 
@@ -1782,6 +2646,7 @@ fn roundelay__Rumor() where roundelay::Rumor: Clone + Eq + From<core::gossip::He
     type It = roundelay::Rumor;
     let _ = |origin: String, life: core::id::InstanceId, sequence: u64, hops: u32, topic: core::gossip::Topic, payload: bytes::Bytes| -> It { roundelay::Rumor { origin, life, sequence, hops, topic, payload } };
 }
+fn roundelay__Rumor__stamp(a0: &roundelay::Rumor) -> core::gossip::Stamp { roundelay::Rumor::stamp(a0) }
 
 fn roundelay__Rumors() where roundelay::Rumors: Send + Sync + Unpin + futures_core::stream::Stream<Item = Result<roundelay::Rumor, roundelay::Lagged>> + std::fmt::Debug {
     type It = roundelay::Rumors;
@@ -1870,7 +2735,87 @@ fn roundelay__Traffic() where roundelay::Traffic: Clone + Copy + Default + Eq + 
 }
 fn roundelay__Traffic__since(a0: roundelay::Traffic, a1: roundelay::Traffic) -> roundelay::Traffic { roundelay::Traffic::since(a0, a1) }
 
+fn roundelay__calendar__Calendar() where roundelay::calendar::Calendar: Clone + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::calendar::Calendar;
+}
+fn roundelay__calendar__Calendar__new(a0: &str, a1: roundelay::calendar::Zone) -> Result<roundelay::calendar::Calendar, roundelay::calendar::CalendarError> { roundelay::calendar::Calendar::new(a0, a1) }
+fn roundelay__calendar__Calendar__of(a0: &core::scheduler::Schedule) -> Result<roundelay::calendar::Calendar, roundelay::calendar::CalendarError> { roundelay::calendar::Calendar::of(a0) }
+fn roundelay__calendar__Calendar__schedule<'this>(a0: &'this roundelay::calendar::Calendar) -> &'this core::scheduler::Schedule { roundelay::calendar::Calendar::schedule(a0) }
+fn roundelay__calendar__Calendar__zone<'this>(a0: &'this roundelay::calendar::Calendar) -> &'this roundelay::calendar::Zone { roundelay::calendar::Calendar::zone(a0) }
+fn roundelay__calendar__Calendar__next_after(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<u64> { roundelay::calendar::Calendar::next_after(a0, a1) }
+fn roundelay__calendar__Calendar__request(a0: &roundelay::calendar::Calendar, a1: core::tokenring::LockName, a2: core::id::Name, a3: u64, a4: bool) -> Option<core::scheduler::Request> { roundelay::calendar::Calendar::request(a0, a1, a2, a3, a4) }
+fn roundelay__calendar__Calendar__agrees_with(a0: &roundelay::calendar::Calendar, a1: &roundelay::calendar::Calendar, a2: u64) -> bool { roundelay::calendar::Calendar::agrees_with(a0, a1, a2) }
+
+fn roundelay__calendar__CalendarError() where roundelay::calendar::CalendarError: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = roundelay::calendar::CalendarError;
+}
+
+fn roundelay__calendar__Zone() where roundelay::calendar::Zone: Clone + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::calendar::Zone;
+}
+fn roundelay__calendar__Zone__named(a0: &str) -> Result<roundelay::calendar::Zone, roundelay::calendar::CalendarError> { roundelay::calendar::Zone::named(a0) }
+fn roundelay__calendar__Zone__new(a0: &str) -> Result<roundelay::calendar::Zone, roundelay::calendar::CalendarError> { roundelay::calendar::Zone::new(a0) }
+fn roundelay__calendar__Zone__local() -> Result<roundelay::calendar::Zone, roundelay::calendar::CalendarError> { roundelay::calendar::Zone::local() }
+fn roundelay__calendar__Zone__utc() -> roundelay::calendar::Zone { roundelay::calendar::Zone::utc() }
+fn roundelay__calendar__Zone__name<'this>(a0: &'this roundelay::calendar::Zone) -> &'this core::holds::Note { roundelay::calendar::Zone::name(a0) }
+fn roundelay__calendar__Zone__format(a0: &roundelay::calendar::Zone, a1: u64) -> String { roundelay::calendar::Zone::format(a0, a1) }
+fn roundelay__calendar__Zone__last_jump(a0: &roundelay::calendar::Zone, a1: u64) -> Option<core::scheduler::ClockChange> { roundelay::calendar::Zone::last_jump(a0, a1) }
+
+fn roundelay__file__Staged() where roundelay::file::Staged: Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::file::Staged;
+}
+fn roundelay__file__Staged__private(a0: std::path::PathBuf, a1: &std::path::Path, a2: &[u8]) -> std::io::Result<roundelay::file::Staged> { roundelay::file::Staged::private(a0, a1, a2) }
+fn roundelay__file__Staged__shared(a0: std::path::PathBuf, a1: &std::path::Path, a2: &[u8]) -> std::io::Result<roundelay::file::Staged> { roundelay::file::Staged::shared(a0, a1, a2) }
+fn roundelay__file__Staged__commit(a0: roundelay::file::Staged) -> std::io::Result<()> { roundelay::file::Staged::commit(a0) }
+
+fn roundelay__file__create(a0: &std::path::Path) -> std::io::Result<std::fs::File> { roundelay::file::create(a0) }
+
+fn roundelay__file__create_dir(a0: &std::path::Path) -> std::io::Result<()> { roundelay::file::create_dir(a0) }
+
+fn roundelay__file__make_private(a0: &std::path::Path) { roundelay::file::make_private(a0) }
+
+fn roundelay__file__options() -> std::fs::OpenOptions { roundelay::file::options() }
+
+fn roundelay__file__rename(a0: &std::path::Path, a1: &std::path::Path) -> std::io::Result<()> { roundelay::file::rename(a0, a1) }
+
+fn roundelay__file__replace(a0: &std::path::Path, a1: &[u8]) -> std::io::Result<()> { roundelay::file::replace(a0, a1) }
+
+fn roundelay__file__sync_name(a0: &std::path::Path) -> std::io::Result<()> { roundelay::file::sync_name(a0) }
+
 fn roundelay__forget_group(a0: &std::path::Path, a1: &core::id::Name) -> Result<(), roundelay::StorageError> { roundelay::forget_group(a0, a1) }
+
+fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq + From<core::tokenring::BadLockName> + From<std::convert::Infallible> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = roundelay::holds::HoldError;
+    let _: It = It::Stopped;
+    let _: It = It::Outside;
+    let _ = |a0: core::id::Name| -> It { It::OldMember(a0) };
+    let _: It = It::Off;
+    let _: It = It::Stalled;
+    let _ = |a0: core::id::Name| -> It { It::NoDisk(a0) };
+    let _: It = It::TooMany;
+    let _: It = It::Lost;
+    let _: It = It::Unknown;
+    let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
+    let _ = |a0: core::id::Name| -> It { It::Running(a0) };
+    let _ = |a0: core::tokenring::LockName| -> It { It::Detached(a0) };
+    let _ = |a0: core::holds::Note| -> It { It::Broken(a0) };
+    let _: It = It::BadTtl;
+    let _ = |a0: core::tokenring::BadLockName| -> It { It::BadName(a0) };
+}
+
+fn roundelay__holds__HoldsStatus() where roundelay::holds::HoldsStatus: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::holds::HoldsStatus;
+    let _ = |it: &mut It, new: usize| if let roundelay::holds::HoldsStatus { count: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay::holds::HoldError>| if let roundelay::holds::HoldsStatus { obstacle: old, .. } = it { *old = new };
+}
+
+fn roundelay__holds__Listed() where roundelay::holds::Listed: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::holds::Listed;
+    let _ = |it: &mut It, new: core::holds::Hold| if let roundelay::holds::Listed { hold: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::time::Duration| if let roundelay::holds::Listed { expires_in: old, .. } = it { *old = new };
+}
+
+const _: std::ops::RangeInclusive<std::time::Duration> = roundelay::holds::TTLS;
 
 fn roundelay__jobs__JobError() where roundelay::jobs::JobError: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = roundelay::jobs::JobError;
@@ -1879,17 +2824,54 @@ fn roundelay__jobs__JobError() where roundelay::jobs::JobError: Clone + Eq + Par
     let _ = |a0: core::id::Name| -> It { It::OldMember(a0) };
     let _: It = It::TooLate;
     let _: It = It::TooMany;
+    let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
+    let _: It = It::Unknown;
 }
 
 fn roundelay__jobs__Running() where roundelay::jobs::Running: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::jobs::Running;
 }
 fn roundelay__jobs__Running__previous<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::jobs::Run> { roundelay::jobs::Running::previous(a0) }
+fn roundelay__jobs__Running__previous_attempt<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Attempt> { roundelay::jobs::Running::previous_attempt(a0) }
 
 fn roundelay__jobs__Turn() where roundelay::jobs::Turn: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::jobs::Turn;
     let _ = |a0: roundelay::jobs::Running| -> It { It::Due(a0) };
     let _ = |a0: core::jobs::Run| -> It { It::Skipped(a0) };
+    let _ = |a0: Box<core::scheduler::Skip>| -> It { It::NotDue(a0) };
 }
 
+fn roundelay__os__boot_time() -> std::time::Duration { roundelay::os::boot_time() }
+
 fn roundelay__remembers_group(a0: &std::path::Path, a1: &core::id::Name) -> Result<bool, roundelay::StorageError> { roundelay::remembers_group(a0, a1) }
+
+fn roundelay__roles__ResizeError() where roundelay::roles::ResizeError: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = roundelay::roles::ResizeError;
+    let _ = |it: It| -> roundelay::ResizeError { it };
+    let _ = |a0: usize| -> It { It::Size(a0) };
+    let _: It = It::Outside;
+    let _: It = It::Closed;
+    let _ = |a0: core::id::Name| -> It { It::OldMember(a0) };
+    let _: It = It::NoQuorum;
+    let _: It = It::TimedOut;
+    let _: It = It::Stopped;
+}
+
+fn roundelay__set_group_aside(a0: &std::path::Path, a1: &core::id::Name) -> Result<std::path::PathBuf, roundelay::StorageError> { roundelay::set_group_aside(a0, a1) }
+
+fn roundelay__values__RetainError() where roundelay::values::RetainError: Clone + Eq + From<roundelay::PublishError> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+    type It = roundelay::values::RetainError;
+    let _: It = It::NoValues;
+    let _: It = It::TooLarge;
+    let _: It = It::TooMany;
+    let _: It = It::Full;
+    let _ = |a0: roundelay::PublishError| -> It { It::Publish(a0) };
+    let _ = |a0: String| -> It { It::Unsaved(a0) };
+}
+
+fn roundelay__values__ValueChanges() where roundelay::values::ValueChanges: Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay::values::ValueChanges;
+}
+async fn roundelay__values__ValueChanges__changed(a0: &mut roundelay::values::ValueChanges) { is_send(roundelay::values::ValueChanges::changed(a0)).await }
+fn roundelay__values__ValueChanges__has_changed(a0: &roundelay::values::ValueChanges) -> bool { roundelay::values::ValueChanges::has_changed(a0) }
+async fn roundelay__values__ValueChanges__take(a0: &mut roundelay::values::ValueChanges) -> Vec<std::sync::Arc<core::values::Value>> { is_send(roundelay::values::ValueChanges::take(a0)).await }

@@ -221,7 +221,7 @@ fn observer_sends_and_receives_on_a_slow_link() {
 }
 
 #[test]
-#[ignore = "takes 20 minutes"]
+#[ignore = "a long run on slow links (make test-slow-links)"]
 fn largest_messages_arrive_despite_losses() {
     let Some(mut site) = Site::new(3, LOSSY) else { return };
     site.transfer(SEND, 16 * MIB);
@@ -229,7 +229,7 @@ fn largest_messages_arrive_despite_losses() {
 }
 
 #[test]
-#[ignore = "measures time, so it needs an idle machine"]
+#[ignore = "measures time, so it needs an idle machine (make test-slow-links)"]
 fn largest_messages_use_the_bandwidth() {
     let Some(mut site) = Site::new(3, DISTANT) else { return };
     let slowdowns = [site.transfer(SEND, 16 * MIB), site.transfer(PUBLISH, 64 * MIB)];

@@ -6,7 +6,7 @@ use crate::{
         calls::{connect, v1},
         json_lines, wait_until,
     },
-    released::programs,
+    released::older_programs,
 };
 use futures_util::stream;
 use tonic::Code;
@@ -91,8 +91,9 @@ async fn invalid_and_changing_machines_are_refused() {
 }
 
 #[tokio::test]
-async fn released_members_get_the_same_messages() {
-    for released in programs() {
+#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
+async fn older_release_gets_the_same_messages() {
+    for released in older_programs() {
         println!("{released}");
         let mut group = Group::new(4);
         group.join(0, DURABLE);

@@ -3,7 +3,7 @@
 use super::{agents, handle};
 use crate::{
     harness::{Group, PROGRAM, secs, wait_until},
-    released::programs,
+    released::older_programs,
 };
 use std::thread;
 
@@ -143,8 +143,9 @@ fn unusable_values_are_refused() {
 }
 
 #[test]
-fn values_and_ids_wait_for_the_last_upgrade() {
-    for released in programs() {
+#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
+fn older_release_delays_values_and_ids() {
+    for released in older_programs() {
         let mut group = Group { program: released.into(), ..Group::new(2) };
         group.join(0, DATA);
         group.program = PROGRAM.into();

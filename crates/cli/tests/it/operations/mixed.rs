@@ -1,8 +1,8 @@
-//! Holds beside the released programs, which know none. `make before` builds these.
+//! Holds beside the programs of 0.1.0 and 0.1.1, which know none.
 
 use crate::{
     harness::{Group, PROGRAM, Process, wait_until},
-    released::programs,
+    released::older_programs,
 };
 
 const FLAGS: &str = "--data-dir $NAME --lease 3s";
@@ -26,8 +26,9 @@ fn assert_guarded(group: &Group, index: usize, command: &mut Process) {
 }
 
 #[test]
-fn holds_wait_for_the_last_upgrade() {
-    for released in programs() {
+#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
+fn older_release_delays_holds() {
+    for released in older_programs() {
         println!("{released}");
         let mut group = Group::new(3);
         (0..2).for_each(|index| group.join(index, FLAGS));
@@ -58,8 +59,9 @@ fn holds_wait_for_the_last_upgrade() {
 }
 
 #[test]
-fn downgrade_needs_holds_off() {
-    for released in programs() {
+#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
+fn older_release_needs_holds_off() {
+    for released in older_programs() {
         println!("{released}");
         let mut group = Group::new(3);
         (0..3).for_each(|index| group.join(index, FLAGS));

@@ -1,6 +1,8 @@
-//! Upgrades agents from each released program to this version and back, under load.
+//! Upgrades agents from a released program to this version and back, under load.
 //!
-//! `make before` builds the released programs. `BEFORE='COMMIT ...'` selects others.
+//! `make before` builds the program of the newest release. `BEFORE='COMMIT ...'` selects others.
+
+mod holders;
 
 use crate::{
     harness::{
@@ -28,9 +30,18 @@ const LARGE: usize = 5 << 20;
 const NEW_JOBS: [&str; 4] =
     ["--schedule @daily", "--now", "--every 1h --job a", "--every 1h --attempts 1"];
 
+fn is_version(program: &str, version: &str) -> bool {
+    Dir::new().start_other(program, "--version").pipe("").ok() == format!("roundelay {version}\n")
+}
+
 /// Whether a program is of version 0.1.0, which has no jobs, named subscriptions, patterns or streams.
 fn is_first_release(program: &str) -> bool {
-    Dir::new().start_other(program, "--version").pipe("").ok().trim() == "roundelay 0.1.0"
+    is_version(program, "0.1.0")
+}
+
+/// Whether a program is older than version 0.1.2, and so has neither holds nor schedules.
+fn is_older_release(program: &str) -> bool {
+    is_first_release(program) || is_version(program, "0.1.1")
 }
 
 /// Client commands of both versions, as people use them during an upgrade. Unlike a [`Group`], it
@@ -61,6 +72,14 @@ impl Clients {
         let programs = [&self.released, PROGRAM, &self.released];
         for mut publisher in [0, 1, 2].map(|agent| self.spawn(programs[agent], agent, line)) {
             publisher.expect_exit(0);
+        }
+    }
+
+    /// Checks that neither an agent of version 0.1.1 nor an upgraded one beside it runs the [`NEW_JOBS`].
+    fn check_new_jobs_are_refused(&self) {
+        for (agent, flags) in [0, 2].into_iter().flat_map(|agent| NEW_JOBS.map(|it| (agent, it))) {
+            let line = format!("lock other {flags} -- echo done");
+            assert_eq!(self.run(PROGRAM, agent, &line).reports(2, "upgrade it").stdout, "");
         }
     }
 
@@ -157,6 +176,7 @@ fn rolling_upgrade_and_downgrade() {
 fn upgrade_and_downgrade(released: String) {
     println!("{released}");
     let has_jobs = !is_first_release(&released);
+    let is_older = is_older_release(&released);
     let flags = "--group-key group.key --data-dir $NAME --durable";
     let mut group = Group { program: released.clone().into(), ..Group::new(3) };
     group.ok(0, "key generate");
@@ -185,9 +205,8 @@ fn upgrade_and_downgrade(released: String) {
     restart(&mut group, 2, PROGRAM, "TERM");
     if has_jobs {
         assert_eq!([2, 0].map(|agent| job(agent).ok()), ["done\n", ""]);
-        for (agent, flags) in [0, 2].into_iter().flat_map(|agent| NEW_JOBS.map(|it| (agent, it))) {
-            let line = format!("lock other {flags} -- echo done");
-            assert_eq!(clients.run(PROGRAM, agent, &line).reports(2, "upgrade it").stdout, "");
+        if is_older {
+            clients.check_new_jobs_are_refused();
         }
     } else {
         assert_eq!(
@@ -207,7 +226,9 @@ fn upgrade_and_downgrade(released: String) {
     clients.run(PROGRAM, 1, "lock other --schedule @daily --job named -- true").ok();
 
     // Back to the release, with data written by this version.
-    clients.run(PROGRAM, 0, "holds off").ok();
+    if is_older {
+        clients.run(PROGRAM, 0, "holds off").ok();
+    }
     for agent in [2, 0, 1] {
         restart(&mut group, agent, &clients.released, "TERM");
     }

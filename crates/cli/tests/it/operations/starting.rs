@@ -2,7 +2,7 @@
 
 use crate::{
     harness::{Dir, Group, PROGRAM, retry},
-    released::programs,
+    released::older_programs,
 };
 use std::{collections::BTreeSet, fs, ops::Range};
 
@@ -70,8 +70,9 @@ fn file_creates_one_group_for_good() {
 }
 
 #[test]
-fn group_of_an_earlier_version_keeps_all_its_members() {
-    let Some(released) = programs().pop() else { return };
+#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
+fn group_of_an_older_release_keeps_all_its_members() {
+    let Some(released) = older_programs().into_iter().next() else { return };
     let mut group = Group::new(9);
     group.list(9);
     group.program = released.into();

@@ -13,8 +13,8 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 8] =
-        [ring, gossip, order, agents, jobs, readers, demo, benchmarks];
+    let runs: [fn(&Path) -> Output; 11] =
+        [ring, gossip, order, agents, jobs, schedules, holds, values, readers, demo, benchmarks];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
     });
@@ -44,6 +44,12 @@ fn run(group: &Group, agent: usize, line: &str) -> Output {
     let output: Output = objects.map(|object| (source.clone(), object)).collect();
     assert!(!output.is_empty(), "{ended:?}");
     output
+}
+
+/// Runs a command at the first agent. Its objects get a name of their own, so that their additional fields are required.
+fn run_as(group: &Group, case: &str, line: &str) -> Output {
+    let objects = run(group, 0, line).into_iter();
+    objects.map(|(source, object)| (format!("{source} ({case})"), object)).collect()
 }
 
 /// Runs commands that need no agent, in one directory.
@@ -123,6 +129,8 @@ fn agents(program: &Path) -> Output {
     group.start(2, &format!("--data-dir $NAME --observer --join {}", group.address(0)));
     group.wait_output(0, "members", "observer");
     let mut holders = ["nightly", "gpu --permits 2"].map(|lock| group.hold(0, lock));
+    // Holds, and an observer that has reached a member, have further fields.
+    group.wait_output(2, "status --output json", r#""count":2"#);
     let mut subscriber = group.spawn(0, "subscribe --output json");
     let mut output = Output::new();
     wait_until("a rumor", || {
@@ -189,12 +197,54 @@ fn jobs(program: &Path) -> Output {
     output.extend(events("leave", &leave));
     output.push(("agent".into(), group[0].wait_for("draining")));
     for line in ["status", "locks"] {
-        // These have a name of their own, so that their additional fields are required.
-        let objects = run(&group, 0, line).into_iter();
-        output.extend(objects.map(|(source, object)| (format!("{source} (draining)"), object)));
+        output.extend(run_as(&group, "draining", line));
     }
     holder.release();
     output
+}
+
+/// A job with a schedule, which runs, is skipped, fails and is paused.
+fn schedules(program: &Path) -> Output {
+    const JOB: &str = "lock billing --job invoices --schedule @yearly --timezone UTC -- true";
+    let group = Trio::pair(program, "").group;
+
+    let lines = [JOB, JOB, "lock billing --job invoices --now -- false"];
+    let mut output = lines.map(|line| run_as(&group, "schedule", line)).concat();
+
+    group.ok(0, "jobs invoices --pause");
+    output.extend([JOB, "jobs invoices"].map(|line| run_as(&group, "paused", line)).concat());
+    output
+}
+
+/// A detached hold from its start to its end, in a fleet with zones.
+fn holds(program: &Path) -> Output {
+    let group = Trio::pair(program, "--zone north").group;
+    let mut output = run_as(&group, "hold", "lock deploy --ttl 1h --detach --note why");
+    let id = field(&output[0].1, "hold").as_str().unwrap().to_owned();
+
+    for line in [
+        &format!("lock deploy --renew {id}"),
+        "locks",
+        "holds",
+        "unlock deploy --break",
+        &format!("unlock deploy {id}"),
+    ] {
+        output.extend(run_as(&group, "hold", line));
+    }
+    output.extend(["resize 3", "members"].map(|line| run_as(&group, "fleet", line)).concat());
+    output
+}
+
+/// A value and its removal.
+fn values(program: &Path) -> Output {
+    const SUBSCRIBER: &str = "subscribe config --as reload --once";
+    let group = Trio::pair(program, "").group;
+
+    let lines = ["publish config text --retain", "get config", "get con*", SUBSCRIBER];
+    let value = lines.map(|line| run_as(&group, "value", line));
+    let removal =
+        ["publish config --remove", SUBSCRIBER].map(|line| run_as(&group, "removal", line));
+    [value.concat(), removal.concat()].concat()
 }
 
 /// The ways to receive messages, with a message that is not text.
@@ -207,8 +257,7 @@ fn readers(program: &Path) -> Output {
     let mut output = Output::new();
     for reader in ["subscribe --last 1", "deliveries --from 1"] {
         for (way, flags) in [("bytes", ""), ("files", "--save saved"), ("handler", "--exec true")] {
-            let objects = run(&group, 0, &format!("{reader} --count 1 {flags}")).into_iter();
-            output.extend(objects.map(|(source, object)| (format!("{source} ({way})"), object)));
+            output.extend(run_as(&group, way, &format!("{reader} --count 1 {flags}")));
         }
     }
     for (flags, kind) in [("", "members"), ("--exec true", "handled")] {
@@ -228,6 +277,7 @@ fn demo(program: &Path) -> Output {
         "sim story",
         "sim story lost-holder",
         "sim gossip --nodes 20 --rumors 2",
+        "sim fleet --machines 12",
     ];
     let (output, dir) = (run_all(program, &lines), Dir::new());
     let mut tour = dir.start_other(program, "demo --tour --output json");
@@ -245,6 +295,7 @@ fn benchmarks(program: &Path) -> Output {
         "bench gossip --nodes 4 --degree 2 --settle 100ms --idle 100ms --count 5 --for 200ms \
          --burst 5 --quiet",
         "bench agent --nodes 2 --calls 5 --count 50 --quiet",
+        "bench holds --nodes 1 --observers 1 --holds 2 --seconds 1 --quiet",
     ];
     run_all(program, &lines)
 }

@@ -16,7 +16,7 @@ use std::{
 pub(crate) type List = BTreeMap<String, String>;
 
 /// Each setting takes at least one of these values.
-const VALUES: [&str; 5] = ["web1", "7s", "json", "7", "true"];
+const VALUES: [&str; 6] = ["web1", "7s", "json", "7", "true", "660"];
 
 pub(crate) fn write(list: &List) -> String {
     list.iter().map(|(name, value)| format!("{name} = {value}\n")).collect::<Vec<_>>().concat()
@@ -81,6 +81,7 @@ pub(crate) fn http(program: &Path) -> List {
         ("GET /metrics", ""),
         ("GET /api/feed", ""),
         ("GET /api/group", ""),
+        ("GET /api/picture", ""),
         ("POST /api/send", r#"{"text": "hello"}"#),
         ("POST /api/publish", r#"{"text": "hello"}"#),
     ]
@@ -118,6 +119,21 @@ pub(crate) fn exit_codes(program: &Path) -> List {
         "subscribe --last 1 --count 1 --exec true",
         "subscribe --last 1 --count 1 --exec false",
         "subscribe --exec ./missing",
+        "lock deploy --ttl 1h --detach",
+        "lock deploy --ttl 1h --detach --try",
+        "lock deploy --renew 0123456789abcdef",
+        "unlock deploy 0123456789abcdef",
+        "unlock deploy malformed",
+        "unlock deploy --break",
+        "holds off",
+        "lock slow --schedule @yearly --time-limit 1s -- sleep 60",
+        "publish config text --retain",
+        "get config",
+        "get unknown",
+        "send first --id once",
+        "send second --id once",
+        "resize 2",
+        "leave --cancel",
     ];
     let mut codes: List = codes.into_iter().map(|args| run(&pair, args)).collect();
     // The second agent has no majority by itself.

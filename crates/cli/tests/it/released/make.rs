@@ -1,7 +1,7 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    build_dir, home, interfaces, progress,
+    build_dir, fleet, home, interfaces, progress,
     trio::{Kind, NAMES, Trio},
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
@@ -77,6 +77,7 @@ fn samples() {
         fs::write(samples.join(format!("{name}.toml")), values.describe(kind, flags, end)).unwrap();
     }
     progress::write(&program, &samples.join("progress"));
+    fleet::write(&program, &samples.join("fleet"));
     recordings(&program, &samples.join("recordings"));
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);

@@ -6,7 +6,7 @@
 
 use super::{
     make::pack,
-    samples::open,
+    samples::{is_part, open, stored_jobs},
     trio::{Kind, Trio},
 };
 use crate::harness::{
@@ -26,7 +26,7 @@ const FLAGS: &str = "--durable --lease 3s";
 /// The description of the sample. Commands run at `web1`.
 #[derive(Deserialize, Serialize)]
 struct Sample {
-    /// The output of `jobs --output json`.
+    /// The [`stored_jobs`].
     jobs: String,
     /// The senders and the texts of the ordered messages.
     messages: Vec<(String, String)>,
@@ -66,7 +66,7 @@ pub(super) fn write(program: &Path, name: &Path) {
     group.dir.write("cursor", &last.cursor);
 
     let sample = Sample {
-        jobs: group.json(0, "jobs").to_string(),
+        jobs: stored_jobs(group.json(0, "jobs")),
         messages: messages(group, 1),
         readers: readers.map(|(line, count)| (line.into(), count)).into(),
         subscribers: subscribers.map(|(line, topic)| (line.into(), topic.into())).into(),
@@ -185,17 +185,6 @@ fn messages(group: &Group, member: usize) -> Vec<(String, String)> {
     let text = |event: &Value, name| event[name].as_str().unwrap().to_owned();
     let messages = events.iter().filter(|event| event["event"] == "delivered");
     messages.map(|event| (text(event, "sender"), text(event, "text"))).collect()
-}
-
-/// Whether two values are equal, apart from additional fields in `whole`.
-fn is_part(part: &Value, whole: &Value) -> bool {
-    match (part, whole) {
-        (Value::Object(fields), _) => fields.iter().all(|(name, it)| is_part(it, &whole[name])),
-        (Value::Array(part), Value::Array(whole)) => {
-            part.len() == whole.len() && part.iter().zip(whole).all(|(a, b)| is_part(a, b))
-        }
-        _ => part == whole,
-    }
 }
 
 /// Returns the first events that have a rumor.

@@ -10,6 +10,7 @@ use crate::{
 };
 use roundelay_core::Input;
 use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
 use std::{
     collections::BTreeMap,
     fs,
@@ -42,6 +43,26 @@ pub(super) fn open<Values: DeserializeOwned>(name: &str) -> Vec<(PathBuf, Values
     let samples: Vec<_> = samples.collect();
     assert!(!samples.is_empty(), "no release has a sample {name}");
     samples
+}
+
+/// Whether two values are equal, apart from additional fields in `whole`.
+pub(super) fn is_part(part: &Value, whole: &Value) -> bool {
+    match (part, whole) {
+        (Value::Object(fields), _) => fields.iter().all(|(name, it)| is_part(it, &whole[name])),
+        (Value::Array(part), Value::Array(whole)) => {
+            part.len() == whole.len() && part.iter().zip(whole).all(|(a, b)| is_part(a, b))
+        }
+        _ => part == whole,
+    }
+}
+
+/// The output of `jobs --output json`, without the fields that depend on the day of the test.
+pub(super) fn stored_jobs(mut output: Value) -> String {
+    for job in output["jobs"].as_array_mut().unwrap() {
+        let fields = job.as_object_mut().unwrap();
+        fields.retain(|name, _| !["next_ms", "overdue_ms", "findings"].contains(&name.as_str()));
+    }
+    output.to_string()
 }
 
 /// Starts a group from each sample of this name, and checks its locks and messages.
@@ -143,7 +164,7 @@ fn recordings_are_exported_whole() {
 
             let ended = dir.run(&format!("trace export {}", paths(&history, &files)));
 
-            let has_warned = ended.stderr.contains("the rules have changed");
+            let has_warned = ended.stderr.contains("no guarantee was checked");
             let log = ended.ok();
             assert_eq!(
                 log.lines().filter(|line| line.starts_with('←')).count(),

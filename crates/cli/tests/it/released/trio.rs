@@ -126,12 +126,13 @@ impl Trio {
     }
 
     /// Writes the current addresses into the `members.txt` of a node, as an operator would.
-    fn update_addresses(&self, member: usize) {
-        let path = format!("{}/members.txt", NAMES[member]);
+    pub(crate) fn update_addresses(&self, member: usize) {
+        let path = format!("{}/members.txt", Group::name(member));
         let text = self.group.dir.read(&path);
         let lines = text.lines().map(|line| {
             let (name, _) = line.split_once(' ').unwrap();
-            let index = NAMES.iter().position(|known| *known == name).unwrap();
+            let index =
+                (0..self.group.ports.len()).find(|index| Group::name(*index) == name).unwrap();
             format!("{name} {}\n", self.group.address(index))
         });
         if !text.is_empty() {
