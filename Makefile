@@ -3,8 +3,10 @@
 CARGO ?= cargo
 # The optimized program, as users run it.
 ROUNDELAY ?= $(CARGO) run --release --locked --quiet --
-# The commits that agents are upgraded from and downgraded to: by default, all releases.
-BEFORE ?= $(notdir $(wildcard crates/cli/tests/released/*))
+RELEASE_LIST = crates/cli/tests/released/commits.txt
+RELEASES := $(shell cat $(RELEASE_LIST))
+# The commits that agents are upgraded from and downgraded to.
+export BEFORE ?= $(lastword $(RELEASES))
 
 # The tests that `make model` leaves out. CI skips the slowest models; smaller ones check the same rules.
 SKIP ?=
@@ -15,6 +17,7 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
 DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
 # `make before` puts the sources and the program of each commit into a directory below this one.
 BEFORE_DIR = $(abspath $(TARGET_DIR))/before
+require_before = for commit in $(BEFORE); do [ -e '$(BEFORE_DIR)'/$$commit/roundelay ] || exit 1; done
 
 # Packages (docs/install.md). With PROGRAM=FILE, they contain that program instead of a new build.
 PROGRAM ?=
@@ -36,48 +39,117 @@ LECTURE = $(TARGET_DIR)/lecture
 WASM = wasm32-unknown-unknown
 ARM64 = aarch64-unknown-linux-musl
 
+# `make python-env` creates this environment. Once it exists, all targets use it.
+PYTHON_ENV = $(abspath $(TARGET_DIR))/python
+export PATH := $(PYTHON_ENV)/bin:$(PATH)
 PYTHON ?= python3
 PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients
-PYTEST = $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python python/tests packaging/tests
-# Skips the rest of a recipe line unless Python has these modules. CI has to have them.
-with_modules = $(PYTHON) -c 'import $(1)' 2>/dev/null || \
-  { echo 'skipped: $@ needs `pip install -r python/requirements-dev.txt`'; [ -z "$$CI" ]; exit; };
-TEST_MODULES = build, grpc, google.protobuf, hatchling, pytest_timeout
-LINT_MODULES = mypy, ruff
+PYTEST = $(PYTHON) -m pytest --quiet --durations 20 -c python/pyproject.toml --rootdir python python/tests packaging/tests
 
-.PHONY: help test model ci fix fmt clippy doc deny proto demo fleet sim chaos fuzz upgrade released before instructions
-.PHONY: debug-program test-rust test-dashboard test-python lint-python lint-browser test-packages
-.PHONY: test-slow-links test-lecture lecture platforms test-arm64 dist dist-targets program wheel deb image crates
+# Ends a recipe line for the reason $(1). CI has to run everything, so that is a failure there.
+skip = { echo 'skipped: make $@: $(1)'; [ -z "$$CI" ]; exit; }
+# Skips the rest of a recipe line unless this program is installed.
+with_tool = $(CROSS) command -v $(1) >/dev/null || $(call skip,$(1) is not installed);
+with_python = [ -e '$(PYTHON_ENV)/ready' ] || \
+  $(call skip,`make python-env` has failed; it needs Python 3.11 with venv and access to its packages);
+
+# Runs the test programs $(1), and prints the time of each test. That option is unstable, so the test programs get the
+# variable that allows it. The compiler does not.
+run_tests = $(CARGO) test --workspace --locked --no-fail-fast $(1) \
+  --config 'target."cfg(unix)".runner = "env RUSTC_BOOTSTRAP=1"' -- -Zunstable-options --report-time
+# The test programs of all crates but the simulator.
+TEST_SOURCES = $(filter-out crates/sim/%,$(wildcard crates/*/tests/*.rs crates/*/tests/*/main.rs))
+TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
+# Most of their tests wait for processes, so more of them run at once than a small machine has cores.
+THREADS ?= 6
+
+.PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
+.PHONY: build-tests python-env test-units test-docs test-simulator test-processes test-dashboard test-lecture test-python
+.PHONY: test-older test-packages test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
+.PHONY: python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
-	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
+	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
-test: test-rust test-dashboard test-lecture test-python ## all tests
+CHECK = fmt clippy test-units sim-short
 
-# Most tests wait for processes, so more of them run at once than a small machine has cores.
-THREADS ?= 4
+check: $(CHECK)                      ## format, lints, step tests and a short simulation; starts no agent
 
-test-rust:                           ## the protocols, the simulator, the library, the agent and the commands
-	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked --no-fail-fast -- --skip dashboard:: --skip lecture::
+# The steps of `make test`. `.ci/steps` explains the three lists.
+FIRST = build-tests python-if-possible lecture-if-possible
+WAITING = test-units test-docs test-processes test-dashboard test-lecture test-python
+COMPUTING = test-simulator
+
+test:                                ## all tests, with a summary of times, failures and skipped tests
+	@.ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(filter-out $(FIRST),$(WAITING))' '$(COMPUTING)'
+
+ci: test                             ## all checks of CI
+ci: export SKIP = $(LONGEST)
+ci ci-full: FIRST := $(CHECK) $(INSTALL_TOOLS) doc deny lint-python lint-browser platforms instructions before $(FIRST)
+ci ci-full: WAITING += demo fleet
+ci ci-full: COMPUTING += model sim
+# `test-simulator` has the other models.
+ci ci-full: export MODELS = --ignored
+# A release build takes minutes.
+ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
+
+ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
+ci-full: BEFORE = $(RELEASES)
+ci-full: WAITING += test-older
+ci-full: export SWEEP = 0..100000
+
+ci-tools:
+	.ci/tools
+
+# This includes the program as the tests use it: with debug assertions, and with optimized protocols.
+build-tests:
+	$(CARGO) test --workspace --locked --no-run
+
+python-env:                          ## a Python environment with the tools of the tests and the linters
+	@cmp -s python/requirements-dev.txt '$(PYTHON_ENV)/ready' || { rm -f '$(PYTHON_ENV)/ready' && \
+	  echo 'installing python/requirements-dev.txt in $(PYTHON_ENV)' && $(PYTHON) -m venv '$(PYTHON_ENV)' && \
+	  '$(PYTHON_ENV)/bin/pip' install --quiet --only-binary :all: -r python/requirements-dev.txt && \
+	  cp python/requirements-dev.txt '$(PYTHON_ENV)/ready'; }
+
+# After a failure, the targets that need the environment are skipped.
+python-if-possible:
+	@$(MAKE) --no-print-directory python-env || [ -z "$$CI" ]
+
+lecture-if-possible:
+	@if $(call has_target,$(WASM)); then $(MAKE) lecture; else rm -rf '$(LECTURE)'; fi
+
+test-units:                          ## the step tests and the unit tests of all crates
+	$(call run_tests,--lib) --test-threads 4
+
+test-docs:
+	$(CARGO) test --workspace --locked --no-fail-fast --doc
+
+test-simulator:                      ## 1,000 simulated runs, the mutations and the small models
+	$(call run_tests,--test simulator)
+
+sim-short:
+	$(call run_tests,--test simulator) golden nodes_join_a_group_of_one
+
+test-processes:                      ## the library, the agent and the commands, with real sockets and processes
+	$(call run_tests,$(TEST_PROGRAMS:%=--test %)) --test-threads $(THREADS) --skip dashboard:: --skip lecture::
 
 test-dashboard:                      ## the dashboard, in one browser at a time
-	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
+	$(call run_tests,--test it) --test-threads 1 dashboard::
 
-test-lecture:                        ## the lecture in a browser, from the program and from its folder
-	@if $(call has_target,$(WASM)); then $(MAKE) lecture; \
-	elif [ -n "$$CI" ]; then echo 'the target $(WASM) is missing in CI'; exit 1; \
-	else rm -rf '$(LECTURE)'; fi
-	LECTURE='$(abspath $(LECTURE))' RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --test it -- lecture::
+test-lecture: lecture-if-possible    ## the lecture in a browser, from the program and from its folder
+	LECTURE='$(abspath $(LECTURE))' $(call run_tests,--test it) --test-threads 1 lecture::
 
-test-python: $(if $(PROGRAM),,debug-program) ## the Python client, the wheel and the Debian package
-	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
+test-python: python-if-possible $(if $(PROGRAM),,build-tests) ## the Python client, the wheel and the Debian package
+	@$(with_python) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow and not older_release'
 
-# The program as the tests use it: with debug assertions, and with optimized protocols.
-debug-program:
-	$(CARGO) test --workspace --locked --test it --no-run
+test-older: BEFORE = $(RELEASES)
+test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
+	@$(require_before)
+	$(call run_tests,--test it) --ignored older_release
+	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) -m older_release
 
-test-packages: program               ## installs and uses every package, and runs the samples in all languages
-	PROGRAM='$(DIST)/roundelay' $(PYTEST)
+test-packages: program python-env    ## installs and uses every package, and runs the samples in all languages
+	PROGRAM='$(DIST)/roundelay' $(PYTEST) -m 'not older_release'
 
 test-slow-links:                     ## the largest messages on 10 Mbit/s links with delay and loss (as root, 25 minutes)
 	$(CARGO) test --workspace --locked --test it -- --ignored --nocapture --test-threads 1 links::busy
@@ -87,19 +159,15 @@ test-arm64:                          ## an emulated arm64 agent in a group of na
 	ARM64_PROGRAM='$(abspath $(TARGET_DIR))/$(ARM64)/debug/roundelay' \
 	  $(CARGO) test --workspace --locked --test it -- --ignored platforms::arm64
 
+MODELS ?= --include-ignored
+
 model:                               ## all states of small groups, with their counts
-	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
-	  $(SKIP:%=--skip %)
+	$(call run_tests,--test simulator) model $(MODELS) --nocapture $(SKIP:%=--skip %)
 
-# The simulator, the demo and the fleet use the debug program, because a release build takes minutes.
-ci: fmt clippy doc deny lint-python lint-browser platforms before test instructions ## all checks of CI
-	$(MAKE) model SKIP='$(LONGEST)'
-	$(MAKE) sim demo fleet ROUNDELAY='$(DEBUG_PROGRAM)'
-
-fix:                                 ## formats the code and applies the suggestions of the linters
+fix: python-if-possible              ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
-	@$(call with_modules,ruff) $(PYTHON) -m ruff format $(PYTHON_FILES) && $(PYTHON) -m ruff check --fix $(PYTHON_FILES)
+	@$(with_python) $(PYTHON) -m ruff format $(PYTHON_FILES) && $(PYTHON) -m ruff check --fix $(PYTHON_FILES)
 
 fmt:
 	$(CARGO) fmt --all --check
@@ -113,22 +181,17 @@ TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/
   $(wildcard crates/lecture/*/*.js) browser/eslint.config.js
 
 lint-browser:                        ## the linter and the type checker for the dashboard and the lecture (needs Node.js)
-	@if command -v npm >/dev/null; then \
-	  npm ci --prefix browser --silent --ignore-scripts && \
+	@$(call with_tool,npm) npm ci --prefix browser --silent --ignore-scripts && \
 	  browser/node_modules/.bin/eslint --config browser/eslint.config.js $(TYPED_SCRIPTS) && \
-	  browser/node_modules/.bin/tsc --project browser; \
-	elif [ -n "$$CI" ]; then echo 'npm is missing in CI'; exit 1; \
-	else echo 'skipped: npm is not installed'; fi
+	  browser/node_modules/.bin/tsc --project browser
 
-platforms:                           ## checks the code for macOS and arm64, and the release workflow (needs cargo-zigbuild and actionlint)
-	@if $(CROSS) sh -c 'command -v cargo-zigbuild && command -v actionlint' >/dev/null; then \
-	  $(CROSS) actionlint && \
-	  $(call cross,check,aarch64-apple-darwin) && $(call cross,check,$(ARM64)); \
-	elif [ -n "$$CI" ]; then echo 'cargo-zigbuild or actionlint is missing in CI'; exit 1; \
-	else echo 'skipped: cargo-zigbuild or actionlint is not installed'; fi
+platforms:                           ## checks the code for macOS and arm64, the library for FreeBSD, and the release workflow
+	@$(call with_tool,actionlint) $(CROSS) actionlint
+	@$(call with_tool,cargo-zigbuild) $(call cross,check,aarch64-apple-darwin) && $(call cross,check,$(ARM64)) && \
+	  $(call cross,check,x86_64-unknown-freebsd,--package roundelay --no-default-features --features 'disk recording')
 
-lint-python:
-	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
+lint-python: python-if-possible
+	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
 	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py
 
@@ -136,10 +199,7 @@ doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
 
 deny:                                ## licences, duplicates, sources (needs cargo-deny; CI installs it)
-	@if $(CARGO) deny --version >/dev/null 2>&1; then \
-	  $(CARGO) deny --locked check licenses bans sources; \
-	elif [ -n "$$CI" ]; then echo 'cargo-deny is missing in CI'; exit 1; \
-	else echo 'skipped: cargo-deny is not installed'; fi
+	@$(call with_tool,cargo-deny) $(CARGO) deny --locked check licenses bans sources
 
 proto:                               ## regenerates the protobuf code
 	UPDATE_PROTO=1 $(CARGO) test --workspace --test it --test generated -- generated
@@ -152,8 +212,10 @@ AGENTS ?= 30
 fleet:                               ## starts 30 agents (or AGENTS=N), and replaces all of them under load
 	$(ROUNDELAY) bench fleet --agents $(AGENTS)
 
+SWEEP ?= 0..10000
+
 sim:                                 ## 10,000 simulated runs with faults, and a check that they are deterministic
-	$(ROUNDELAY) sim sweep --seeds 0..10000
+	$(ROUNDELAY) sim sweep --seeds $(SWEEP)
 	@hash() { $(ROUNDELAY) sim sweep --seeds 0..500 --jobs $$1 \
 	  --output json | sed -n 's/.*"hash":"\([0-9a-f]*\)".*/\1/p'; }; \
 	one=$$(hash 1); two=$$(hash 2); \
@@ -169,9 +231,9 @@ fuzz:                                ## malformed messages, stored files, lists 
 	FUZZ_SEED=$$seed FUZZ_ROUNDS=$${FUZZ_ROUNDS:-50} PROPTEST_RNG_SEED=$$seed PROPTEST_CASES=20000 \
 	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests wire::tests storage::tests
 
-upgrade: before                      ## agents from each release to this version and back, under load
-	@for commit in $(BEFORE); do [ -e '$(BEFORE_DIR)'/$$commit/roundelay ] || exit 1; done
-	BEFORE='$(BEFORE)' $(CARGO) test --workspace --locked --test it -- --nocapture operations::release
+upgrade: before                      ## agents from the newest release (or BEFORE=COMMIT) to this version and back, under load
+	@$(require_before)
+	$(CARGO) test --workspace --locked --test it -- --nocapture operations::release
 
 released:                            ## samples and interfaces of the new release COMMIT: see docs/releasing.md
 	@[ -n '$(COMMIT)' ] || { echo 'the release is not named; run `make released COMMIT=...`'; exit 1; }
@@ -181,8 +243,9 @@ released:                            ## samples and interfaces of the new releas
 	$(PYTHON) packaging/library_api.py $(COMMIT) '$(BEFORE_DIR)/$(COMMIT)' >'$(BEFORE_DIR)/$(COMMIT)/api.rs'
 	cp '$(BEFORE_DIR)/$(COMMIT)/api.rs' crates/runtime/tests/released/api.rs
 	COMMIT=$(COMMIT) $(CARGO) test --workspace --locked --test it -- --ignored released::make::
+	grep -qx $(COMMIT) $(RELEASE_LIST) || echo $(COMMIT) >>$(RELEASE_LIST)
 
-before:                              ## builds the released programs for the upgrade tests
+before:                              ## builds the program of the newest release (or BEFORE=COMMIT) for the upgrade tests
 	@for commit in $(BEFORE); do \
 	  CARGO='$(CARGO)' packaging/build-commit.sh $$commit '$(TARGET_DIR)'; status=$$?; \
 	  if [ $$status = 3 ] && [ -z "$$CI" ]; then echo "skipped: the upgrade from $$commit"; \
@@ -190,10 +253,7 @@ before:                              ## builds the released programs for the upg
 	done
 
 instructions:                        ## counts the instructions of common operations (needs valgrind)
-	@if command -v valgrind >/dev/null; then \
-	  $(CARGO) bench -p roundelay-core --bench instructions --locked --quiet; \
-	elif [ -n "$$CI" ]; then echo 'valgrind is missing in CI'; exit 1; \
-	else echo 'skipped: valgrind is not installed'; fi
+	@$(call with_tool,valgrind) $(CARGO) bench -p roundelay-core --bench instructions --locked --quiet
 
 lecture:                             ## the lecture as a folder for any web server (needs the WebAssembly target)
 	@$(call has_target,$(WASM)) || { echo 'the WebAssembly target is missing; run `rustup target add $(WASM)`'; exit 1; }

@@ -18,11 +18,16 @@ ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(os.environ.get("PROGRAM", ROOT / "target/debug/roundelay")).resolve()
 
 
+def skip(reason: str) -> None:
+    """Skips the test, or fails in CI, which has to run all of them."""
+    (pytest.fail if os.environ.get("CI") else pytest.skip)(reason)
+
+
 def require(*tools: str) -> None:
-    """Skips the test unless these programs are installed. CI has to have them."""
+    """Skips the test unless these programs are installed."""
     for tool in tools:
         if not shutil.which(tool):
-            (pytest.fail if os.environ.get("CI") else pytest.skip)(f"{tool} is not installed")
+            skip(f"{tool} is not installed")
 
 
 def run(*command: str | Path, cwd: Path = ROOT, **env: str) -> str:
@@ -48,7 +53,7 @@ def released_program(commit: str) -> Path:
     """Returns the program of a release, or skips the test."""
     program = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "before", commit, "roundelay")
     if not program.exists():
-        pytest.skip("`make before` builds the released program")
+        skip(f"the program of commit {commit} is missing; `make before BEFORE={commit}` builds it")
     return program
 
 

@@ -164,6 +164,7 @@ def test_broken_hold_blocks_its_lock_until_it_is_released(other: str) -> None:
     asyncio.run(main())
 
 
+@pytest.mark.older_release
 def test_released_agent_grants_only_ordinary_locks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = released_program("251e7268")
     with (

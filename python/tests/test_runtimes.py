@@ -1,7 +1,5 @@
 """The client in a forked process and under gevent. Each test runs a program of its own."""
 
-import importlib.util
-
 import pytest
 
 from processes import run_script
@@ -104,6 +102,4 @@ def test_child_leaves_the_stream_to_its_parent(topic: str) -> None:
 
 
 def test_greenlets_use_locks_and_streams(topic: str) -> None:
-    if not importlib.util.find_spec("gevent"):
-        pytest.skip("gevent is not installed")
     assert run_script(GEVENT, topic).split() == ["105", "lost", "lost"]

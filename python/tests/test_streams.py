@@ -232,6 +232,7 @@ def test_dropped_stream_ends_its_threads() -> None:
     wait_until(lambda: not any(thread.is_alive() for thread in started))
 
 
+@pytest.mark.older_release
 def test_first_release_serves_streams_without_a_cursor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -55,6 +55,7 @@ def test_command_continues_a_subscription_to_several_topics(local: Machine, topi
     assert run(PROGRAM, "subscribe", *reversed(topics), "--as=both", "--once", "--raw") == "a2"
 
 
+@pytest.mark.older_release
 def test_released_agent_refuses_what_it_would_ignore(stack: ExitStack) -> None:
     (address,) = stack.enter_context(reserved(1))
     stack.enter_context(Agent("old", address, program=released_program("251e7268")))

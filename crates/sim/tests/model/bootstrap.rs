@@ -20,21 +20,21 @@ fn starting(scripts: &[&[Command]]) -> Setup {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_of_three_start() {
     let setup = starting(&[&[Command::Start], &[Command::Start], &[]]);
     explore("bootstrap, 3 nodes, 2 starters, p1 and p2", &setup, 14);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn first_and_last_of_three_start() {
     let setup = starting(&[&[Command::Start], &[], &[Command::Start]]);
     explore("bootstrap, 3 nodes, 2 starters, p1 and p3", &setup, 14);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_of_four_start() {
     let mut setup = starting(&[&[Command::Start], &[], &[Command::Start], &[]]);
     setup.goals = vec![ONE_GAVE_WAY];
@@ -42,7 +42,7 @@ fn two_of_four_start() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_start_and_want_the_lock() {
     let scripts: [&[Command]; 3] = [&[Command::Start, lock(1)], &[Command::Start, lock(1)], &[]];
     explore("bootstrap and lock, 3 nodes, 2 starters", &starting(&scripts), 14);

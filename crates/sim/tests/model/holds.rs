@@ -80,7 +80,7 @@ fn take_meets_an_exclusion() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn take_meets_a_view_change() {
     let mut setup = holding(&[&[lock(1), take()], &[], &[]]);
     setup.suspects[0] = vec![2];

@@ -66,7 +66,7 @@ fn two_of_three_want_it() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_gives_up() {
     let mut setup = on_demand(&[&[lock(1), unlock(1)], &[lock(1)], &[]]);
     setup.goals = vec![
@@ -77,14 +77,14 @@ fn one_gives_up() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_of_three_wants_it_again() {
     let setup = on_demand(&[&[lock(1), lock(2)], &[lock(1)], &[]]);
     exhaust("lock, 3 nodes, 2 want it, 1 of them twice", &setup);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn all_three_want_it() {
     let mut setup = on_demand(&[&[lock(1)], &[lock(1)], &[lock(1)]]);
     setup.goals =
@@ -93,14 +93,14 @@ fn all_three_want_it() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_of_four_want_it() {
     let setup = on_demand(&[&[lock(1)], &[], &[lock(1)], &[]]);
     explore("lock, 4 nodes, 2 want it", &setup, 18);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_tries() {
     let mut setup = on_demand(&[&[lock(1)], &[try_lock(1), try_lock(2)], &[]]);
     setup.goals = vec![
@@ -125,7 +125,7 @@ fn a_reader_and_a_writer() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_readers_and_a_writer() {
     let mut setup = on_demand(&[&[share(1)], &[share(1)], &[lock(1)]]);
     setup.goals = vec![TWO_HOLDERS];
@@ -133,7 +133,7 @@ fn two_readers_and_a_writer() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn three_want_one_of_two_permits() {
     let mut setup = on_demand(&[&[one_of_two(1)], &[one_of_two(1)], &[one_of_two(1)]]);
     setup.goals = vec![TWO_HOLDERS];
@@ -141,7 +141,7 @@ fn three_want_one_of_two_permits() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_leaves() {
     let mut setup = on_demand(&[&[lock(1), Command::Leave], &[lock(1)], &[]]);
     setup.goals = vec![ONE_LEFT, LOCK_HANDED_OVER];
@@ -156,7 +156,7 @@ fn a_token_circulates_among_three() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn a_token_circulates_among_four() {
     let setup = circulating::<6>(&[&[lock(1)], &[], &[lock(1)], &[]]);
     exhaust("lock, 4 nodes, circulating 6 hops, 2 want it", &setup);

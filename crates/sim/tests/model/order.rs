@@ -50,13 +50,13 @@ fn one_message() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_senders() {
     exhaust("order, 3 nodes, 2 messages", &ordering(&[&[send(1, "a")], &[send(1, "b")], &[]]));
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_senders_repeat() {
     let mut setup = repeating(&[&[send(1, "a")], &[send(1, "b")], &[]]);
     setup.goals = vec![ONE_DELIVERED];
@@ -64,14 +64,14 @@ fn two_senders_repeat() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_sender_repeats() {
     let setup = repeating(&[&[send(1, "a")], &[], &[]]);
     explore("order, 3 nodes, 1 message, all timers", &setup, 12);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_of_two_senders_sends_twice() {
     let mut setup = ordering(&[&[send(1, "a"), send(2, "b")], &[send(1, "c")], &[]]);
     setup.goals = vec![ONE_DELIVERED];
@@ -79,7 +79,7 @@ fn one_of_two_senders_sends_twice() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn message_in_two_chunks() {
     let mut setup = ordering(&[&[send(1, "ab")], &[send(1, "c")], &[]]);
     setup.order = Some(1);
@@ -94,14 +94,14 @@ fn leaving(scripts: &[&[Command]]) -> Setup {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_sender_leaves() {
     let setup = leaving(&[&[send(1, "a"), Command::Leave], &[], &[]]);
     explore("order, 3 nodes, 1 message, its sender leaves", &setup, 16);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_sends_and_another_leaves() {
     let setup = leaving(&[&[Command::Leave], &[send(1, "a")], &[]]);
     explore("order, 3 nodes, 1 message, another leaves", &setup, 11);

@@ -38,21 +38,21 @@ pub(crate) fn changing(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_suspects() {
     let setup = changing(&[&[], &[], &[]], &[&[2], &[], &[]]);
     explore("views, 3 nodes, 1 suspects", &setup, 17);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_suspect() {
     let setup = changing(&[&[], &[], &[]], &[&[2], &[2], &[]]);
     explore("views, 3 nodes, 2 suspect", &setup, 14);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_suspects_and_two_send() {
     let setup = changing(&[&[send(1, "a")], &[send(1, "b")], &[]], &[&[2], &[], &[]]);
     explore("views, 3 nodes, 2 messages, 1 suspects", &setup, 11);
@@ -79,28 +79,28 @@ fn restarting(scripts: &[&[Command]], restarts: &[u8]) -> Setup {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_is_restarted() {
     let setup = restarting(&[&[], &[], &[]], &[0, 0, 1]);
     explore("views, 3 nodes, 1 is restarted", &setup, 12);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn one_is_restarted_and_two_send() {
     let setup = restarting(&[&[send(1, "a")], &[send(1, "b")], &[]], &[0, 0, 1]);
     explore("views, 3 nodes, 2 messages, 1 is restarted", &setup, 8);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn a_sender_is_restarted() {
     let setup = restarting(&[&[send(1, "a")], &[send(1, "b")], &[]], &[0, 1, 0]);
     explore("views, 3 nodes, 2 messages, 1 of their senders is restarted", &setup, 9);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn two_are_restarted() {
     let mut setup = restarting(&[&[], &[], &[]], &[0, 1, 1]);
     setup.goals.push(RESTARTED_REJOINS);
@@ -115,7 +115,7 @@ fn locking(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup {
 
 /// The others remove a reader while a writer waits for it.
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn a_reader_is_left_out() {
     let mut setup = locking(&[&[lock(1)], &[], &[share(1)]], &[&[2], &[2], &[]]);
     setup.goals.push(("the reader is left out with its permit", |_, state| {
@@ -127,7 +127,7 @@ fn a_reader_is_left_out() {
 
 /// The others remove the holder together with its token, and regenerate the token.
 #[test]
-#[ignore = "long"]
+#[ignore = "a long model (make model)"]
 fn token_is_regenerated() {
     let mut setup = locking(&[&[], &[], &[lock(1)]], &[&[2], &[], &[]]);
     setup.goals.push(("the holder is left out, and there is a token again", |_, state| {
