@@ -1,8 +1,8 @@
 //! The locks of clients.
 //!
-//! A `Lock` call is validated in `call`, and gets a session in `sessions`. The session acquires the
-//! lock (`acquire`; through a member in `relayed`) and registers it in `grants` until its release.
-//! Meanwhile, `tenure` turns the lock into a hold, and `client` keeps the client informed.
+//! A `Lock` call is validated in `call`, and served in `sessions`. That acquires the lock (`acquire`; through a member
+//! in `relayed`). From the grant on, a `Session` of `roundelay-agent-core` decides what happens. `driver` runs it, and
+//! registers the lock in `grants` until its release.
 //!
 //! `renewer` renews the holds of all clients through `any_member`. A member answers these calls in
 //! `holds`. `table` and `pages` list the locks of the whole group, and `breaking` stops their holders.
@@ -11,15 +11,15 @@ pub(crate) mod acquire;
 pub(crate) mod any_member;
 pub(crate) mod breaking;
 pub(crate) mod call;
-mod client;
 pub(crate) mod drain;
+mod driver;
 pub(crate) mod grants;
 pub(crate) mod holds;
 pub(crate) mod jobs;
+mod owner;
 mod pages;
 mod relayed;
 pub(crate) mod renewer;
 pub(crate) mod sessions;
 pub(crate) mod table;
-mod tenure;
 pub(crate) mod waiters;

@@ -1,10 +1,14 @@
 //! The machines that use holds. They are in no group, have clocks of their own, and reach any member.
 //!
-//! * `client` is one of them.
-//! * `ledger` checks exclusion across their holds and all ordinary guards.
+//! * `client` is one of them. It runs the lock session of the real agent, and so does its `relay` at a member.
+//! * `calls` is their network, and `world` has what they share.
+//! * `ledger` checks exclusion across the deadlines of their commands and all ordinary guards.
 
+mod calls;
 mod client;
 mod ledger;
+mod relay;
+mod world;
 
 use crate::{
     dice::{Dice, ms},
@@ -13,11 +17,11 @@ use crate::{
     queue::Queue,
     run::Failure,
     scenario::{Habit, HoldAction, HoldTask, Scenario},
-    sim::{Simulator, Step},
+    sim::{Clock, Simulator, Step},
     system::SystemUnderTest,
 };
 use client::Client;
-use core::{mem, time::Duration};
+use core::mem;
 use ledger::{Checked, Claim, Ledger};
 use roundelay_core::{
     change,
@@ -29,10 +33,8 @@ use roundelay_core::{
     tokenring::{self, Ticket},
 };
 use std::collections::BTreeMap;
+use world::{AtRelay, Due, Fault, Input, TICKET_BIT, World, client_of};
 
-/// The tickets of clients have this bit as their highest. The number of the client and a counter follow.
-const TICKET_BIT: u32 = 48;
-const COUNTER_BITS: u32 = 24;
 /// The tickets of breaks and switches begin here.
 const ORDER_TICKETS: Ticket = 1 << (TICKET_BIT + 1);
 
@@ -48,75 +50,19 @@ pub(crate) struct Clients<'a> {
     has_begun: bool,
 }
 
-/// The surroundings of a client.
-struct World {
-    now: Time,
-    /// The nodes that run. A client cannot connect to others.
-    members: Vec<NodeId>,
-    queue: Queue<Time, Due>,
-    /// Commands for nodes, with their delays.
-    outbox: Vec<(Duration, NodeId, Command)>,
-    ledger: Ledger,
-    counts: Counts,
-    /// The end of all work that has begun, and of its holds.
-    busy_until: Time,
-    /// Whether healthy clients must not be stopped.
-    protects_holders: bool,
-    counts_from_answer: bool,
-}
-
-enum Due {
-    Client(usize, Input),
-    /// A break or a switch, with the stream that chooses its member.
-    Order(holds::Command, Dice),
-}
-
-/// The inputs of a client.
-enum Input {
-    Begin,
-    Granted(Ticket, Claim),
-    /// The guard was refused or lost, or its node has ended.
-    GuardEnded(Ticket),
-    Take,
-    /// A member begins to end its view.
-    ViewEnds,
-    Tick,
-    Deadline,
-    Finish,
-    /// Repeat the release of this hold, at most this often.
-    RepeatRelease(HoldId, u32),
-    /// `asks_return` names the member if it knows an obstacle to holds.
-    Answered {
-        ticket: Ticket,
-        answer: Answer,
-        asks_return: Option<NodeId>,
-    },
-}
-
-/// A violated promise.
-enum Fault {
-    Exclusion(String),
-    Stopped(String),
-}
-
-impl From<String> for Fault {
-    fn from(what: String) -> Self {
-        Self::Exclusion(what)
-    }
-}
-
 impl<'a> Clients<'a> {
     pub(crate) fn new(scenario: &'a Scenario) -> Self {
         let world = World {
             now: Time::ZERO,
             members: Vec::new(),
+            lease: scenario.lease(),
             queue: Queue::new(),
             outbox: Vec::new(),
             ledger: Ledger::default(),
             counts: Counts::default(),
             busy_until: Time::ZERO,
             protects_holders: false,
-            counts_from_answer: scenario.settings.counts_from_answer,
+            mutation: scenario.settings.session_mutation,
         };
         Self {
             scenario,
@@ -270,8 +216,10 @@ impl<'a> Clients<'a> {
         self.pending.retain(|_, (asked, _)| *asked != node);
 
         for (number, client) in self.all.iter().enumerate() {
-            if let Some(ticket) = client.guard_at(node) {
-                self.world.queue.push(now, Due::Client(number, Input::GuardEnded(ticket)));
+            for ticket in client.calls.guards_at(node) {
+                self.world
+                    .queue
+                    .push(now, Due::Client(number, Input::AtRelay(ticket, AtRelay::NodeEnded)));
             }
         }
     }
@@ -340,20 +288,30 @@ impl<'a> Clients<'a> {
                 let claim =
                     Claim { client: client_of(ticket), lock: lock.clone(), access, slot, fence };
                 self.world.ledger.grant((node, ticket), claim.clone(), now, lease_end(step))?;
-                self.reply(ticket, Input::Granted(ticket, claim), now);
+
+                let clock = Clock {
+                    epoch: step.clock.shows.since(Time::ZERO),
+                    slow_ppm: step.clock.slow_ppm,
+                };
+                self.tell_relay(ticket, AtRelay::Granted(claim, clock), now);
             }
             Event::Lock(Released { ticket, .. } | Lost { ticket, .. } | Refused { ticket, .. }) => {
                 self.world.ledger.end_guard(node, ticket);
-                self.reply(ticket, Input::GuardEnded(ticket), now);
+                self.tell_relay(ticket, AtRelay::Lost, now);
+
+                let leaves = matches!(step.input, protocol::Input::Command(Command::Leave));
+                if let Some(number) = client_of(ticket).filter(|_| leaves) {
+                    self.world.queue.push(now, Due::Client(number, Input::MemberLeaves(ticket)));
+                }
             }
             Event::Holds(holds::Event::Answered { ticket, ref answer }) => {
                 self.note_answer(ticket, answer, now);
 
                 let obstacle = step.machine.node().holds().and_then(Holds::obstacle);
-                let asks_return = obstacle.filter(|it| *it != Refusal::Outside).map(|_| node);
+                let must_return = obstacle.is_some_and(|it| it != Refusal::Outside);
                 self.reply(
                     ticket,
-                    Input::Answered { ticket, answer: answer.clone(), asks_return },
+                    Input::Answered { ticket, answer: answer.clone(), must_return },
                     now,
                 );
             }
@@ -376,11 +334,20 @@ impl<'a> Clients<'a> {
         }
     }
 
+    /// Passes an event about a guard to the agent on the machine of its node.
+    fn tell_relay(&mut self, ticket: Ticket, input: AtRelay, now: Time) {
+        self.pending.remove(&ticket);
+
+        if let Some(number) = client_of(ticket) {
+            self.world.queue.push(now, Due::Client(number, Input::AtRelay(ticket, input)));
+        }
+    }
+
     fn reply(&mut self, ticket: Ticket, input: Input, now: Time) {
         self.pending.remove(&ticket);
 
         if let Some(number) = client_of(ticket)
-            && let Some(delay) = self.all[number].draw_delay(ticket)
+            && let Some(delay) = self.all[number].calls.draw_delay(ticket)
         {
             self.world.queue.push(now + delay, Due::Client(number, input));
         }
@@ -395,14 +362,6 @@ impl Fault {
         };
         Failure::Violation { violation: Violation { invariant, source, time, node, what }, name }
     }
-}
-
-fn ticket_of(client: usize, counter: u64) -> Ticket {
-    1 << TICKET_BIT | (client as u64) << COUNTER_BITS | counter
-}
-
-fn client_of(ticket: Ticket) -> Option<usize> {
-    (ticket >> TICKET_BIT == 1).then_some(((ticket ^ 1 << TICKET_BIT) >> COUNTER_BITS) as usize)
 }
 
 fn begins_ballot<T, E>(effect: &Effect<Message, T, E>) -> bool {

@@ -24,6 +24,7 @@ use core::{
     time::Duration,
 };
 pub(crate) use disk::Disk;
+use roundelay_agent_core::session;
 use roundelay_core::{
     holds,
     id::NodeId,
@@ -50,8 +51,8 @@ pub struct Settings {
     pub mutation: Option<Mutation>,
     /// The rule of holds that all nodes leave out.
     pub hold_mutation: Option<holds::Mutation>,
-    /// Whether clients leave out L4, and count the time to live of a hold from the answer.
-    pub counts_from_answer: bool,
+    /// The rule that the lock sessions of all agents leave out.
+    pub session_mutation: Option<session::Mutation>,
 }
 
 impl Default for Settings {
@@ -63,7 +64,7 @@ impl Default for Settings {
             save_max: Duration::from_millis(5),
             mutation: None,
             hold_mutation: None,
-            counts_from_answer: false,
+            session_mutation: None,
         }
     }
 }

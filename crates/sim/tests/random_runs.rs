@@ -134,6 +134,7 @@ fn assert_exercised(counts: &Counts) {
         (counts.renewals, 5_000, "renewals"),
         (counts.broken, 20, "broken holds"),
         (counts.returned, 20, "returned holds"),
+        (counts.resumed, 20, "resumed holds"),
         (counts.outlasted, 30, "failures that holders outlast"),
         (counts.lost, 10, "lost guards"),
         (counts.regenerated, 50, "regenerated tokens"),

@@ -1,32 +1,33 @@
 //! Acquires locks for clients: from the node, or from a member if this agent is an observer.
 
 use super::{
-    any_member::Timed,
     call::{FirstGrant, LockCall, NotGranted},
     grants::slot,
     holds::{self, MemberHolds, check_available, check_versions},
     jobs::{self, metrics::Waiter},
-    relayed::{self, RelayedLock},
+    relayed::{self, QUORUM_WAIT, RelayedLock},
     table::{LockTable, Usage},
 };
 use crate::group::{GroupState, observer::holds_status};
+use futures_util::future::BoxFuture;
 use roundelay::{
     Guard, LockError, LockName, Node,
+    holds::HoldId,
     jobs::{JobError, Request, Running, Turn},
 };
-use roundelay_client::{
-    api::{grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1},
-    boot,
+use roundelay_client::api::{
+    grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
 };
 use roundelay_program::output::describe_holders;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 /// A refusal within this time comes from the holder of the lock, and not from a timeout.
 const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long a call that does not wait for the lock still waits for a quorum.
-pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// The pause between attempts while the state of a lock is unknown.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
@@ -45,6 +46,21 @@ impl Grant {
         match self {
             Self::Own(guard, _) => guard.waited(),
             Self::Relayed(lock) => lock.waited,
+        }
+    }
+
+    pub(crate) fn fence(&self) -> u64 {
+        match self {
+            Self::Own(guard, _) => guard.fence(),
+            Self::Relayed(lock) => lock.granted.fence,
+        }
+    }
+
+    /// The guard, if the node of this agent has granted the lock.
+    pub(crate) fn own_guard(&self) -> Weak<Guard> {
+        match self {
+            Self::Own(guard, _) => Arc::downgrade(guard),
+            Self::Relayed(_) => Weak::new(),
         }
     }
 
@@ -153,9 +169,10 @@ impl Acquirer {
     pub(crate) async fn replace(
         &self,
         call: &LockCall,
-        hold: &str,
+        hold: HoldId,
         first: FirstGrant,
     ) -> Option<Grant> {
+        let hold = &hold.to_string();
         match self.group.route.upstream_if_observing() {
             Some(upstream) => {
                 let lock = RelayedLock::replace(upstream, call, hold, first).await.ok()?;
@@ -166,20 +183,20 @@ impl Acquirer {
     }
 
     /// Stores a granted lock as a hold, through the member that has granted it.
-    pub(crate) async fn take_hold(
+    pub(crate) fn take_hold(
         &self,
         call: &LockCall,
         grant: &Grant,
         request: v1::TakeHoldRequest,
-    ) -> Result<Timed<v1::Hold>, Status> {
-        let asked = boot::now();
-        let answer = match grant {
+    ) -> BoxFuture<'_, Result<v1::Hold, Status>> {
+        match grant {
             Grant::Own(guard, _) => {
-                holds::take(&self.node, guard, call.owner.clone(), request).await?
+                let guard = Arc::clone(guard);
+                let owner = call.owner.clone();
+                Box::pin(async move { holds::take(&self.node, &guard, owner, request).await })
             }
-            Grant::Relayed(lock) => lock.take_hold(request).await?,
-        };
-        Ok(Timed { asked, answer })
+            Grant::Relayed(lock) => Box::pin(lock.take_hold(request)),
+        }
     }
 
     /// Returns how long a client may rely on an ordinary lock, at most.

@@ -1,6 +1,9 @@
 //! Reaches the group for the holder of a hold. Any member will do, so the holder depends on none.
 
-use super::holds::{GROUP_TIMEOUT, MemberHolds};
+use super::{
+    call::LockCall,
+    holds::{GROUP_TIMEOUT, MemberHolds},
+};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::Node;
 use roundelay_client::{
@@ -43,6 +46,30 @@ impl Timed<v1::Hold> {
     }
 }
 
+impl AnyMember {
+    /// Releases a hold that no client uses. If no member answers, the hold expires by itself.
+    pub(crate) async fn release(&self, request: &v1::HoldRequest) {
+        let end = |member| async move {
+            match member {
+                Member::Own(holds) => holds.end(request.clone()).await,
+                Member::Other(mut calls) => calls.end_hold(request.clone()).await.map(drop),
+            }
+        };
+        // An error means that the hold has ended already.
+        drop(timeout(GROUP_TIMEOUT, self.ask(PATIENCE, end)).await);
+    }
+
+    /// Releases the hold that a failed take may have left, for a client that has not started. A member that has failed
+    /// may have stored it, and it would block the lock for its time to live.
+    pub(super) async fn undo_take(&self, call: &LockCall, fence: u64, error: &Status) {
+        if error.code() == Code::Unavailable {
+            let lock = call.lock.to_string();
+            let machine = call.owner.machine.to_string();
+            self.release(&v1::HoldRequest { lock, fence, machine, hold: String::new() }).await;
+        }
+    }
+}
+
 // These calls wait until a member answers, so the caller needs a time limit.
 impl AnyMember {
     pub(crate) async fn renew(&self, request: &v1::HoldRequest) -> Result<Timed<v1::Hold>, Status> {
@@ -73,17 +100,6 @@ impl AnyMember {
             }
         };
         self.ask(patience, renew).await
-    }
-
-    /// Releases a hold whose holder has stopped. An error means that it has ended already.
-    pub(super) async fn end(&self, request: &v1::HoldRequest) -> Result<(), Status> {
-        let end = |member| async move {
-            match member {
-                Member::Own(holds) => holds.end(request.clone()).await,
-                Member::Other(mut calls) => calls.end_hold(request.clone()).await.map(drop),
-            }
-        };
-        self.ask(PATIENCE, end).await.map(drop)
     }
 
     pub(super) async fn finish_job(&self, request: &v1::FinishJobRequest) -> Result<(), Status> {

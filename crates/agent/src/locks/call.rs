@@ -1,17 +1,22 @@
 //! One `Lock` call of a client: its validated request, and the channel for its events.
 
-use super::{holds::Owner, jobs};
+use super::{jobs, owner::Owner};
 use futures_util::Stream;
 use roundelay::{
     Access, LockName, Name, Node,
     holds::{HoldError, HoldId, TTLS},
     jobs::{Request, Skip},
 };
+use roundelay_agent_core::{
+    session::{Config, Take},
+    timing::HOLD_DELAY,
+};
 use roundelay_client::api::{
     grace, invalid, lock_name, refused, unavailable,
     v1::{self, lock_event::Kind},
 };
 use std::{
+    fmt::Display,
     pin::Pin,
     sync::{
         Arc,
@@ -97,7 +102,7 @@ impl LockCall {
     }
 
     /// Whether this agent turns the lock into a hold. For a relayed call, the observer does.
-    pub(crate) fn wants_hold(&self) -> bool {
+    fn wants_hold(&self) -> bool {
         self.request.hold && !self.request.relayed
     }
 
@@ -117,6 +122,25 @@ impl LockCall {
     /// How long the client may take to stop its work, if its deadline allows that.
     pub(crate) fn stop_time(&self) -> Duration {
         grace::stop_time(Duration::from_millis(self.request.grace_ms))
+    }
+
+    pub(crate) fn session_config(&self) -> Config {
+        let take = if !self.wants_hold() {
+            Take::Never
+        } else if self.request.ttl_ms > 0 {
+            Take::Required
+        } else if self.request.job.is_some() {
+            Take::First
+        } else {
+            Take::After(HOLD_DELAY)
+        };
+
+        Config {
+            take,
+            stop_time: self.stop_time(),
+            has_grace: self.request.grace_ms > 0,
+            mutation: None,
+        }
     }
 
     /// Refuses a call whose grace period the lease does not allow.
@@ -141,8 +165,12 @@ impl LockCall {
     }
 
     /// The error for a call that only another agent can serve. Without an outcome, it makes an observer ask another member.
-    pub(crate) fn turn_away(&self, reason: &str) -> Status {
-        if self.request.relayed { Status::unavailable(reason) } else { unavailable(reason) }
+    pub(crate) fn turn_away(&self, reason: impl Display) -> Status {
+        if self.request.relayed {
+            Status::unavailable(reason.to_string())
+        } else {
+            unavailable(reason)
+        }
     }
 
     /// Sends an event. Returns false if the client is gone or has too many unread events.

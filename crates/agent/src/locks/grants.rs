@@ -1,10 +1,8 @@
 //! The locks that clients of this agent hold.
 
 use super::{
-    acquire::Grant,
     call::{FirstGrant, LockCall},
-    holds::{Owner, note_text},
-    tenure::Form,
+    owner::{Owner, note_text},
 };
 use prometheus_client::metrics::{
     gauge::Gauge,
@@ -15,7 +13,7 @@ use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, OnceLock, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, UNIX_EPOCH},
@@ -31,8 +29,6 @@ pub(crate) struct Grants {
     all: watch::Sender<All>,
     first_ticket: u64,
     next_ticket: AtomicU64,
-    /// Since when the agent, which exits, has waited for ordinary locks to become holds.
-    awaits_holds: OnceLock<Instant>,
     pub(crate) wait_times: Histogram,
     pub(crate) hold_times: Histogram,
     pub(crate) release_times: Histogram,
@@ -60,8 +56,8 @@ struct Held {
     is_broken: bool,
     /// Whether the client is on an observer.
     is_relayed: bool,
-    /// Whether the client has stopped its work, so that only the release remains.
-    has_stopped: bool,
+    /// Whether the client has started its work, and may not have stopped it yet.
+    is_in_use: bool,
     since: Instant,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
@@ -95,7 +91,6 @@ impl Grants {
             all: watch::Sender::default(),
             first_ticket,
             next_ticket: first_ticket.into(),
-            awaits_holds: OnceLock::new(),
             wait_times: buckets(),
             hold_times: buckets(),
             // From 10 µs, one iteration of the event loop, to 40 s.
@@ -119,7 +114,7 @@ impl Grants {
             guard: Weak::new(),
             is_broken: false,
             is_relayed: call.request.relayed,
-            has_stopped: false,
+            is_in_use: false,
             since,
             stop_time: call.stop_time(),
             orders,
@@ -128,38 +123,34 @@ impl Grants {
         self.all.send_modify(|all| {
             all.locks.insert(ticket, call.lock.clone());
             all.clients.insert((call.lock.clone(), ticket), held);
-            all.ordinary.insert(ticket);
         });
         (ticket, received)
     }
 
-    /// Notes whether a lock is an ordinary one or a hold.
-    pub(super) fn set_form(&self, ticket: u64, form: &Form) {
-        let (group_fence, guard) = match form {
-            Form::Held(kept) => (kept.hold.fence, Weak::new()),
-            Form::Ordinary(grant) | Form::Returning(grant, _) => match grant {
-                Grant::Own(guard, _) => (guard.fence(), Arc::downgrade(guard)),
-                Grant::Relayed(lock) => (lock.granted.fence, Weak::new()),
-            },
-        };
-
+    /// Notes that a lock depends on a guard, with this fencing token.
+    pub(super) fn note_ordinary(&self, ticket: u64, group_fence: u64, guard: Weak<Guard>) {
         self.all.send_modify(|all| {
             let Some(held) = all.get_mut(ticket) else { return };
             held.group_fence = group_fence;
             held.guard = guard;
-
-            if let Form::Held(_) = form {
-                all.ordinary.remove(&ticket);
-            } else {
-                all.ordinary.insert(ticket);
-            }
+            all.ordinary.insert(ticket);
         });
     }
 
-    pub(super) fn note_stopped(&self, ticket: u64) {
+    /// Notes that a lock is only a hold.
+    pub(super) fn note_hold(&self, ticket: u64) {
+        self.all.send_modify(|all| {
+            let Some(held) = all.get_mut(ticket) else { return };
+            held.group_fence = held.fence;
+            held.guard = Weak::new();
+            all.ordinary.remove(&ticket);
+        });
+    }
+
+    pub(super) fn note_use(&self, ticket: u64, is_in_use: bool) {
         self.all.send_if_modified(|all| {
             if let Some(held) = all.get_mut(ticket) {
-                held.has_stopped = true;
+                held.is_in_use = is_in_use;
             }
             // Nobody waits for this.
             false
@@ -181,19 +172,10 @@ impl Grants {
         self.wait_times.observe(waited.as_secs_f64());
     }
 
-    /// Notes that the agent, which exits, waits for a lock to become a hold. Returns since when it has done so.
-    pub(super) fn await_hold(&self) -> Instant {
-        *self.awaits_holds.get_or_init(Instant::now)
-    }
-
-    pub(super) fn has_awaited_hold(&self) -> bool {
-        self.awaits_holds.get().is_some()
-    }
-
     /// Whether a client may still work under an ordinary lock.
     pub(super) fn has_working_client(&self) -> bool {
         let all = self.all.borrow();
-        all.ordinary.iter().filter_map(|ticket| all.get(*ticket)).any(|held| !held.has_stopped)
+        all.ordinary.iter().filter_map(|ticket| all.get(*ticket)).any(|held| held.is_in_use)
     }
 
     /// Whether a client of an observer has an ordinary lock here.

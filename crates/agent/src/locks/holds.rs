@@ -1,6 +1,9 @@
 //! Answers the calls about holds at a member, for its own clients and for other agents.
 
-use super::grants::{Grants, slot};
+use super::{
+    grants::{Grants, slot},
+    owner::{Owner, note_text},
+};
 use crate::group::GroupState;
 use roundelay::{
     Guard, LockName, Name, Node,
@@ -26,13 +29,6 @@ pub(crate) struct MemberHolds {
     pub(crate) node: Node,
     pub(crate) group: Arc<GroupState>,
     pub(crate) grants: Arc<Grants>,
-}
-
-/// The client that owns a hold.
-#[derive(Clone)]
-pub(crate) struct Owner {
-    pub(crate) machine: Name,
-    pub(crate) note: Option<Note>,
 }
 
 impl MemberHolds {
@@ -282,10 +278,6 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
         hold: if is_releasable(hold) { hold.id.to_string() } else { String::new() },
         broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },
     }
-}
-
-pub(crate) fn note_text(note: Option<&Note>) -> String {
-    note.map(ToString::to_string).unwrap_or_default()
 }
 
 /// The fencing token that the holder uses.

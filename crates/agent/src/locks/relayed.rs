@@ -4,16 +4,14 @@
 //! lock before its own deadline only on request: if it loses the observer, the client may still
 //! run (H11).
 
-use super::{
-    acquire::QUORUM_WAIT,
-    call::{FirstGrant, LockCall, NotGranted},
-};
+use super::call::{FirstGrant, LockCall, NotGranted};
 use crate::group::{
     GroupState,
     observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error},
     route::{Hop, RETRY_DELAY, is_temporary},
 };
-use roundelay::core::time::shortest_elsewhere;
+use roundelay::Time;
+use roundelay_agent_core::timing::local_deadline;
 use roundelay_client::{
     api::{
         OUTCOME, Reply, refused, unavailable, unknown,
@@ -30,6 +28,8 @@ use tokio::{
 };
 use tonic::{Code, Response, Status, Streaming};
 
+/// How long a call that does not wait for the lock still waits for a quorum.
+pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// The time limit for calls that may have to wait until the group notices a dead member.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -128,19 +128,24 @@ impl RelayedLock {
     }
 
     /// Asks the member to store the lock as a hold.
-    pub(super) async fn take_hold(&self, request: v1::TakeHoldRequest) -> Result<v1::Hold, Status> {
+    pub(super) fn take_hold(
+        &self,
+        request: v1::TakeHoldRequest,
+    ) -> impl Future<Output = Result<v1::Hold, Status>> + use<> {
         let request = v1::TakeHoldRequest { ticket: self.granted.ticket, ..request };
         let mut calls = self.calls.clone();
 
         // A hold that the member has stored nevertheless expires by itself.
-        match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
-            Ok(Ok(hold)) => Ok(hold.into_inner()),
-            Ok(Err(error)) if error.code() == Code::Unimplemented => Err(refused(
-                Code::FailedPrecondition,
-                "the member that this observer uses has no holds; upgrade it first",
-            )),
-            Ok(Err(error)) if error.metadata().contains_key(OUTCOME) => Err(error),
-            Ok(Err(_)) | Err(_) => Err(unavailable("the member that granted the lock is gone")),
+        async move {
+            match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
+                Ok(Ok(hold)) => Ok(hold.into_inner()),
+                Ok(Err(error)) if error.code() == Code::Unimplemented => Err(refused(
+                    Code::FailedPrecondition,
+                    "the member that this observer uses has no holds; upgrade it first",
+                )),
+                Ok(Err(error)) if error.metadata().contains_key(OUTCOME) => Err(error),
+                Ok(Err(_)) | Err(_) => Err(unavailable("the member that granted the lock is gone")),
+            }
         }
     }
 
@@ -280,11 +285,12 @@ async fn follow_renewals(
 
 /// Converts a time on the clock of a member to the local clock. The result is never too late.
 async fn to_local_time(calls: &mut Client, remote_ns: u64) -> Result<Duration, Status> {
-    let asked = boot::now();
+    let asked = Time::ZERO + boot::now();
     let status = answer(calls.status(v1::StatusRequest::default())).await?;
-    // The member has read its clock after this request was sent.
-    let left = Duration::from_nanos(remote_ns.saturating_sub(status.clock_ns));
-    Ok(asked + shortest_elsewhere(left))
+
+    let deadline =
+        local_deadline(asked, Time::from_nanos(status.clock_ns), Time::from_nanos(remote_ns));
+    Ok(deadline.since(Time::ZERO))
 }
 
 /// Waits for the answer of a member. The error for a timeout has no outcome.

@@ -1,8 +1,15 @@
 //! Renews the holds of all clients of this agent, in one call.
 
-use super::any_member::{AnyMember, PATIENCE, Timed};
-use roundelay::holds::HoldId;
-use roundelay_client::{api::v1, boot};
+use super::{
+    any_member::{AnyMember, PATIENCE, Timed},
+    holds::name_of,
+};
+use roundelay::{Time, holds::HoldId};
+use roundelay_agent_core::{
+    session::{Loss, Renewed},
+    timing::{RENEWAL_PAUSE_MAX, renewal_pause},
+};
+use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
     sync::{Arc, Mutex, MutexGuard},
@@ -12,13 +19,6 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
 };
-
-const RENEWALS_PER_TTL: u32 = 8;
-/// Even a long hold is renewed this often, so that its holder soon learns of a break.
-const PAUSE_MAX: Duration = Duration::from_millis(1250);
-
-/// The reason that a running client gets if its hold is unknown.
-pub(super) const ENDED: &str = "the group no longer has it, because it has expired, or because all agents have restarted without data directories";
 
 pub(crate) struct Renewer {
     pub(crate) members: AnyMember,
@@ -30,25 +30,15 @@ pub(crate) struct Renewer {
 struct Entry {
     ttl: Duration,
     is_renewed: bool,
-    validity: watch::Sender<Validity>,
-}
-
-/// What the renewals have shown about a hold.
-#[derive(Clone)]
-pub(super) struct Validity {
-    /// When the hold expires, on the boot clock.
-    pub(super) deadline: Duration,
-    /// The reason if the hold cannot be renewed any more.
-    pub(super) lost: Option<String>,
-    /// Whether the group wants an ordinary lock in place of the hold.
-    pub(super) must_return: bool,
+    answers: watch::Sender<Option<Renewed>>,
 }
 
 /// A hold that is renewed until this is dropped.
-pub(super) struct Kept {
-    pub(super) hold: v1::Hold,
-    pub(super) validity: watch::Receiver<Validity>,
-    id: HoldId,
+pub(super) struct RenewedHold {
+    pub(super) id: HoldId,
+    pub(super) ttl: Duration,
+    name: v1::HoldRequest,
+    answers: watch::Receiver<Option<Renewed>>,
     renewer: Arc<Renewer>,
 }
 
@@ -58,27 +48,23 @@ impl Renewer {
     }
 
     /// Renews a hold from now on, unless another session does.
-    pub(super) fn keep(
-        self: &Arc<Self>,
-        Timed { asked, answer: hold }: Timed<v1::Hold>,
-    ) -> Option<Kept> {
+    pub(super) fn add(self: &Arc<Self>, hold: &v1::Hold) -> Option<RenewedHold> {
         let id: HoldId = hold.id.parse().ok()?;
         let ttl = Duration::from_millis(hold.ttl_ms);
-        let first = Validity { deadline: asked + ttl, lost: None, must_return: false };
-        let (updates, validity) = watch::channel(first);
+        let (updates, answers) = watch::channel(None);
 
         let mut holds = self.holds();
         let btree_map::Entry::Vacant(place) = holds.entry(id.0) else { return None };
-        place.insert(Entry { ttl, is_renewed: true, validity: updates });
+        place.insert(Entry { ttl, is_renewed: true, answers: updates });
 
         self.pause.send_if_modified(|pause| {
-            let is_shorter = pause.is_none_or(|pause| pause_for(ttl) < pause);
+            let is_shorter = pause.is_none_or(|pause| renewal_pause(ttl) < pause);
             if is_shorter {
-                *pause = Some(pause_for(ttl));
+                *pause = Some(renewal_pause(ttl));
             }
             is_shorter
         });
-        Some(Kept { hold, validity, id, renewer: self.clone() })
+        Some(RenewedHold { id, ttl, name: name_of(hold), answers, renewer: self.clone() })
     }
 
     /// Renews the holds. Never returns.
@@ -111,7 +97,7 @@ impl Renewer {
         let holds = self.holds();
         let renewed = holds.values().filter(|entry| entry.is_renewed);
 
-        let pause = renewed.map(|entry| pause_for(entry.ttl)).min();
+        let pause = renewed.map(|entry| renewal_pause(entry.ttl)).min();
         self.pause.send_replace(pause);
         pause
     }
@@ -119,7 +105,7 @@ impl Renewer {
     /// Waits until no hold needs renewals any more. Without a majority, no member would ever answer.
     async fn all_ended(&self) {
         loop {
-            tokio::time::sleep(PAUSE_MAX).await;
+            tokio::time::sleep(RENEWAL_PAUSE_MAX).await;
             if self.update_pause().is_none() {
                 return;
             }
@@ -140,20 +126,16 @@ impl Renewer {
         let mut holds = self.holds();
         for id in ids {
             let Some(entry) = holds.get_mut(&id) else { continue };
-            let lost = match answer.broken.get(&id) {
-                Some(by) => Some(broken_by(by)),
-                None => ended.contains(&id).then(|| ENDED.into()),
+            let is_extended = match answer.broken.get(&id) {
+                Some(by) => Err(broken_by(by)),
+                None if ended.contains(&id) => Err(Loss::Ended),
+                None => Ok(!undecided.contains(&id)),
             };
 
-            entry.is_renewed &= lost.is_none();
-            entry.validity.send_modify(|validity| {
-                validity.must_return = answer.must_return;
-                if lost.is_some() {
-                    validity.lost = lost;
-                } else if !undecided.contains(&id) {
-                    validity.deadline = validity.deadline.max(asked + entry.ttl);
-                }
-            });
+            entry.is_renewed &= is_extended.is_ok();
+            let renewed =
+                Renewed { sent: Time::ZERO + asked, is_extended, must_return: answer.must_return };
+            entry.answers.send_replace(Some(renewed));
         }
     }
 
@@ -162,47 +144,29 @@ impl Renewer {
     }
 }
 
-impl Kept {
-    /// Lets the hold expire, unless it is released before.
-    pub(super) fn stop_renewing(&self) {
+impl RenewedHold {
+    /// Waits for the answer to the next renewal.
+    pub(super) async fn next(&mut self) -> Renewed {
+        self.answers.changed().await.expect("the entry lasts as long as `self`");
+        self.answers.borrow_and_update().clone().expect("each change is an answer")
+    }
+
+    /// Releases the hold. Its entry stays meanwhile, so that no other session resumes it.
+    pub(super) async fn release(self) {
         if let Some(entry) = self.renewer.holds().get_mut(&self.id.0) {
             entry.is_renewed = false;
         }
-    }
-
-    /// Whether the hold can be renewed, and the group does not want an ordinary lock in its place.
-    pub(super) fn is_wanted(&self) -> bool {
-        let validity = self.validity.borrow();
-        validity.lost.is_none() && !validity.must_return
-    }
-
-    /// Waits until the hold is lost, and returns the reason.
-    pub(super) async fn lost(&self) -> String {
-        let mut validity = self.validity.clone();
-        loop {
-            let Validity { deadline, lost, .. } = validity.borrow_and_update().clone();
-            let left = deadline.saturating_sub(boot::now());
-            match lost {
-                Some(reason) => return reason,
-                None if left.is_zero() => return "the group did not renew it in time".into(),
-                // The client watches its deadline itself, also while the machine sleeps.
-                None => drop(tokio::time::timeout(left, validity.changed()).await),
-            }
-        }
+        self.renewer.members.release(&self.name).await;
     }
 }
 
-impl Drop for Kept {
+impl Drop for RenewedHold {
     fn drop(&mut self) {
         self.renewer.holds().remove(&self.id.0);
     }
 }
 
 /// The reason that the holder of a broken lock gets.
-pub(super) fn broken_by(by: &str) -> String {
-    format!("it was broken by {by}")
-}
-
-fn pause_for(ttl: Duration) -> Duration {
-    (ttl / RENEWALS_PER_TTL).min(PAUSE_MAX)
+pub(super) fn broken_by(by: &str) -> Loss {
+    Loss::Broken(format!("it was broken by {by}"))
 }

@@ -2,16 +2,19 @@
 
 use super::{
     acquire::{Acquirer, Grant},
-    any_member::AnyMember,
-    call::{FirstGrant, LockCall, NotGranted},
-    client::{Client, Work, deadline_of},
+    any_member::{AnyMember, Timed},
+    call::{LockCall, NotGranted},
     drain::{Drain, extend_stop_timeout},
+    driver::{Driver, Parts},
     grants::Grants,
-    holds::{GROUP_TIMEOUT, check_available, is_broken, name_of},
-    renewer::{ENDED, Kept, Renewer},
-    tenure::{Form, HAND_OVER_TIME, Tenure},
+    holds::{check_available, is_broken},
+    renewer::Renewer,
 };
 use crate::group::stray;
+use roundelay_agent_core::{
+    session::{Input, Loss},
+    timing::HAND_OVER_TIME,
+};
 use roundelay_client::{
     api::{
         grace::STOP_GRACE,
@@ -22,20 +25,18 @@ use roundelay_client::{
 };
 use roundelay_program::Shutdown;
 use std::{
-    future::pending,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 /// How long a client has to confirm that it has stopped its command.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
-pub(super) const LEAVING: &str = "the agent is leaving its group";
 const DRAINING: &str =
     "the agent is draining, and grants no locks until it is restarted or the drain is cancelled";
 
@@ -43,11 +44,13 @@ const DRAINING: &str =
 pub(crate) struct LockSessions {
     pub(crate) acquirer: Acquirer,
     pub(crate) renewer: Arc<Renewer>,
-    pub(super) grants: Arc<Grants>,
+    grants: Arc<Grants>,
     drain: Arc<Drain>,
-    pub(super) leaving: Shutdown,
+    leaving: Shutdown,
     /// Whether clients with a hold go on when this agent exits.
     is_sparing: AtomicBool,
+    /// Whether a session has got time to turn its lock into a hold, because this agent exits.
+    is_handing_over: AtomicBool,
 }
 
 impl LockSessions {
@@ -56,8 +59,15 @@ impl LockSessions {
         let members = AnyMember { node: node.clone(), own: holds.clone() };
         let renewer = Arc::new(Renewer::new(members));
 
-        let is_sparing = AtomicBool::new(false);
-        Self { acquirer, renewer, grants, drain, leaving: Shutdown::new(), is_sparing }
+        Self {
+            acquirer,
+            renewer,
+            grants,
+            drain,
+            leaving: Shutdown::new(),
+            is_sparing: false.into(),
+            is_handing_over: false.into(),
+        }
     }
 
     /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all clients
@@ -73,8 +83,11 @@ impl LockSessions {
 
         drop(timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await);
         // A client whose hold has failed was told to stop later, so it needs more time.
-        let mut delay =
-            if self.grants.has_awaited_hold() { HAND_OVER_TIME } else { Duration::ZERO };
+        let mut delay = if self.is_handing_over.load(Ordering::Acquire) {
+            HAND_OVER_TIME
+        } else {
+            Duration::ZERO
+        };
 
         // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
         // leaving would cost the majority if several members did so.
@@ -116,84 +129,57 @@ impl LockSessions {
             ttl_ms: call.request.ttl_ms,
             ..Default::default()
         };
+        let asked = boot::now();
         let taken = self.acquirer.take_hold(call, &grant, request).await;
-        self.release_unused(call, grant, taken.as_ref().err()).await;
-        Ok(Some(taken?.into_hold()))
-    }
 
-    /// Releases a hold that no client uses. If no member answers, the hold expires by itself.
-    pub(crate) async fn abandon(&self, hold: &v1::HoldRequest) {
-        drop(timeout(GROUP_TIMEOUT, self.renewer.members.end(hold)).await);
+        let fence = grant.fence();
+        // Only the result of a job can fail to be recorded.
+        let _ = grant.release(None).await;
+        if let Err(error) = &taken {
+            self.renewer.members.undo_take(call, fence, error).await;
+        }
+        Ok(Some(Timed { asked, answer: taken? }.into_hold()))
     }
 
     /// The error for a ticket that releases nothing. The next instance of the agent may continue its hold.
     pub(crate) fn unknown_ticket(&self) -> Status {
         if self.is_sparing() {
-            unavailable(LEAVING)
+            unavailable(Loss::Exit)
         } else {
             refused(Code::NotFound, "the lock is no longer held")
         }
     }
 
-    /// Releases an ordinary lock that its client has not got, after a take that may have failed with this error.
-    async fn release_unused(&self, call: &LockCall, grant: Grant, error: Option<&Status>) {
-        let fence = self.acquirer.granted(call, &grant).fence;
-        // Only the result of a job can fail to be recorded.
-        let _ = grant.release(None).await;
-
-        // A member that has failed may have stored the hold, which would block the lock for its time to live.
-        if error.is_some_and(|error| error.code() == Code::Unavailable) {
-            let lock = call.lock.to_string();
-            let machine = call.owner.machine.to_string();
-            self.abandon(&v1::HoldRequest { lock, fence, machine, hold: String::new() }).await;
-        }
-    }
-
-    /// Stores an ordinary lock as a hold, and renews that from now on.
-    pub(super) async fn take_hold(
-        &self,
-        call: &LockCall,
-        grant: &Grant,
-        first: FirstGrant,
-    ) -> Result<Kept, Status> {
-        let request = v1::TakeHoldRequest {
-            ttl_ms: call.request.ttl_ms,
-            held_ms: first.held_ms(),
-            first_fence: first.fence,
-            ..Default::default()
-        };
-
-        let taken = Box::pin(self.acquirer.take_hold(call, grant, request)).await?;
-        self.renewer.keep(taken).ok_or_else(|| unavailable("the id of the hold is in use"))
-    }
-
-    pub(super) fn is_sparing(&self) -> bool {
+    fn is_sparing(&self) -> bool {
         self.is_sparing.load(Ordering::Acquire)
     }
 
-    /// Waits until the agent exits and spares the clients that have a hold.
-    pub(super) async fn sparing(&self) {
-        self.leaving.requested().await;
-        if !self.is_sparing() {
-            pending::<()>().await;
-        }
+    fn parts(&self) -> Parts<'_> {
+        Parts { acquirer: &self.acquirer, renewer: &self.renewer, grants: &self.grants }
     }
 
-    /// Waits until a client with an ordinary lock has to stop, because the agent exits. Its lock first gets some time
-    /// to become a hold, if the client could then go on.
-    pub(super) async fn stops(&self, call: &LockCall) {
+    /// Waits until the agent exits, and returns what that means for the session of this call.
+    async fn exit(&self, call: &LockCall) -> Input {
         self.leaving.requested().await;
 
-        let could_go_on = call.request.hold && (call.request.relayed || self.is_sparing());
-        if !could_go_on {
-            return;
+        // The hold of an observer's client does not depend on this agent, however that exits.
+        let may_go_on = call.request.hold
+            && if call.request.relayed {
+                Box::pin(self.stores_holds()).await
+            } else {
+                self.is_sparing()
+            };
+        if !may_go_on {
+            return Input::Stop(Loss::Exit);
         }
 
-        let end = self.grants.await_hold() + HAND_OVER_TIME;
-        let status = timeout_at(end, self.acquirer.holds_status()).await;
-        if status.is_ok_and(|status| check_available(&status).is_ok()) {
-            sleep_until(end).await;
-        }
+        self.is_handing_over.store(true, Ordering::Release);
+        Input::HandOver
+    }
+
+    async fn stores_holds(&self) -> bool {
+        let status = timeout(HAND_OVER_TIME, self.acquirer.holds_status()).await;
+        status.is_ok_and(|status| check_available(&status).is_ok())
     }
 
     /// Waits for the lock. Returns None if the call has ended without an error.
@@ -208,7 +194,7 @@ impl LockSessions {
         let acquired = tokio::select! {
             biased;
             problem = self.acquirer.group.stray.closed() => return Err(stray::refusal(problem)),
-            () = self.leaving.requested() => return Err(call.turn_away(LEAVING)),
+            () = self.leaving.requested() => return Err(call.turn_away(Loss::Exit)),
             () = call.closed() => return Ok(None),
             acquired = self.acquire_unless_draining(call) => acquired,
         };
@@ -254,52 +240,21 @@ impl LockSessions {
 
     /// Gives a granted lock to its client.
     async fn begin(&self, call: &LockCall, grant: Grant) -> Result<(), Status> {
-        let granted = self.acquirer.granted(call, &grant);
-        let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
-        let due = grant.due(call);
         self.grants.wait_times.observe(grant.waited().as_secs_f64());
 
-        let form = self.first_form(call, grant, first).await?;
         // `end_all` does not wait for a lock that is granted after it has begun.
-        if self.leaving.is_requested() {
-            if let Form::Held(kept) = form {
-                self.abandon(&name_of(&kept.hold)).await;
-            }
-            return Err(call.turn_away(LEAVING));
-        }
-
-        if let Some(due) = due {
-            call.try_send(Kind::Due(due));
-        }
-        self.hold(call, form, granted, first).await;
-        Ok(())
-    }
-
-    /// Stores the lock as a hold before its client starts, if the client has chosen a time to live, or runs a job.
-    async fn first_form(
-        &self,
-        call: &LockCall,
-        grant: Grant,
-        first: FirstGrant,
-    ) -> Result<Form, Status> {
-        let needs_hold = call.request.ttl_ms > 0;
-        let checked = call.check_grace(self.acquirer.lease_of(call, &grant));
-
-        let form = match checked {
-            Ok(()) if !call.wants_hold() || (!needs_hold && call.request.job.is_none()) => {
-                return Ok(Form::Ordinary(grant));
-            }
-            Ok(()) => match self.take_hold(call, &grant, first).await {
-                Err(error) if !needs_hold && !is_broken(&error) => {
-                    return Ok(Form::Ordinary(grant));
-                }
-                taken => taken.map(Form::Held),
-            },
-            Err(error) => Err(error),
+        let allowed = if self.leaving.is_requested() {
+            Err(call.turn_away(Loss::Exit))
+        } else {
+            call.check_grace(self.acquirer.lease_of(call, &grant))
         };
+        if let Err(error) = allowed {
+            let _ = grant.release(None).await;
+            return Err(error);
+        }
 
-        self.release_unused(call, grant, form.as_ref().err()).await;
-        form
+        let (mut driver, input) = Driver::granted(self.parts(), call, grant);
+        driver.run(input, self.exit(call)).await
     }
 
     /// Continues the hold of a client whose earlier call has ended.
@@ -311,7 +266,7 @@ impl LockSessions {
         };
         let renewed = tokio::select! {
             biased;
-            () = self.leaving.requested() => return Err(unavailable(LEAVING)),
+            () = self.leaving.requested() => return Err(unavailable(Loss::Exit)),
             () = call.closed() => return Ok(()),
             renewed = self.renewer.members.renew(&request) => renewed,
         };
@@ -321,7 +276,7 @@ impl LockSessions {
                 return Ok(());
             }
             Err(error) if error.code() == Code::NotFound => {
-                return Err(refused(Code::NotFound, ENDED));
+                return Err(refused(Code::NotFound, Loss::Ended));
             }
             renewed => renewed?,
         };
@@ -333,20 +288,8 @@ impl LockSessions {
             return Err(refused(Code::FailedPrecondition, reason));
         }
 
-        let first = FirstGrant::before(hold.fence, hold.held_ms);
-        let granted = v1::Granted {
-            fence: hold.fence,
-            slot: hold.slot,
-            grace_ms: call.request.grace_ms,
-            ..v1::Granted::default()
-        };
-
-        let kept = self
-            .renewer
-            .keep(renewed)
-            .ok_or_else(|| unavailable("another call still has this hold"))?;
-        self.hold(call, Form::Held(kept), granted, first).await;
-        Ok(())
+        let (mut driver, input) = Driver::resumed(self.parts(), call, renewed)?;
+        driver.run(input, self.exit(call)).await
     }
 
     /// Stops a client whose hold was broken while it had no agent, and releases the hold when the client is gone.
@@ -356,48 +299,7 @@ impl LockSessions {
 
         call.closed().await;
         if !call.client_may_continue() {
-            self.abandon(hold).await;
-        }
-    }
-
-    /// Reports the grant, keeps the lock for the client, and releases it at the end.
-    async fn hold(&self, call: &LockCall, form: Form, granted: v1::Granted, first: FirstGrant) {
-        let grants = &self.grants;
-        let (ticket, orders) = grants.add(call, first);
-
-        let mut client =
-            Client { call, group: &self.acquirer.group, orders, deadline: Duration::ZERO };
-        client.deadline = match &form {
-            Form::Ordinary(grant) | Form::Returning(grant, _) => {
-                deadline_of(grant, Duration::from_millis(granted.lease_ms))
-            }
-            Form::Held(kept) => {
-                client.announce_hold(&kept.hold.id);
-                kept.validity.borrow().deadline
-            }
-        };
-        // If the client is gone, the tenure notices it.
-        call.try_send(Kind::Granted(v1::Granted {
-            ticket,
-            deadline_ns: nanos(client.deadline),
-            ..granted
-        }));
-
-        let mut tenure = Tenure { sessions: self, client, ticket, first, releasing: None };
-        let mut ended = tenure.run(form).await;
-        let Work::Stopped(release) = &mut ended.work else { return grants.remove(ticket) };
-        let release = release.take();
-
-        let released = Instant::now();
-        let recorded =
-            tenure.release(ended, release.as_ref().and_then(|release| release.exit_code)).await;
-        grants.release_times.observe(released.elapsed().as_secs_f64());
-        grants.hold_times.observe(first.since.elapsed().as_secs_f64());
-        grants.remove(ticket);
-
-        if let Some(release) = release {
-            // An error means that the `Unlock` call has ended.
-            let _ = release.done.send(recorded);
+            self.renewer.members.release(hold).await;
         }
     }
 }

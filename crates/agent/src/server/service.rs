@@ -228,7 +228,7 @@ impl v1::agent_server::Agent for Service {
         let (answer, answered) = oneshot::channel();
         tokio::spawn(async move {
             if let Err(Ok(Some(hold))) = answer.send(calls.sessions.detach(&call).await) {
-                calls.sessions.abandon(&name_of(&hold)).await;
+                calls.sessions.renewer.members.release(&name_of(&hold)).await;
             }
         });
 

@@ -1,492 +1,503 @@
-//! One client: it gets a guard, turns it into a hold, and renews that through any member.
+//! One machine with an observer and a command. The agent's own session decides what happens to the lock. This file
+//! performs its effects, plays the command, and lets the agent fail.
 
 use super::{
-    Due, Fault, Input, World,
+    calls::{Calls, GuardCall, Request},
     ledger::{Checked, Claim},
-    ticket_of,
+    world::{ClockedSession, Due, Fault, Input, ROUNDING, World},
 };
 use crate::{
     dice::{Dice, ms},
     scenario::{Habit, Usage},
-    work::{acquire, unlock},
 };
 use core::time::Duration;
-use roundelay_core::{
-    holds::{self, Answer, HoldId, Renewal, Terms},
-    id::{Name, NodeId},
-    stack::Command,
-    time::Time,
-    tokenring::{Ticket, Wait},
+use roundelay_agent_core::{
+    session::{self, Effect, Loss, Renewed},
+    timing::renewal_pause,
 };
-use std::collections::BTreeMap;
+use roundelay_core::{
+    holds::{Answer, HoldId, Refusal, Renewal},
+    time::Time,
+    tokenring::Ticket,
+};
 
-/// A client renews its hold this often per time to live.
-const RENEWALS: u32 = 8;
-/// A client sends a release this often before it leaves the hold to its timers.
-const RELEASES_MAX: u32 = 3;
+type Handled = Result<(), Fault>;
 
 #[derive(Debug)]
 pub(super) struct Client {
     number: usize,
     pub(super) usage: Usage,
     dice: Dice,
-    /// The delay of the connection that carries the guard and the take. It loses nothing, and keeps the order.
-    delay: Duration,
-    /// The share of other requests and answers that are lost, and of those that are late, per thousand.
-    unreliability: u32,
+    pub(super) calls: Calls,
+
+    session: Option<ClockedSession>,
+    guard: Option<GuardCall>,
+    /// The hold that the agent renews.
+    hold: Option<HoldId>,
+    /// The true time at which its take, or its last successful renewal, was sent.
+    confirmed: Time,
+
     stage: Stage,
-    guard: Option<Guard>,
-    hold: Option<Hold>,
-    /// The member for renewals and releases, and whether it has answered since the last request.
-    relay: (Option<NodeId>, bool),
-    /// The requests about holds without an answer, each with the time at which it was sent.
-    requests: BTreeMap<Ticket, (Request, Time)>,
-    tickets: u64,
+    /// The first grant, which the command knows.
+    claim: Option<Claim>,
+    /// The true time of the command's deadline.
+    deadline: Time,
+    /// The hold that the command can resume.
+    known_hold: Option<HoldId>,
 }
 
+/// The stages of the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Waiting,
-    /// It works under its guard, and has not asked for a hold yet.
-    Begun,
     Working,
     Stopped,
 }
 
-/// An ordinary guard, or the wait for it.
-#[derive(Debug)]
-struct Guard {
-    node: NodeId,
-    ticket: Ticket,
-    granted: Option<Claim>,
-    /// The take that is under way.
-    take: Option<Ticket>,
-}
-
-#[derive(Debug)]
-struct Hold {
-    id: HoldId,
-    claim: Claim,
-    /// The deadline in true time.
-    until: Time,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Request {
-    Take,
-    Renew(HoldId),
-    Release(HoldId),
-    /// A release of a hold that is known to have ended.
-    Stray,
-}
-
 impl Client {
     pub(super) fn new(number: usize, usage: Usage, mut dice: Dice) -> Self {
-        let delay = dice.pick(&[Duration::from_micros(50), ms(2), ms(40)]);
-        let unreliability =
-            if usage.habit == Habit::Healthy { 0 } else { dice.pick(&[0, 20, 200]) };
-
         Self {
             number,
+            calls: Calls::new(number, usage.clone(), dice.split()),
             usage,
             dice,
-            delay,
-            unreliability,
-            stage: Stage::Waiting,
+            session: None,
             guard: None,
             hold: None,
-            relay: (None, false),
-            requests: BTreeMap::new(),
-            tickets: 0,
+            confirmed: Time::ZERO,
+            stage: Stage::Waiting,
+            claim: None,
+            deadline: Time::ZERO,
+            known_hold: None,
         }
     }
 
     pub(super) fn is_working(&self) -> bool {
-        matches!(self.stage, Stage::Begun | Stage::Working)
+        self.stage == Stage::Working
     }
 
+    /// Returns whether the command depends on no member.
     pub(super) fn has_hold(&self) -> bool {
-        self.hold.is_some()
+        self.known_hold.is_some() && self.guard.is_none()
     }
 
-    /// Returns the ticket of the guard, or of the wait for it, if that is at this node.
-    pub(super) fn guard_at(&self, node: NodeId) -> Option<Ticket> {
-        self.guard.as_ref().filter(|guard| guard.node == node).map(|guard| guard.ticket)
-    }
-
-    /// Draws the delay of a request or an answer with this ticket. Returns `None` if it is lost.
-    pub(super) fn draw_delay(&mut self, ticket: Ticket) -> Option<Duration> {
-        if matches!(self.requests.get(&ticket), None | Some((Request::Take, _))) {
-            return Some(self.delay);
-        }
-
-        let is_lost = self.dice.chance(self.unreliability);
-        let is_late = self.dice.chance(self.unreliability);
-        let longest = if is_late { self.usage.ttl } else { self.delay };
-        (!is_lost).then(|| self.dice.up_to(longest))
-    }
-
-    pub(super) fn handle(&mut self, input: Input, world: &mut World) -> Result<(), Fault> {
+    pub(super) fn handle(&mut self, input: Input, world: &mut World) -> Handled {
         match input {
-            Input::Begin => self.begin(world),
-            Input::Granted(ticket, claim) => self.on_granted(ticket, claim, world),
-            Input::GuardEnded(ticket) => self.on_guard_ended(ticket, world),
-            Input::Take => self.on_take(world),
-            Input::ViewEnds => self.on_view_ends(world),
-            Input::Tick => self.on_tick(world),
-            Input::Deadline => return self.on_deadline(world),
-            Input::Finish => self.finish(world),
-            Input::RepeatRelease(id, left) => self.repeat_release(id, left, world),
-            Input::Answered { ticket, answer, asks_return } => {
-                return self.on_answer(ticket, answer, asks_return, world);
+            Input::Begin if self.stage == Stage::Waiting => {
+                self.guard = self.calls.acquire(None, world);
             }
+            Input::AtRelay(ticket, input) => self.calls.at_relay(ticket, input, world),
+            Input::Deadline(ticket, claim, until) => {
+                self.on_guard_deadline(ticket, claim, until, world)?;
+            }
+            Input::GuardEnded { ticket, is_connected } => {
+                self.on_guard_ended(ticket, is_connected, world)?;
+            }
+            Input::Answered { ticket, answer, must_return } => {
+                self.on_answer(ticket, answer, must_return, world)?;
+            }
+            Input::GuardReleased => self.step(session::Input::GuardReleased, world)?,
+            Input::MemberLeaves(ticket) => self.on_member_leaves(ticket, world)?,
+            Input::Timer => self.step(session::Input::Timer, world)?,
+            Input::Renew => self.renew(world),
+            Input::RepeatRelease(id, left) => self.calls.repeat_release(id, left, world),
+            Input::CheckDeadline => self.check_deadline(world)?,
+            Input::Finish if self.usage.habit == Habit::Dies => self.die(world),
+            Input::Finish | Input::Stopped => self.end_command(world)?,
+            Input::ViewEnds => self.on_view_ends(world)?,
+            Input::Incident => self.cause_incident(world)?,
+            Input::AgentReturns if self.session.is_none() => self.restart_agent(world),
+            Input::Begin | Input::AgentReturns => {}
         }
         Ok(())
     }
+
+    /// Plans an input after a span on the clock of this machine.
+    fn wake(&self, after: Duration, input: Input, world: &mut World) {
+        world.plan(self.usage.clock.true_span(after), self.number, input);
+    }
+
+    fn is_detached(&self) -> bool {
+        self.usage.habit == Habit::Detaches
+    }
 }
 
-// The guard.
+// The inputs of the session.
 impl Client {
-    fn begin(&mut self, world: &mut World) {
-        if self.stage != Stage::Waiting || world.members.is_empty() {
-            return;
-        }
-
-        let node = self.dice.pick(&world.members);
-        let ticket = self.next_ticket();
-        let command = acquire(self.usage.lock.clone(), ticket, self.usage.access, Wait::Queue);
-        self.guard = Some(Guard { node, ticket, granted: None, take: None });
-        self.send(node, ticket, command, world);
-    }
-
-    fn on_granted(&mut self, ticket: Ticket, claim: Claim, world: &mut World) {
-        let Some(guard) = self.guard.as_mut().filter(|guard| guard.ticket == ticket) else {
-            return;
-        };
-        guard.granted = Some(claim);
-        if self.stage != Stage::Waiting {
-            return;
-        }
-
-        self.stage = Stage::Begun;
-        self.wake(self.usage.take_after, Input::Take, world);
-        self.wake(self.usage.ttl / RENEWALS, Input::Tick, world);
-
-        // The drill ends the work of a healthy client.
-        if self.usage.habit != Habit::Healthy {
-            self.wake(self.usage.work, Input::Finish, world);
-            let end = world.now + self.usage.clock.true_span(self.usage.work + self.usage.ttl);
-            world.busy_until = world.busy_until.max(end);
-        }
-    }
-
-    fn on_guard_ended(&mut self, ticket: Ticket, world: &mut World) {
-        let ended = self.guard.take_if(|guard| guard.ticket == ticket);
-        if ended.is_some() && self.hold.as_ref().is_none_or(|hold| hold.until <= world.now) {
-            self.stop(world);
-        }
-    }
-
-    fn on_take(&mut self, world: &mut World) {
-        if self.stage == Stage::Begun {
-            self.stage = Stage::Working;
-            self.take(world);
-        }
-    }
-
-    /// Takes and releases would rarely meet a view change by chance, so some clients aim at one.
-    fn on_view_ends(&mut self, world: &mut World) {
-        if self.stage == Stage::Begun {
-            self.on_take(world);
-        } else if self.usage.habit != Habit::Healthy && self.dice.chance(200) {
-            self.finish(world);
-        }
-    }
-
-    fn take(&mut self, world: &mut World) {
-        let ticket = self.next_ticket();
-        let Some(Guard { node, granted: Some(claim), take: take @ None, .. }) = &mut self.guard
+    fn on_guard_deadline(
+        &mut self,
+        ticket: Ticket,
+        claim: Claim,
+        until: Time,
+        world: &mut World,
+    ) -> Handled {
+        let Some(guard) = self.guard.as_mut().filter(|it| it.ticket == ticket && it.is_connected)
         else {
-            return;
+            return Ok(());
         };
-        *take = Some(ticket);
-
-        let machine = Name::new(&format!("client{}", self.number + 1)).expect("a short name");
-        let mut terms = Box::new(Terms::new(machine, self.usage.ttl, 0));
-        terms.is_detached = self.usage.habit == Habit::Detaches;
-
-        let (node, Claim { lock, access, slot, fence, .. }) = (*node, claim.clone());
-        let take = holds::Command::Take { ticket, lock, fence, access, slot, terms };
-        self.requests.insert(ticket, (Request::Take, world.now));
-        self.send(node, ticket, Command::Holds(take), world);
-    }
-
-    /// Waits for a guard in place of the hold (L14).
-    fn return_hold(&mut self, id: HoldId, node: NodeId, world: &mut World) {
-        if self.guard.is_some()
-            || self.usage.habit == Habit::Detaches
-            || !world.members.contains(&node)
-        {
-            return;
+        guard.until = guard.until.max(until);
+        if guard.granted.replace(claim.clone()).is_some() {
+            return Ok(());
         }
 
-        let ticket = self.next_ticket();
-        let command = holds::Command::Return { ticket, lock: self.usage.lock.clone(), id };
-        self.guard = Some(Guard { node, ticket, granted: None, take: None });
-        self.send(node, ticket, Command::Holds(command), world);
+        if self.claim.is_none() {
+            self.claim = Some(claim);
+            self.session = Some(ClockedSession::new(self.usage.take, self.usage.clock, world));
+            self.plan_incidents(world);
+        }
+        self.step(session::Input::Granted { lease: world.lease.min(self.usage.ttl) }, world)
     }
 
-    /// Cancels the take, and releases the guard or ends the wait for it.
-    fn drop_guard(&mut self, world: &mut World) {
-        let Some(Guard { node, ticket, take, .. }) = self.guard.take() else { return };
-
-        if let Some(take) = take {
-            self.send(node, take, Command::Holds(holds::Command::Cancel(take)), world);
-        }
-        self.send(node, ticket, unlock(self.usage.lock.clone(), ticket), world);
-    }
-
-    /// Returns the ticket of the guard, if it is granted.
-    fn granted(&self) -> Option<Ticket> {
-        self.guard.as_ref().filter(|guard| guard.granted.is_some()).map(|guard| guard.ticket)
-    }
-}
-
-// The hold.
-impl Client {
-    fn on_tick(&mut self, world: &mut World) {
-        if !self.is_working() {
-            return;
+    fn on_guard_ended(&mut self, ticket: Ticket, is_connected: bool, world: &mut World) -> Handled {
+        let Some(guard) = self.guard.as_mut().filter(|it| it.ticket == ticket && it.is_connected)
+        else {
+            return Ok(());
+        };
+        let loses_take = !is_connected && guard.take.is_some();
+        if !is_connected {
+            self.calls.disconnect(guard, world);
         }
 
-        match (&self.hold, self.granted()) {
-            (Some(hold), None) => self.renew(hold.id, world),
-            (Some(hold), Some(guard)) if world.ledger.covers(guard, hold.until) => {
-                world.counts.returned += 1;
-                self.release_hold(world);
-            }
-            (None, _) if self.stage == Stage::Working => self.take(world),
-            _ => {}
+        if guard.granted.is_none() {
+            self.guard = None;
+            return self.step(session::Input::NotReturned, world);
         }
-
-        let ttl = self.usage.ttl;
-        let is_detached = self.usage.habit == Habit::Detaches;
-        let pause =
-            if is_detached { self.dice.span(ttl / RENEWALS, ttl * 3 / 2) } else { ttl / RENEWALS };
-        self.wake(pause, Input::Tick, world);
+        self.step(session::Input::GuardLost("its member no longer renews it".into()), world)?;
+        if loses_take {
+            self.step(session::Input::NotTaken(None), world)?;
+        }
+        Ok(())
     }
 
     fn on_answer(
         &mut self,
         ticket: Ticket,
         answer: Answer,
-        asks_return: Option<NodeId>,
+        must_return: bool,
         world: &mut World,
-    ) -> Result<(), Fault> {
-        let Some((request, sent)) = self.requests.remove(&ticket) else { return Ok(()) };
-        let start = if world.counts_from_answer { world.now } else { sent };
+    ) -> Handled {
+        let Some((request, sent)) = self.calls.answered(ticket) else { return Ok(()) };
 
         match (request, answer) {
-            (Request::Take, answer) => self.on_take_answered(ticket, answer, start, world)?,
+            (Request::Take, answer) => self.on_take_answered(answer, sent, world)?,
             (Request::Renew(id), Answer::Renewed(results)) => {
                 if let Renewal::Extended(_) = results[0] {
                     world.ledger.check_renewal(id, sent)?;
                 }
-                if self.hold.as_ref().is_some_and(|hold| hold.id == id) {
-                    self.on_renewed(&results[0], start, world)?;
-                }
-                if let Some(node) = asks_return.filter(|_| self.hold.is_some()) {
-                    self.return_hold(id, node, world);
+                if self.hold == Some(id) {
+                    let renewed = self.note_renewal(&results[0], sent, must_return, world)?;
+                    self.on_renewed(id, renewed, world)?;
                 }
             }
-            (Request::Release(id), Answer::Released) => self.on_released(id, world),
+            // Some scripts use the id of a hold again after its release.
+            (Request::Release(id), Answer::Released) if self.is_detached() => {
+                self.calls.renew(id, world);
+                self.calls.ask(Request::Stray, id, world);
+            }
             _ => {}
         }
         Ok(())
     }
 
-    fn on_take_answered(
-        &mut self,
-        ticket: Ticket,
-        answer: Answer,
-        start: Time,
-        world: &mut World,
-    ) -> Checked {
-        let guard = self.guard.as_mut().filter(|guard| guard.take == Some(ticket));
-        let is_wanted = guard.is_some_and(|guard| guard.take.take().is_some());
-        let Answer::Taken(taken) = answer else { return Ok(()) };
+    fn on_take_answered(&mut self, answer: Answer, sent: Time, world: &mut World) -> Handled {
+        self.guard.as_mut().expect("a guard outlasts its take").take = None;
 
-        let holds::Hold { id, lock, access, slot, fence, .. } = *taken;
-        let claim = Claim { client: Some(self.number), lock, access, slot, fence };
-        if !is_wanted {
-            self.release(id, RELEASES_MAX, world);
-            return Ok(());
-        }
-
-        world.counts.holds += 1;
-        self.hold = Some(Hold { id, claim, until: Time::ZERO });
-        self.drop_guard(world);
-        self.extend(start, world)
+        let input = match answer {
+            Answer::Taken(hold) => {
+                world.counts.holds += 1;
+                self.hold = Some(hold.id);
+                self.confirmed = sent;
+                session::Input::Taken { id: hold.id, ttl: hold.terms.ttl }
+            }
+            Answer::Refused(Refusal::Broken(by)) => {
+                session::Input::NotTaken(Some(Loss::Broken(by.to_string())))
+            }
+            _ => session::Input::NotTaken(None),
+        };
+        self.step(input, world)
     }
 
-    fn on_renewed(
+    /// Checks the result of a renewal against the ledger, and translates it for the session.
+    fn note_renewal(
         &mut self,
         result: &Renewal,
-        start: Time,
+        sent: Time,
+        must_return: bool,
         world: &mut World,
-    ) -> Result<(), Fault> {
-        if *result == Renewal::Ended {
-            world.ledger.check_end(self.number, world.now)?;
-        }
+    ) -> Result<Renewed, Fault> {
+        let Usage { ttl, clock, .. } = self.usage;
 
-        match result {
-            // A client that returns its hold keeps the deadline that it has (L14).
-            _ if self.granted().is_some() && matches!(result, Renewal::Extended(_)) => {}
+        let is_extended = match result {
             Renewal::Extended(_) => {
-                self.relay.1 = true;
                 world.counts.renewals += 1;
-                self.extend(start, world)?;
+                self.confirmed = self.confirmed.max(sent);
+                self.calls.note_extended();
+                Ok(true)
             }
-            Renewal::Undecided => {}
-            _ => return self.interrupt(&format!("its renewal gets {result:?}"), world),
+            Renewal::Ended => {
+                world.ledger.check_end(self.confirmed + clock.true_span(ttl), world.now)?;
+                Err(Loss::Ended)
+            }
+            Renewal::Broken(by) => Err(Loss::Broken(by.to_string())),
+            _ => Ok(false),
+        };
+        Ok(Renewed { sent: clock.shows(sent), is_extended, must_return })
+    }
+
+    fn on_renewed(&mut self, id: HoldId, renewed: Renewed, world: &mut World) -> Handled {
+        if self.session.is_some() {
+            return self.step(session::Input::Renewed(renewed), world);
+        }
+
+        let Usage { ttl, take, clock, .. } = self.usage;
+        match renewed.is_extended {
+            Ok(true) if self.is_detached() => self.extend(renewed.sent + ttl, world)?,
+            Ok(true) => {
+                world.counts.resumed += 1;
+                self.session = Some(ClockedSession::new(take, clock, world));
+                self.step(session::Input::Resumed { id, ttl, sent: renewed.sent }, world)?;
+            }
+            Ok(false) => {}
+            Err(_) => self.end_command(world)?,
+        }
+        Ok(())
+    }
+}
+
+// The effects of the session.
+impl Client {
+    fn step(&mut self, input: session::Input, world: &mut World) -> Handled {
+        let Some(session) = &mut self.session else { return Ok(()) };
+        let guard_until = self.guard.as_ref().map_or(Time::ZERO, |guard| guard.until);
+
+        let effects =
+            session.handle(input, guard_until, Due::Client(self.number, Input::Timer), world);
+        effects.into_iter().try_for_each(|effect| self.perform(effect, world))
+    }
+
+    fn perform(&mut self, effect: Effect, world: &mut World) -> Handled {
+        match effect {
+            Effect::Start(deadline) => self.start_command(deadline, world)?,
+            Effect::Refuse(_) => self.stage = Stage::Stopped,
+            Effect::Extend(deadline) => self.extend(deadline, world)?,
+            Effect::Announce(hold) => self.known_hold = hold,
+            Effect::Stop(loss, end) => {
+                self.check_may_stop(&loss.to_string(), world)?;
+                self.stop_within(world.until(self.usage.clock, end), world);
+                if self.guard.as_ref().is_some_and(|guard| guard.granted.is_none()) {
+                    self.release_guard(world);
+                }
+            }
+            Effect::Take => {
+                self.calls.take(self.guard.as_mut().expect("a take needs a guard"), world);
+            }
+            Effect::Return(id) => {
+                self.guard = self.calls.acquire(Some(id), world);
+                if self.guard.is_none() {
+                    self.step(session::Input::NotReturned, world)?;
+                }
+            }
+            Effect::ReleaseGuard => {
+                self.release_guard(world);
+                self.wake(ms(2), Input::GuardReleased, world);
+            }
+            Effect::ReleaseHold => {
+                world.ledger.check_guarded(self.number, world.now)?;
+                world.counts.returned += 1;
+                self.release_hold(world);
+            }
+            Effect::Finish => {
+                self.session = None;
+                self.release_guard(world);
+                self.release_hold(world);
+            }
+            Effect::Suspend if self.is_detached() => self.session = None,
+            Effect::Suspend => self.interrupt_agent(world),
         }
         Ok(())
     }
 
-    /// Moves the deadline to one time to live after `start`, by the clock of the client (L4).
-    fn extend(&mut self, start: Time, world: &mut World) -> Checked {
-        let Some(hold) = &mut self.hold else { return Ok(()) };
-        hold.until = hold.until.max(start + self.usage.clock.true_span(self.usage.ttl));
-        world.ledger.hold(self.number, &hold.claim, world.now, hold.until)?;
+    fn release_guard(&mut self, world: &mut World) {
+        if let Some(guard) = self.guard.take() {
+            self.calls.unlock(guard, world);
+        }
+    }
 
-        let end = self.stop_time().unwrap_or(world.now).max(world.now);
-        world.queue.push(end, Due::Client(self.number, Input::Deadline));
+    fn release_hold(&mut self, world: &mut World) {
+        if let Some(id) = self.hold.take() {
+            self.calls.release(id, world);
+        }
+    }
+
+    /// Renews the hold, if there is one, and plans the next renewal. A script keeps no regular times.
+    fn renew(&mut self, world: &mut World) {
+        if !self.is_working() {
+            return;
+        }
+        if let Some(id) = self.hold {
+            self.calls.renew(id, world);
+        }
+
+        let ttl = self.usage.ttl;
+        let regular = renewal_pause(ttl);
+        let pause = if self.is_detached() { self.dice.span(regular, ttl * 3 / 2) } else { regular };
+        self.wake(pause, Input::Renew, world);
+    }
+}
+
+// The command.
+impl Client {
+    fn start_command(&mut self, deadline: Time, world: &mut World) -> Handled {
+        let Usage { work, ttl, clock, habit, .. } = self.usage;
+
+        // A command that has resumed its hold is at work already.
+        if self.stage == Stage::Waiting {
+            self.stage = Stage::Working;
+            self.wake(renewal_pause(ttl), Input::Renew, world);
+
+            // The drill ends the work of a healthy client.
+            if habit != Habit::Healthy {
+                self.wake(work, Input::Finish, world);
+                world.busy_until = world.busy_until.max(world.now + clock.true_span(work + ttl));
+            }
+        }
+
+        self.extend(deadline, world)?;
+        if self.is_detached() {
+            self.step(session::Input::Disconnected, world)?;
+        }
         Ok(())
     }
 
-    /// Returns when the client stops unless its hold is renewed. A real command is asked to stop before its deadline,
-    /// so a healthy client must keep a fifth of its time in reserve. The others use all of it.
-    fn stop_time(&self) -> Option<Time> {
-        let until = self.hold.as_ref()?.until;
-        let margin =
-            if self.usage.habit == Habit::Healthy { self.usage.ttl / 5 } else { Duration::ZERO };
-        Some(Time::ZERO + until.since(Time::ZERO + margin))
+    fn extend(&mut self, deadline: Time, world: &mut World) -> Checked {
+        let left = world.until(self.usage.clock, deadline).saturating_sub(ROUNDING);
+        self.deadline = self.deadline.max(world.now + left);
+        world.plan(self.time_to_work(world), self.number, Input::CheckDeadline);
+
+        let claim = self.claim.as_ref().expect("a deadline follows a grant");
+        world.ledger.rely(self.number, claim, world.now, self.deadline)
     }
 
-    fn on_deadline(&mut self, world: &mut World) -> Result<(), Fault> {
-        let is_due = self.stop_time().is_some_and(|end| end <= world.now);
-        if !is_due || self.granted().is_some() || self.usage.habit == Habit::Detaches {
+    /// Returns how long the command goes on without another deadline. A real one is asked to stop before its deadline,
+    /// so a healthy one must keep a fifth of its time in reserve. The others use all of it.
+    fn time_to_work(&self, world: &World) -> Duration {
+        let span = if self.has_hold() { self.usage.ttl } else { world.lease };
+        let reserve = if self.usage.habit == Habit::Healthy { span / 5 } else { Duration::ZERO };
+        self.deadline.since(world.now + reserve)
+    }
+
+    fn check_deadline(&mut self, world: &mut World) -> Handled {
+        if !self.is_working() || self.is_detached() || !self.time_to_work(world).is_zero() {
             return Ok(());
         }
 
-        self.interrupt("its hold was not renewed in time", world)
+        self.check_may_stop("its deadline was not extended in time", world)?;
+        self.end_command(world)
     }
 
-    fn interrupt(&mut self, reason: &str, world: &mut World) -> Result<(), Fault> {
+    fn check_may_stop(&self, reason: &str, world: &World) -> Handled {
         if self.usage.habit == Habit::Healthy && world.protects_holders {
             return Err(Fault::Stopped(format!(
                 "the holder of {} stops: {reason}",
                 self.usage.lock
             )));
         }
-
-        self.stop(world);
         Ok(())
     }
 
-    fn finish(&mut self, world: &mut World) {
-        if self.usage.habit == Habit::Dies {
-            // The ledger keeps the hold until its deadline.
-            self.hold = None;
-            self.requests.clear();
-        }
-        self.stop(world);
+    fn stop_within(&mut self, span: Duration, world: &mut World) {
+        let any = self.dice.up_to(span);
+        world.plan(self.dice.pick(&[Duration::ZERO, any, span]), self.number, Input::Stopped);
     }
 
-    fn stop(&mut self, world: &mut World) {
+    fn end_command(&mut self, world: &mut World) -> Handled {
         self.stage = Stage::Stopped;
-        self.drop_guard(world);
+        world.ledger.end_work(self.number);
+
+        if self.session.is_some() {
+            return self.step(session::Input::Stopped, world);
+        }
+        self.release_guard(world);
         self.release_hold(world);
-    }
-
-    fn release_hold(&mut self, world: &mut World) {
-        if let Some(hold) = self.hold.take() {
-            world.ledger.end_hold(self.number);
-            self.release(hold.id, RELEASES_MAX, world);
-        }
-    }
-
-    fn release(&mut self, id: HoldId, attempts: u32, world: &mut World) {
-        self.ask(Request::Release(id), id, world);
-        if attempts > 1 {
-            self.wake(self.usage.ttl / RENEWALS, Input::RepeatRelease(id, attempts - 1), world);
-        }
-    }
-
-    fn repeat_release(&mut self, id: HoldId, attempts: u32, world: &mut World) {
-        let is_open =
-            |(request, _): &(Request, Time)| matches!(request, Request::Release(it) if *it == id);
-        if self.requests.values().any(is_open) {
-            self.release(id, attempts, world);
-        }
-    }
-
-    /// Some scripts use the id of a hold again after its release.
-    fn on_released(&mut self, id: HoldId, world: &mut World) {
-        if self.usage.habit == Habit::Detaches {
-            self.renew(id, world);
-            self.ask(Request::Stray, id, world);
-        }
-    }
-
-    fn renew(&mut self, id: HoldId, world: &mut World) {
-        self.ask(Request::Renew(id), id, world);
+        Ok(())
     }
 }
 
-// The network.
+// The failures of the agent.
 impl Client {
-    /// Sends a renewal or a release. It goes to the next member if the last one has not extended the hold.
-    fn ask(&mut self, request: Request, id: HoldId, world: &mut World) {
-        let Some(node) = self.next_relay(&world.members) else { return };
-        let ticket = self.next_ticket();
-
-        let command = if let Request::Renew(_) = request {
-            holds::Command::Renew { ticket, ids: vec![id] }
-        } else {
-            let is_holder = self.usage.habit != Habit::Detaches;
-            holds::Command::Release { ticket, lock: self.usage.lock.clone(), id, is_holder }
-        };
-        self.requests.insert(ticket, (request, world.now));
-        self.send(node, ticket, Command::Holds(command), world);
-    }
-
-    fn next_relay(&mut self, members: &[NodeId]) -> Option<NodeId> {
-        let (last, has_answered) = self.relay;
-        let position = match members.iter().position(|member| Some(*member) == last) {
-            Some(position) if has_answered => position,
-            Some(position) => (position + 1) % members.len(),
-            None if members.is_empty() => return None,
-            None => self.dice.index(members.len()),
-        };
-
-        self.relay = (Some(members[position]), false);
-        self.relay.0
-    }
-
-    fn send(&mut self, node: NodeId, ticket: Ticket, command: Command, world: &mut World) {
-        if let Some(delay) = self.draw_delay(ticket) {
-            world.outbox.push((delay, node, command));
+    fn plan_incidents(&mut self, world: &mut World) {
+        while self.usage.habit == Habit::Releases && self.dice.chance(400) {
+            let latest = self.dice.pick(&[ms(10), self.usage.work, self.usage.work]);
+            let after = self.dice.up_to(latest);
+            self.wake(after, Input::Incident, world);
         }
     }
 
-    fn wake(&self, after: Duration, input: Input, world: &mut World) {
-        let time = world.now + self.usage.clock.true_span(after);
-        world.queue.push(time, Due::Client(self.number, input));
+    /// Takes and releases would rarely meet a view change by chance, so some clients aim at one. An agent that exits
+    /// takes its hold at once.
+    fn on_view_ends(&mut self, world: &mut World) -> Handled {
+        match self.usage.habit {
+            Habit::Healthy => Ok(()),
+            _ if self.known_hold.is_none() => self.step(session::Input::HandOver, world),
+            _ if self.dice.chance(200) => self.handle(Input::Finish, world),
+            _ => Ok(()),
+        }
     }
 
-    fn next_ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        ticket_of(self.number, self.tickets)
+    /// A real agent lets its node leave only when no command relies on its guards. A simulated node leaves without that
+    /// wait, so such a command ends at once.
+    fn on_member_leaves(&mut self, ticket: Ticket, world: &mut World) -> Handled {
+        self.on_guard_ended(ticket, false, world)?;
+
+        if self.is_working() && self.known_hold.is_none() {
+            self.check_may_stop("its member leaves", world)?;
+            self.end_command(world)?;
+        }
+        Ok(())
+    }
+
+    fn cause_incident(&mut self, world: &mut World) -> Handled {
+        match (self.dice.below(3), &self.guard) {
+            (0, _) => self.step(session::Input::HandOver, world)?,
+            (1, Some(guard)) => self.on_guard_ended(guard.ticket, false, world)?,
+            _ => self.interrupt_agent(world),
+        }
+        Ok(())
+    }
+
+    /// Ends the agent, and starts it again after a while.
+    fn interrupt_agent(&mut self, world: &mut World) {
+        self.end_agent(world);
+
+        let longest = self.dice.pick(&[self.usage.ttl / 4, self.usage.ttl]);
+        let absence = self.dice.up_to(longest);
+        self.wake(absence, Input::AgentReturns, world);
+    }
+
+    /// The agent ends for good, and the command may work until its deadline.
+    fn die(&mut self, world: &mut World) {
+        self.end_agent(world);
+        self.known_hold = None;
+    }
+
+    fn end_agent(&mut self, world: &mut World) {
+        if let Some(mut guard) = self.guard.take() {
+            self.calls.disconnect(&mut guard, world);
+        }
+        self.calls.clear();
+        self.session = None;
+        self.hold = None;
+
+        if self.known_hold.is_none() {
+            self.stop_within(self.deadline.since(world.now), world);
+        }
+    }
+
+    /// The command names its hold, and the answer to the first renewal begins a new session.
+    fn restart_agent(&mut self, world: &mut World) {
+        self.hold = self.known_hold.filter(|_| self.is_working());
+        if let Some(id) = self.hold {
+            self.calls.renew(id, world);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Exclusion across holds and ordinary guards.
 //!
-//! Only a client knows how long it relies on its hold, so this check cannot be made from the steps of the nodes alone.
+//! Only a client knows how long it relies on its lock, so this check cannot be made from the steps of the nodes alone.
 
 use crate::invariant::may_share;
 use roundelay_core::{
@@ -11,14 +11,16 @@ use roundelay_core::{
 };
 use std::collections::BTreeMap;
 
-/// No hold is valid at the same true time as a hold or a guard that excludes it, nor after such a grant with a larger
-/// fence. No hold ends before its deadline, unless it is released. No renewal
+/// No command relies on its lock at the same true time as a command or a guard that excludes it, nor after such a grant
+/// with a larger fence. No hold ends before the deadline of its command, unless a guard covers that. No renewal
 /// succeeds that was sent after a break or a release had succeeded.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     guards: Vec<Guard>,
-    /// The hold of each client, and its deadline in true time.
-    holds: BTreeMap<usize, (Claim, Time)>,
+    /// The claim of each client whose command works, and its deadline in true time.
+    commands: BTreeMap<usize, (Claim, Time)>,
+    /// For each client, the latest end of a lease under which it has had its last guard.
+    guarded: BTreeMap<usize, Time>,
     /// All grants so far.
     grants: Vec<Claim>,
     /// When each hold was reported as broken or released.
@@ -71,6 +73,7 @@ impl Ledger {
     ) -> Checked {
         self.check_alone("guard", &claim, now)?;
 
+        self.guarded.extend(claim.client.map(|client| (client, until)));
         self.grants.push(claim.clone());
         self.guards.push(Guard { node: Some(node), ticket, claim, until });
         Ok(())
@@ -84,6 +87,11 @@ impl Ledger {
     pub(super) fn set_lease(&mut self, node: NodeId, until: impl Fn() -> Time) {
         for guard in self.guards.iter_mut().filter(|guard| guard.node == Some(node)) {
             guard.until = until();
+            if let Some(latest) =
+                guard.claim.client.and_then(|client| self.guarded.get_mut(&client))
+            {
+                *latest = guard.until.max(*latest);
+            }
         }
     }
 
@@ -94,29 +102,38 @@ impl Ledger {
         }
     }
 
-    /// Returns whether the guard of a client is valid up to this time.
-    pub(super) fn covers(&self, ticket: Ticket, time: Time) -> bool {
-        self.guards.iter().any(|guard| guard.ticket == ticket && time <= guard.until)
+    /// Returns the end of a client's guard, or zero if it has ended.
+    pub(super) fn guard_until(&self, ticket: Ticket) -> Time {
+        self.guards
+            .iter()
+            .find(|guard| guard.ticket == ticket)
+            .map_or(Time::ZERO, |guard| guard.until)
     }
 
-    /// Notes that a client relies on its hold from `now` to `until`.
-    pub(super) fn hold(&mut self, client: usize, claim: &Claim, now: Time, until: Time) -> Checked {
+    /// Checks that a client can give up its hold, because its guard lasts until the deadline of its command.
+    pub(super) fn check_guarded(&self, client: usize, now: Time) -> Checked {
+        let Some((_, deadline)) = self.commands.get(&client) else { return Ok(()) };
+        self.check_end(*deadline, self.guarded.get(&client).map_or(now, |until| now.max(*until)))
+    }
+
+    /// Notes that the command of a client relies on its lock from `now` to `until`.
+    pub(super) fn rely(&mut self, client: usize, claim: &Claim, now: Time, until: Time) -> Checked {
         if until <= now || self.has_branches {
             return Ok(());
         }
-        self.check_alone("hold", claim, now)?;
+        self.check_alone("command", claim, now)?;
 
         let is_later = |grant: &&Claim| grant.fence > claim.fence && grant.excludes(claim);
         if let Some(later) = self.grants.iter().find(is_later) {
-            return Err(format!("the hold {claim:?} is valid after the grant {later:?}"));
+            return Err(format!("the command {claim:?} works after the grant {later:?}"));
         }
 
-        self.holds.insert(client, (claim.clone(), until));
+        self.commands.insert(client, (claim.clone(), until));
         Ok(())
     }
 
-    pub(super) fn end_hold(&mut self, client: usize) {
-        self.holds.remove(&client);
+    pub(super) fn end_work(&mut self, client: usize) {
+        self.commands.remove(&client);
     }
 
     /// Notes that a break or a release of this hold has succeeded.
@@ -134,22 +151,21 @@ impl Ledger {
         }
     }
 
-    /// Checks the report that the hold of a client has ended. The client might not have received it.
-    pub(super) fn check_end(&self, client: usize, now: Time) -> Checked {
-        match self.holds.get(&client) {
-            Some((claim, until)) if now < *until && !self.has_branches => {
-                Err(format!("the hold {claim:?} has ended before its deadline at {until:?}"))
-            }
-            _ => Ok(()),
+    /// Checks the end of a hold. Its client might not have learned of it.
+    pub(super) fn check_end(&self, deadline: Time, end: Time) -> Checked {
+        if end < deadline && !self.has_branches {
+            return Err(format!("its hold ends at {end:?}, before its deadline at {deadline:?}"));
         }
+        Ok(())
     }
 
     /// Checks that no valid claim excludes this one. Of two claims that overlap, one begins while the other is valid.
     fn check_alone(&self, kind: &str, claim: &Claim, now: Time) -> Checked {
         let guards = self.guards.iter().map(|guard| ("guard", &guard.claim, guard.until));
-        let holds = self.holds.values().map(|(claim, until)| ("hold", claim, *until));
+        let commands = self.commands.values().map(|(claim, until)| ("command", claim, *until));
 
-        match guards.chain(holds).find(|(_, other, until)| now < *until && other.excludes(claim)) {
+        match guards.chain(commands).find(|(_, other, until)| now < *until && other.excludes(claim))
+        {
             Some((other_kind, other, until)) if !self.has_branches => Err(format!(
                 "the {kind} {claim:?} begins while the {other_kind} {other:?} is valid until {until:?}"
             )),
@@ -171,14 +187,14 @@ mod tests {
     /// Client 1 has a hold from 10 ms to 100 ms.
     fn held() -> Ledger {
         let mut ledger = Ledger::default();
-        ledger.hold(1, &claim(1, 1), at(10), at(100)).unwrap();
+        ledger.rely(1, &claim(1, 1), at(10), at(100)).unwrap();
         ledger
     }
 
     #[test]
     fn hold_excludes_others_until_its_deadline() {
         assert!(held().grant((id(1), 1), claim(2, 2), at(99), at(200)).is_err());
-        assert!(held().hold(2, &claim(2, 2), at(99), at(200)).is_err());
+        assert!(held().rely(2, &claim(2, 2), at(99), at(200)).is_err());
 
         assert_eq!(held().grant((id(1), 1), claim(2, 2), at(100), at(200)), Ok(()));
         assert_eq!(held().grant((id(1), 1), claim(1, 2), at(50), at(200)), Ok(()));
@@ -190,14 +206,24 @@ mod tests {
         ledger.grant((id(1), 1), claim(2, 2), at(100), at(200)).unwrap();
         ledger.end_guard(id(1), 1);
 
-        let error = ledger.hold(1, &claim(1, 1), at(300), at(400)).unwrap_err();
+        let error = ledger.rely(1, &claim(1, 1), at(300), at(400)).unwrap_err();
         assert!(error.contains("after the grant"), "{error}");
     }
 
     #[test]
     fn hold_does_not_end_before_its_deadline() {
-        assert!(held().check_end(1, at(99)).is_err());
-        assert_eq!(held().check_end(1, at(100)), Ok(()));
+        assert!(held().check_end(at(100), at(99)).is_err());
+        assert_eq!(held().check_end(at(100), at(100)), Ok(()));
+    }
+
+    #[test]
+    fn guard_replaces_a_hold_once_it_covers_the_deadline() {
+        let mut ledger = held();
+        ledger.grant((id(1), 1), claim(1, 2), at(20), at(99)).unwrap();
+        assert!(ledger.check_guarded(1, at(30)).is_err());
+
+        ledger.set_lease(id(1), || at(100));
+        assert_eq!(ledger.check_guarded(1, at(30)), Ok(()));
     }
 
     #[test]
@@ -207,7 +233,7 @@ mod tests {
         ledger.end_instance(id(1));
         ledger.set_lease(id(1), || Time::ZERO);
 
-        assert!(ledger.hold(2, &claim(2, 2), at(99), at(200)).is_err());
+        assert!(ledger.rely(2, &claim(2, 2), at(99), at(200)).is_err());
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub struct Counts {
     pub broken: u64,
     /// Holds that have become ordinary guards again.
     pub returned: u64,
+    /// Holds that an agent has continued after its restart.
+    pub resumed: u64,
     /// Failures that healthy holders have outlasted.
     pub outlasted: u64,
     /// Delivered messages, over all members.
@@ -63,6 +65,7 @@ impl Counts {
         self.renewals += other.renewals;
         self.broken += other.broken;
         self.returned += other.returned;
+        self.resumed += other.resumed;
         self.outlasted += other.outlasted;
         self.deliveries += other.deliveries;
         self.rumors += other.rumors;

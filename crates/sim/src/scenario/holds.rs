@@ -7,6 +7,7 @@ use crate::{
     work::Task,
 };
 use core::time::Duration;
+use roundelay_agent_core::{session::Take, timing::HOLD_DELAY};
 use roundelay_core::{
     detector, holds,
     tokenring::{Access, LockName, Mode},
@@ -41,9 +42,8 @@ pub(crate) struct Usage {
     pub(crate) lock: LockName,
     pub(crate) access: Access,
     pub(crate) ttl: Duration,
-    /// The time from the grant to the take, unless a view change comes first.
-    pub(crate) take_after: Duration,
-    /// The time from the grant to the end.
+    pub(crate) take: Take,
+    /// The time from the start of the command to its end.
     pub(crate) work: Duration,
     pub(crate) habit: Habit,
     /// The clock of the client's machine.
@@ -53,7 +53,7 @@ pub(crate) struct Usage {
 /// The kinds of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Habit {
-    /// It releases its hold at the end.
+    /// It releases its lock at the end. Its agent may restart, or lose its member.
     Releases,
     /// Its machine falls silent at the end, while its command may run until the deadline.
     Dies,
@@ -75,15 +75,33 @@ impl Usage {
         let longest = if habit == Habit::Detaches { lease * 3 } else { holds::default_ttl(lease) };
         let ttl = dice.pick(&[ms(300), ms(1000), ms(2000), longest]);
 
-        // A client that ends shortly after its take began cancels it.
-        let take_after = dice.pick(&[ms(0), ms(100), span / 2]);
+        let take_after = dice.pick(&[ms(0), HOLD_DELAY, span / 2]);
+        let later = Take::After(take_after);
+        let take = if habit == Habit::Detaches {
+            Take::Required
+        } else {
+            dice.pick(&[later, later, Take::First, Take::Required])
+        };
+
+        // Some commands end while their take is under way.
         let work_max = dice.pick(&[ms(20), ms(500), span, span]);
         let work = take_after + dice.up_to(work_max);
 
         let any = dice.between(0, SLOW_PPM_MAX);
         let slow_ppm = dice.pick(&[0, any, SLOW_PPM_MAX]) as u32;
         let clock = Clock { epoch: Duration::ZERO, slow_ppm };
-        Self { lock, access, ttl, take_after, work, habit, clock }
+        Self { lock, access, ttl, take, work, habit, clock }
+    }
+
+    /// Draws a client with the defaults of `roundelay lock`, whose command must not be stopped.
+    pub(crate) fn healthy(dice: &mut Dice, lock: (LockName, Access), lease: Duration) -> Self {
+        let take = dice.pick(&[Take::After(HOLD_DELAY), Take::First]);
+        Self {
+            habit: Habit::Healthy,
+            ttl: holds::default_ttl(lease),
+            take,
+            ..Self::draw(dice, lock, lease, Duration::ZERO)
+        }
     }
 }
 
@@ -114,7 +132,7 @@ impl Scenario {
             let usage = Usage::draw(&mut dice, lock, self.lease(), self.fault_time);
 
             if dice.chance(200) {
-                let soon = at + dice.up_to(usage.work + usage.take_after);
+                let soon = at + dice.up_to(usage.work);
                 self.add_hold_task(&mut dice, soon, HoldAction::Break(usage.lock.clone()));
             }
             self.add_hold_task(&mut dice, at, HoldAction::Use(usage));

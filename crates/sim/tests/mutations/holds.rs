@@ -1,6 +1,7 @@
 //! Leaves out the rules of holds, at the members and at the clients.
 
 use super::LOCK;
+use roundelay_agent_core::session;
 use roundelay_core::holds::Mutation;
 use roundelay_sim::{Scenario, attempt, scenario::Selection};
 
@@ -12,7 +13,7 @@ const RANDOM: [(Mutation, &str); 6] = [
     (Mutation::RenewsClosed, "hold_exclusion"),
     (Mutation::NoClockMargin, "hold_exclusion"),
     (Mutation::BreakEnds, "hold_exclusion"),
-    (Mutation::NewcomerWithoutTable, "holder_goes_on"),
+    (Mutation::NewcomerWithoutTable, "hold_exclusion"),
     (Mutation::NewcomerExpires, "hold_exclusion"),
 ];
 
@@ -50,10 +51,18 @@ fn missing_rules_of_members_are_found() {
     }
 }
 
-/// L4.
+/// L3, L4, L14 and H11, in the session that the agent runs.
 #[test]
-fn deadline_from_the_answer_is_found() {
-    assert!(is_violated("hold_exclusion", |scenario| scenario.settings.counts_from_answer = true));
+fn missing_rules_of_holders_are_found() {
+    for (mutation, property) in [
+        (session::Mutation::IgnoresRenewals, "holder_goes_on"),
+        (session::Mutation::CountsFromAnswer, "hold_exclusion"),
+        (session::Mutation::ReturnsAtOnce, "hold_exclusion"),
+        (session::Mutation::ReleasesAtOnce, "hold_exclusion"),
+    ] {
+        let omit = |scenario: &mut Scenario| scenario.settings.session_mutation = Some(mutation);
+        assert!(is_violated(property, omit), "no run with {mutation:?} violates {property}");
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::{
     health::{self, Health, next_due_ms, schedule_of},
     now_ms,
 };
-use crate::locks::{holds::note_text, table::LockTable};
+use crate::locks::{owner::note_text, table::LockTable};
 use futures_util::future::join_all;
 use roundelay::{
     LockName,

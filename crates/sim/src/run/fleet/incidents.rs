@@ -10,7 +10,7 @@ use crate::{
     goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
     network::Rule,
     run::{Failure, Run},
-    scenario::{Habit, HoldAction, HoldTask, Incident, Machine, Protocols, Usage},
+    scenario::{HoldAction, HoldTask, Incident, Machine, Protocols, Usage},
     system::SystemUnderTest,
     work::{Plan, Task},
 };
@@ -230,8 +230,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn add_holder(&mut self, dice: &mut Dice) -> Outcome {
         let lease = self.scenario.lease();
         let lock = (LockName::new("alone").expect("a short name"), Access::Exclusive);
-        let usage = Usage::draw(dice, lock, lease, Duration::ZERO);
-        let usage = Usage { habit: Habit::Healthy, ttl: holds::default_ttl(lease), ..usage };
+        let usage = Usage::healthy(dice, lock, lease);
 
         // The first part of the run may have turned holds off.
         self.clients.protect_holders(true);

@@ -7,7 +7,7 @@ use super::{Failure, Operator, PAUSE_MAX};
 use crate::{
     dice::ms,
     goal::{Goal, HOLD_ANSWERED, HOLDS_RETURN, ONE_VIEW},
-    scenario::{Habit, HoldAction, HoldTask, Usage},
+    scenario::{HoldAction, HoldTask, Usage},
     sim::Disk,
     system::SystemUnderTest,
 };
@@ -237,8 +237,7 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
 
         let lease = self.scenario.lease();
         for lock in locks.clone() {
-            let usage = Usage::draw(&mut self.dice, lock, lease, Duration::ZERO);
-            let usage = Usage { habit: Habit::Healthy, ttl: holds::default_ttl(lease), ..usage };
+            let usage = Usage::healthy(&mut self.dice, lock, lease);
             self.add_task(Duration::ZERO, HoldAction::Use(usage));
         }
         locks.into()

@@ -1,0 +1,465 @@
+//! The lock of one client, from the grant to the release.
+//!
+//! The client gets a deadline, and stops its work by then, even if the agent has died, is suspended or is cut off. A
+//! session has a guard, a hold, or both, and keeps one promise: **until the client has stopped, the guard or the hold
+//! covers every deadline that the client has received.** Three rules follow from it:
+//!
+//! * One of the two *carries* the lock, and only that one extends the deadline. It is the hold, unless the group cannot
+//!   renew that or wants it back.
+//! * The other one is released when the carrier lasts until the deadline (L1, L14).
+//! * The carrier is released when the client has stopped, or when the deadline has passed (H11).
+//!
+//! The client of an observer has two sessions. The observer is itself the client of the one at the member.
+
+#[cfg(test)]
+mod tests;
+mod types;
+
+pub use types::{Config, Effect, Input, Loss, Mutation, Reading, Renewed, Take};
+
+use crate::timing::HAND_OVER_TIME;
+use alloc::vec::Vec;
+use core::{mem, time::Duration};
+use roundelay_core::{holds::HoldId, time::Time};
+
+/// The pause after a take or a return has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const EXTENSIONS_PER_LEASE: u32 = 8;
+const EXTENSIONS_WITH_GRACE: u32 = 32;
+
+/// The state machine. Its first input is [`Input::Granted`] or [`Input::Resumed`].
+#[derive(Debug)]
+pub struct Session {
+    config: Config,
+    stage: Stage,
+    /// The latest deadline that the client may know.
+    deadline: Time,
+    guard: Option<Guard>,
+    hold: Option<Hold>,
+    /// The hold that the client knows.
+    announced: Option<HoldId>,
+    request: Request,
+    /// If the agent exits, the time until which the guard may still become a hold.
+    hand_over: Option<Time>,
+    /// The time of the last input.
+    now: Time,
+    effects: Vec<Effect>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// The client waits for the first take.
+    Waiting,
+    Working,
+    /// The client gets no further deadline, but may work until the last one.
+    Stopping,
+    /// The client does not work. A take may still be under way.
+    Stopped,
+    Ended,
+}
+
+#[derive(Debug)]
+struct Guard {
+    lease: Duration,
+    until: Time,
+    next_extension: Time,
+    loss: Option<Loss>,
+}
+
+#[derive(Debug)]
+struct Hold {
+    id: HoldId,
+    ttl: Duration,
+    until: Time,
+    must_return: bool,
+    loss: Option<Loss>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Carrier<'a> {
+    Guard(&'a Guard),
+    Hold(&'a Hold),
+}
+
+/// The request that the session waits for, or the earliest time for the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Request {
+    NotBefore(Time),
+    Take {
+        sent: Time,
+    },
+    Return,
+    /// The release of the guard, before the client starts.
+    Release,
+}
+
+impl Session {
+    /// Creates the session of a client that gets its lock now.
+    pub fn new(config: Config, now: Time) -> Self {
+        let delay = if let Take::After(delay) = config.take { delay } else { Duration::ZERO };
+
+        Self {
+            config,
+            stage: Stage::Waiting,
+            deadline: Time::ZERO,
+            guard: None,
+            hold: None,
+            announced: None,
+            request: Request::NotBefore(now + delay),
+            hand_over: None,
+            now,
+            effects: Vec::new(),
+        }
+    }
+
+    /// Handles an input, and returns its effects.
+    pub fn handle(&mut self, input: Input, reading: Reading) -> Vec<Effect> {
+        self.now = reading.now;
+        let has_tried = matches!(input, Input::Taken { .. } | Input::NotTaken(_));
+
+        self.note(input);
+        self.note_validity(reading.guard_until);
+
+        if self.stage == Stage::Waiting {
+            self.start(has_tried);
+        }
+        if self.stage == Stage::Working {
+            self.keep();
+        }
+        self.finish_if_stopped();
+
+        self.check_invariants();
+        mem::take(&mut self.effects)
+    }
+
+    /// Returns when the session needs [`Input::Timer`], unless another input comes first.
+    pub fn next_timer(&self) -> Option<Time> {
+        match self.stage {
+            Stage::Working => {
+                let of_carrier = match self.carrier() {
+                    Carrier::Guard(guard) => guard.next_extension,
+                    Carrier::Hold(hold) => hold.until,
+                };
+                [Some(of_carrier), self.next_request(), self.hand_over].into_iter().flatten().min()
+            }
+            Stage::Stopping => Some(self.deadline),
+            Stage::Waiting | Stage::Stopped | Stage::Ended => None,
+        }
+    }
+
+    /// Returns whether the client may be at work, and depends on this session.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self.stage, Stage::Working | Stage::Stopping)
+    }
+}
+
+// The inputs.
+impl Session {
+    fn note(&mut self, input: Input) {
+        match input {
+            Input::Granted { lease } => self.on_granted(lease),
+            Input::Resumed { id, ttl, sent } => self.add_hold(id, ttl, sent),
+            Input::GuardLost(reason) => {
+                if let Some(guard) = &mut self.guard {
+                    guard.loss = Some(Loss::Guard(reason));
+                }
+            }
+            Input::Taken { id, ttl } => {
+                let Request::Take { sent } = self.request else { panic!("no take is under way") };
+                self.add_hold(id, ttl, sent);
+            }
+            Input::NotTaken(loss) => self.on_not_taken(loss),
+            Input::NotReturned => self.request = Request::NotBefore(self.now + RETRY_DELAY),
+            Input::Renewed(_) if self.omits(Mutation::IgnoresRenewals) => {}
+            Input::Renewed(renewed) => self.on_renewed(renewed),
+            Input::Stop(loss) => self.stop(loss),
+            Input::Stopped if self.stage != Stage::Ended => self.stage = Stage::Stopped,
+            Input::Disconnected => self.on_disconnected(),
+            Input::HandOver => self.on_hand_over(),
+            Input::GuardReleased if self.request == Request::Release => {
+                self.request = Request::NotBefore(self.now);
+            }
+            Input::GuardReleased | Input::Stopped | Input::Timer => {}
+        }
+    }
+
+    fn on_granted(&mut self, lease: Duration) {
+        assert!(self.guard.is_none(), "a session has one guard");
+        self.guard = Some(Guard { lease, until: Time::ZERO, next_extension: self.now, loss: None });
+
+        if self.request == Request::Return {
+            self.request = Request::NotBefore(self.now + RETRY_DELAY);
+        }
+    }
+
+    fn add_hold(&mut self, id: HoldId, ttl: Duration, sent: Time) {
+        let until = self.start_of_ttl(sent) + ttl;
+        self.hold = Some(Hold { id, ttl, until, must_return: false, loss: None });
+        self.request = Request::NotBefore(self.now);
+    }
+
+    fn on_not_taken(&mut self, loss: Option<Loss>) {
+        let Request::Take { sent } = self.request else { panic!("no take is under way") };
+
+        // An agent that exits makes one last attempt, at once.
+        let was_last = self.hand_over.is_some_and(|end| end <= sent + HAND_OVER_TIME);
+        let pause = if self.hand_over.is_some() { Duration::ZERO } else { RETRY_DELAY };
+        self.request = Request::NotBefore(self.now + pause);
+
+        if let Some(loss) = loss.or(was_last.then_some(Loss::Exit)) {
+            self.stop(loss);
+        }
+    }
+
+    fn on_renewed(&mut self, Renewed { sent, is_extended, must_return }: Renewed) {
+        let start = self.start_of_ttl(sent);
+        let Some(hold) = &mut self.hold else { return };
+        hold.must_return = must_return;
+
+        match is_extended {
+            Ok(true) => hold.until = hold.until.max(start + hold.ttl),
+            Ok(false) => {}
+            // A break is meant for the client, so a guard does not save it.
+            Err(loss @ Loss::Broken(_)) => self.stop(loss),
+            Err(loss) => hold.loss = Some(loss),
+        }
+    }
+
+    /// Every member has restarted its timer after the request was sent, but perhaps long before the answer has arrived.
+    /// So only the time of sending is safe to count from (L4).
+    fn start_of_ttl(&self, sent: Time) -> Time {
+        if self.omits(Mutation::CountsFromAnswer) { self.now } else { sent }
+    }
+
+    fn on_disconnected(&mut self) {
+        match self.stage {
+            Stage::Waiting => self.stage = Stage::Stopped,
+            Stage::Working if self.guard.is_none() => self.end(Effect::Suspend),
+            Stage::Working => self.stage = Stage::Stopping,
+            Stage::Stopping | Stage::Stopped | Stage::Ended => {}
+        }
+    }
+
+    fn on_hand_over(&mut self) {
+        if self.stage == Stage::Waiting {
+            return self.stop(Loss::Exit);
+        }
+
+        self.hand_over.get_or_insert(self.now + HAND_OVER_TIME);
+        if let Request::NotBefore(time) = &mut self.request {
+            *time = self.now;
+        }
+    }
+
+    fn note_validity(&mut self, guard_until: Time) {
+        if let Some(guard) = self.guard.as_mut().filter(|guard| guard.loss.is_none()) {
+            // The guard of a group of one never ends, but its client must not wait for ever for a silent agent.
+            let until = guard_until.min(self.now + guard.lease);
+            // The group respects a lease after its guard is lost, but such a guard gives a new client no time.
+            guard.until = if self.stage == Stage::Waiting { until } else { guard.until.max(until) };
+        }
+        if let Some(hold) = self.hold.as_mut().filter(|hold| hold.until <= self.now) {
+            hold.loss.get_or_insert(Loss::Expired);
+        }
+    }
+}
+
+// The decisions.
+impl Session {
+    fn carrier(&self) -> Carrier<'_> {
+        match (&self.guard, &self.hold) {
+            (Some(_), Some(hold)) if hold.loss.is_none() && !hold.must_return => {
+                Carrier::Hold(hold)
+            }
+            (Some(guard), _) => Carrier::Guard(guard),
+            (None, Some(hold)) => Carrier::Hold(hold),
+            (None, None) => panic!("a session has a guard or a hold"),
+        }
+    }
+
+    /// Lets the client start, unless it has to wait for a request.
+    fn start(&mut self, has_tried: bool) {
+        // A take can still succeed after the report that its guard is lost (L1).
+        if let Request::Take { .. } = self.request {
+            return;
+        }
+        if let Some(loss) = self.carrier().loss() {
+            return self.stop(loss.clone());
+        }
+
+        match (self.carrier(), self.config.take) {
+            (Carrier::Guard(_), Take::First | Take::Required) if !has_tried => {
+                return self.send_request();
+            }
+            (Carrier::Guard(_), Take::Required) => return self.stop(Loss::NotStored),
+            // A client that has waited for its hold leaves no guard behind, however soon its machine fails.
+            (Carrier::Hold(_), _) if self.guard.is_some() => self.request = Request::Release,
+            _ => {}
+        }
+
+        self.release_replaced();
+        if self.request == Request::Release {
+            return;
+        }
+
+        self.stage = Stage::Working;
+        let deadline = self.next_deadline();
+        self.effects.push(Effect::Start(deadline));
+    }
+
+    /// Keeps the lock for a client that works.
+    fn keep(&mut self) {
+        if let Some(loss) = self.carrier().loss() {
+            return self.stop(loss.clone());
+        }
+        self.release_replaced();
+
+        // An observer gains time when it converts the same deadline again, so a guard repeats it.
+        let is_due = match self.carrier() {
+            Carrier::Guard(guard) => guard.next_extension <= self.now,
+            Carrier::Hold(hold) => hold.until > self.deadline,
+        };
+        if is_due {
+            let deadline = self.next_deadline();
+            self.effects.push(Effect::Extend(deadline));
+        }
+
+        match self.hand_over {
+            Some(_) if self.guard.is_none() => self.end(Effect::Suspend),
+            Some(end) if end <= self.now => self.stop(Loss::Exit),
+            _ => self.send_request(),
+        }
+    }
+
+    /// Releases the guard or the hold that no longer carries the lock.
+    ///
+    /// That one may be all that covers the client's deadline: a hold can outlast many leases, and a slow take gives a
+    /// hold that ends before the guard. It no longer extends the deadline, so the carrier catches up.
+    fn release_replaced(&mut self) {
+        match self.carrier() {
+            Carrier::Hold(hold) if hold.until >= self.deadline => {
+                self.announce(Some(hold.id));
+                self.effects.extend(self.guard.take().map(|_| Effect::ReleaseGuard));
+            }
+            Carrier::Guard(guard)
+                if guard.until >= self.deadline || self.omits(Mutation::ReturnsAtOnce) =>
+            {
+                self.announce(None);
+                self.effects.extend(self.hold.take().map(|_| Effect::ReleaseHold));
+            }
+            Carrier::Hold(_) | Carrier::Guard(_) => {}
+        }
+    }
+
+    fn announce(&mut self, hold: Option<HoldId>) {
+        if mem::replace(&mut self.announced, hold) != hold {
+            self.effects.push(Effect::Announce(hold));
+        }
+    }
+
+    /// Moves the deadline as far as the carrier allows, and returns it.
+    fn next_deadline(&mut self) -> Time {
+        if let Some(guard) = &mut self.guard {
+            let count =
+                if self.config.has_grace { EXTENSIONS_WITH_GRACE } else { EXTENSIONS_PER_LEASE };
+            guard.next_extension = self.now + (guard.lease / count).max(Duration::from_millis(1));
+        }
+
+        self.deadline = self.deadline.max(self.carrier().until());
+        self.deadline
+    }
+
+    /// Returns when the next take or return is due, if one is needed.
+    fn next_request(&self) -> Option<Time> {
+        let Request::NotBefore(time) = self.request else { return None };
+
+        let is_needed = match &self.hold {
+            None => self.config.take != Take::Never,
+            Some(hold) => hold.must_return && self.guard.is_none(),
+        };
+        is_needed.then_some(time)
+    }
+
+    fn send_request(&mut self) {
+        if self.next_request().is_none_or(|time| time > self.now) {
+            return;
+        }
+
+        let (request, effect) = match &self.hold {
+            None => (Request::Take { sent: self.now }, Effect::Take),
+            Some(hold) => (Request::Return, Effect::Return(hold.id)),
+        };
+        self.request = request;
+        self.effects.push(effect);
+    }
+
+    fn stop(&mut self, loss: Loss) {
+        match self.stage {
+            Stage::Waiting => {
+                self.stage = Stage::Stopped;
+                self.effects.push(Effect::Refuse(loss));
+            }
+            Stage::Working => {
+                self.stage = Stage::Stopping;
+                let end = self.deadline.min(self.now + self.config.stop_time);
+                self.effects.push(Effect::Stop(loss, end));
+            }
+            Stage::Stopping | Stage::Stopped | Stage::Ended => {}
+        }
+    }
+
+    fn finish_if_stopped(&mut self) {
+        // The client may have missed the request to stop. Without its word, only the deadline proves that it has (H11).
+        let is_over = self.deadline <= self.now || self.omits(Mutation::ReleasesAtOnce);
+        if self.stage == Stage::Stopping && is_over {
+            self.stage = Stage::Stopped;
+        }
+
+        // A take is never abandoned, because its hold would block the lock until it expires.
+        if self.stage == Stage::Stopped && !matches!(self.request, Request::Take { .. }) {
+            self.end(Effect::Finish);
+        }
+    }
+
+    fn end(&mut self, effect: Effect) {
+        self.stage = Stage::Ended;
+        self.effects.push(effect);
+    }
+
+    fn omits(&self, mutation: Mutation) -> bool {
+        self.config.mutation == Some(mutation)
+    }
+
+    fn check_invariants(&self) {
+        // The simulator has to find the harm of a missing rule by itself.
+        if self.config.mutation.is_some() {
+            return;
+        }
+
+        let of_guard = self.guard.as_ref().map(|guard| guard.until);
+        let of_hold = self.hold.as_ref().map(|hold| hold.until);
+        assert!(Some(self.deadline) <= of_guard.max(of_hold), "the deadline is covered");
+
+        if let Some(id) = self.announced {
+            let covers = |hold: &Hold| hold.id == id && self.deadline <= hold.until;
+            assert!(self.hold.as_ref().is_some_and(covers), "the client can resume its hold");
+        }
+        assert!(self.next_timer().is_none_or(|time| time > self.now), "nothing is overdue");
+    }
+}
+
+impl<'a> Carrier<'a> {
+    fn until(self) -> Time {
+        match self {
+            Self::Guard(guard) => guard.until,
+            Self::Hold(hold) => hold.until,
+        }
+    }
+
+    fn loss(self) -> Option<&'a Loss> {
+        match self {
+            Self::Guard(guard) => guard.loss.as_ref(),
+            Self::Hold(hold) => hold.loss.as_ref(),
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Step tests. Times are in milliseconds.
+
+use super::{
+    Config,
+    Effect::{self, Announce, Extend, Finish, Refuse, ReleaseGuard, ReleaseHold, Start, Suspend},
+    Input, Loss, Reading, Renewed, Session, Take,
+};
+use crate::timing::HOLD_DELAY;
+use alloc::vec::Vec;
+use core::time::Duration;
+use roundelay_core::{holds::HoldId, time::Time};
+
+const ID: HoldId = HoldId(7);
+const GRANTED: Input = Input::Granted { lease: Duration::from_secs(5) };
+const TTL: Duration = Duration::from_secs(10);
+const TAKEN: Input = Input::Taken { id: ID, ttl: TTL };
+
+fn at(ms: u64) -> Time {
+    Time::ZERO + Duration::from_millis(ms)
+}
+
+impl Session {
+    /// Handles an input while the guard, if any, is valid for four more seconds.
+    fn at(&mut self, ms: u64, input: Input) -> Vec<Effect> {
+        self.handle(input, Reading { now: at(ms), guard_until: at(ms + 4000) })
+    }
+}
+
+fn new(take: Take) -> Session {
+    let stop_time = Duration::from_secs(2);
+    Session::new(Config { take, stop_time, has_grace: false, mutation: None }, Time::ZERO)
+}
+
+fn renewed(sent: u64, is_extended: Result<bool, Loss>, must_return: bool) -> Input {
+    Input::Renewed(Renewed { sent: at(sent), is_extended, must_return })
+}
+
+fn broken() -> Loss {
+    Loss::Broken("by an operator".into())
+}
+
+/// The client works under its guard until 4000.
+fn guarded() -> Session {
+    let mut session = new(Take::After(HOLD_DELAY));
+    assert_eq!(session.at(0, GRANTED), [Start(at(4000))]);
+    session
+}
+
+/// The same, with a take that was sent at 100.
+fn taking() -> Session {
+    let mut session = guarded();
+    assert_eq!(session.next_timer(), Some(at(100)));
+    assert_eq!(session.at(100, Input::Timer), [Effect::Take]);
+    session
+}
+
+/// The client works under its hold until 10,100.
+fn held() -> Session {
+    let mut session = taking();
+    assert_eq!(session.at(300, TAKEN), [Announce(Some(ID)), ReleaseGuard, Extend(at(10_100))]);
+    session
+}
+
+/// The same, but the group wants the hold back, and has granted a guard.
+fn returning() -> Session {
+    let mut session = held();
+    assert_eq!(session.at(1000, renewed(900, Ok(false), true)), [Effect::Return(ID)]);
+    assert_eq!(session.at(1100, GRANTED), [Extend(at(10_100))]);
+    session
+}
+
+/// The client waits for a take that was sent at 0.
+fn waiting(take: Take) -> Session {
+    let mut session = new(take);
+    assert_eq!(session.at(0, GRANTED), [Effect::Take]);
+    session
+}
+
+#[test]
+fn short_command_takes_no_hold() {
+    assert_eq!(guarded().at(50, Input::Stopped), [Finish]);
+}
+
+#[test]
+fn deadline_of_a_guard_is_at_most_a_lease_away() {
+    let reading = Reading { now: Time::ZERO, guard_until: Time::MAX };
+    assert_eq!(new(Take::Never).handle(GRANTED, reading), [Start(at(5000))]);
+}
+
+#[test]
+fn renewal_counts_from_its_request() {
+    let mut session = held();
+    assert_eq!(session.at(5000, renewed(2000, Ok(true), false)), [Extend(at(12_000))]);
+    assert_eq!(session.at(6000, renewed(1000, Ok(true), false)), []);
+    assert_eq!(session.at(7000, renewed(6900, Ok(false), false)), []);
+
+    assert_eq!(session.next_timer(), Some(at(12_000)));
+    assert_eq!(session.at(12_000, Input::Timer), [Effect::Stop(Loss::Expired, at(12_000)), Finish]);
+}
+
+#[test]
+fn guard_stays_after_a_slow_take_until_the_hold_covers_the_deadline() {
+    let mut session = taking();
+    assert_eq!(session.at(8000, Input::Timer), [Extend(at(12_000))]);
+    assert_eq!(session.at(9000, TAKEN), []);
+
+    let effects = session.at(9600, renewed(9500, Ok(true), false));
+    assert_eq!(effects, [Announce(Some(ID)), ReleaseGuard, Extend(at(19_500))]);
+}
+
+#[test]
+fn hold_that_has_expired_on_its_way_is_replaced() {
+    assert_eq!(taking().at(11_000, TAKEN), [ReleaseHold, Extend(at(15_000)), Effect::Take]);
+}
+
+#[test]
+fn failed_take_is_repeated_unless_the_lock_is_broken() {
+    let mut session = taking();
+    assert_eq!(session.at(200, Input::NotTaken(None)), []);
+    assert_eq!(session.at(1200, Input::Timer), [Extend(at(5200)), Effect::Take]);
+    assert_eq!(
+        session.at(1300, Input::NotTaken(Some(broken()))),
+        [Effect::Stop(broken(), at(3300))]
+    );
+}
+
+#[test]
+fn take_is_never_abandoned() {
+    let mut session = taking();
+    assert_eq!(session.at(200, Input::Stopped), []);
+    assert!(!session.is_in_use());
+    assert_eq!(session.at(300, TAKEN), [Finish]);
+}
+
+#[test]
+fn returned_hold_stays_until_the_guard_covers_the_deadline() {
+    let mut session = returning();
+    assert_eq!(session.at(5000, renewed(4900, Ok(true), true)), [Extend(at(10_100))]);
+
+    let effects = session.at(6200, Input::Timer);
+    assert_eq!(effects, [Announce(None), ReleaseHold, Extend(at(10_200)), Effect::Take]);
+}
+
+#[test]
+fn return_is_undone_if_the_group_wants_holds_again() {
+    let effects = returning().at(2000, renewed(1900, Ok(true), false));
+    assert_eq!(effects, [ReleaseGuard, Extend(at(11_900))]);
+}
+
+#[test]
+fn break_stops_a_client_whose_hold_returns() {
+    let effects = returning().at(2000, renewed(1900, Err(broken()), true));
+    assert_eq!(effects, [Effect::Stop(broken(), at(4000))]);
+}
+
+#[test]
+fn lock_outlasts_a_client_that_may_still_work() {
+    for input in [Input::Disconnected, Input::Stop(broken()), Input::GuardLost("gone".into())] {
+        let mut session = guarded();
+        assert!(!session.at(50, input).contains(&Finish));
+
+        assert_eq!(session.at(3999, Input::Timer), []);
+        assert_eq!(session.next_timer(), Some(at(4000)));
+        assert_eq!(session.at(4000, Input::Timer), [Finish]);
+    }
+}
+
+#[test]
+fn hold_outlasts_its_session() {
+    assert_eq!(held().at(400, Input::Disconnected), [Suspend]);
+    assert_eq!(held().at(400, Input::HandOver), [Suspend]);
+
+    let resumed = Input::Resumed { id: ID, ttl: TTL, sent: at(500) };
+    assert_eq!(new(Take::Required).at(900, resumed), [Announce(Some(ID)), Start(at(10_500))]);
+}
+
+#[test]
+fn exiting_agent_makes_one_attempt_to_take_a_hold() {
+    let exiting = || {
+        let mut session = guarded();
+        assert_eq!(session.at(10, Input::HandOver), [Effect::Take]);
+        session
+    };
+
+    let effects = exiting().at(20, TAKEN);
+    assert_eq!(effects, [Announce(Some(ID)), ReleaseGuard, Extend(at(10_010)), Suspend]);
+    assert_eq!(exiting().at(20, Input::NotTaken(None)), [Effect::Stop(Loss::Exit, at(2020))]);
+    assert_eq!(exiting().at(1010, Input::Timer).pop(), Some(Effect::Stop(Loss::Exit, at(3010))));
+}
+
+#[test]
+fn client_can_wait_for_its_hold() {
+    for take in [Take::First, Take::Required] {
+        let mut session = waiting(take);
+        assert_eq!(session.at(50, TAKEN), [Announce(Some(ID)), ReleaseGuard]);
+        assert_eq!(session.at(60, Input::GuardReleased), [Start(at(10_000))]);
+    }
+
+    let failed = |take| waiting(take).at(50, Input::NotTaken(None));
+    assert_eq!(failed(Take::First), [Start(at(4050))]);
+    assert_eq!(failed(Take::Required), [Refuse(Loss::NotStored), Finish]);
+}
+
+#[test]
+fn hold_of_a_client_that_never_starts_is_released() {
+    for input in [Input::HandOver, Input::Disconnected, Input::Stopped, Input::Stop(broken())] {
+        let mut session = waiting(Take::Required);
+        assert!(!session.at(10, input).contains(&Finish));
+        assert_eq!(session.at(50, TAKEN), [Finish]);
+    }
+}
+
+#[test]
+fn client_does_not_start_with_a_lost_guard() {
+    let lost = || {
+        let mut session = waiting(Take::First);
+        assert_eq!(session.at(10, Input::GuardLost("gone".into())), []);
+        session
+    };
+    assert_eq!(lost().at(20, Input::NotTaken(None)), [Refuse(Loss::Guard("gone".into())), Finish]);
+    assert_eq!(lost().at(20, TAKEN), [Announce(Some(ID)), ReleaseGuard]);
+
+    // The report of the loss may come second.
+    let reading = Reading { now: at(10), guard_until: at(10) };
+    assert_eq!(waiting(Take::First).handle(Input::NotTaken(None), reading), [Start(at(10))]);
+}
+
+#[test]
+fn take_from_before_the_exit_is_not_the_last_attempt() {
+    let mut session = taking();
+    assert_eq!(session.at(200, Input::HandOver), []);
+    assert_eq!(session.at(300, Input::NotTaken(None)), [Effect::Take]);
+}

@@ -1,0 +1,171 @@
+//! The settings, inputs and effects of a session.
+
+use alloc::string::String;
+use core::{fmt, time::Duration};
+use roundelay_core::{holds::HoldId, time::Time};
+
+/// The wishes of a client.
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    /// When its lock becomes a hold.
+    pub take: Take,
+    /// How long it may take to stop its work, if its deadline allows that.
+    pub stop_time: Duration,
+    /// Whether it has a grace period. It then stops earlier before its deadline, and so needs a fresher one.
+    pub has_grace: bool,
+    /// The rule that a test leaves out.
+    pub mutation: Option<Mutation>,
+}
+
+/// When a session takes a hold for its guard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Take {
+    /// The client cannot resume a hold, or it is an observer, which takes the hold itself.
+    Never,
+    /// The client starts at once, and gets its hold after this time.
+    After(Duration),
+    /// The client starts after the first attempt, with or without a hold.
+    First,
+    /// The client starts only with a hold.
+    Required,
+}
+
+/// The facts that change without an input.
+#[derive(Clone, Copy, Debug)]
+pub struct Reading {
+    /// The clock that the agent shares with its client.
+    pub now: Time,
+    /// The end of the guard's validity on that clock. Without a valid guard, it is not after `now`.
+    pub guard_until: Time,
+}
+
+/// Something that has happened to a session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Input {
+    /// The group has granted a guard: the first one, or that of [`Effect::Return`].
+    Granted {
+        /// The longest time for which the client may rely on the guard without news from the agent.
+        lease: Duration,
+    },
+    /// The group has renewed the hold of a client whose earlier session has ended. This replaces the first grant.
+    Resumed {
+        /// The hold.
+        id: HoldId,
+        /// Its time to live.
+        ttl: Duration,
+        /// When the request was sent.
+        sent: Time,
+    },
+    /// The guard is no longer extended, for this reason.
+    GuardLost(String),
+    /// [`Effect::Take`] has succeeded.
+    Taken {
+        /// The hold.
+        id: HoldId,
+        /// Its time to live.
+        ttl: Duration,
+    },
+    /// [`Effect::Take`] has failed, with the reason if somebody has broken the lock meanwhile.
+    NotTaken(Option<Loss>),
+    /// [`Effect::ReleaseGuard`] has ended.
+    GuardReleased,
+    /// [`Effect::Return`] has failed.
+    NotReturned,
+    /// A member has answered a renewal of the hold.
+    Renewed(Renewed),
+    /// The client has to stop.
+    Stop(Loss),
+    /// The client has stopped its work: it says so, or it has closed its call.
+    Stopped,
+    /// The call has ended, but the client may still work.
+    Disconnected,
+    /// The agent exits, but a client with a hold may go on.
+    HandOver,
+    /// The time of [`Session::next_timer`](super::Session::next_timer) has come.
+    Timer,
+}
+
+/// The answer to a renewal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Renewed {
+    /// When the request was sent.
+    pub sent: Time,
+    /// Whether the hold was extended, or why it never will be.
+    pub is_extended: Result<bool, Loss>,
+    /// Whether the group wants a guard in place of the hold.
+    pub must_return: bool,
+}
+
+/// A task for the driver of a session. It performs the effects in order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Tell the client that it has the lock until this time.
+    Start(Time),
+    /// Tell the client that it does not get the lock.
+    Refuse(Loss),
+    /// Tell the client its deadline, which never moves back.
+    Extend(Time),
+    /// Tell the client which hold it can resume if the agent stops, if any.
+    Announce(Option<HoldId>),
+    /// Tell the client to stop its work by this time, and give up a return.
+    Stop(Loss, Time),
+    /// Store the guard as a hold, and renew that from then on.
+    Take,
+    /// Ask for a guard in place of this hold (L14).
+    Return(HoldId),
+    /// Release the guard, because the hold has replaced it.
+    ReleaseGuard,
+    /// Release the hold, because the guard has replaced it.
+    ReleaseHold,
+    /// End the session. Give up a return, and release the guard and the hold.
+    Finish,
+    /// End the session. Give up a return, and leave the hold to the client's next session.
+    Suspend,
+}
+
+/// The reason why a client loses its lock, or does not get it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Somebody has broken the lock. The text says who.
+    Broken(String),
+    /// The guard is lost. The text says why.
+    Guard(String),
+    /// The agent is in the wrong group. The text has the remedy.
+    Stray(String),
+    /// The agent exits.
+    Exit,
+    /// The group does not know the hold.
+    Ended,
+    /// No renewal of the hold has succeeded within its time to live.
+    Expired,
+    /// The take has failed, or its answer came too late.
+    NotStored,
+}
+
+/// A rule that a test can leave out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mutation {
+    /// L3: renewals do not extend the deadline.
+    IgnoresRenewals,
+    /// L4: the time to live counts from the answer.
+    CountsFromAnswer,
+    /// L14: a hold is released as soon as there is a guard in its place.
+    ReturnsAtOnce,
+    /// H11: the lock is released without waiting for the client to stop.
+    ReleasesAtOnce,
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Broken(text) | Self::Guard(text) | Self::Stray(text) => text,
+            Self::Exit => "the agent is leaving its group",
+            Self::Ended => {
+                "the group no longer has it, because it has expired, or because all agents have restarted without \
+                 data directories"
+            }
+            Self::Expired => "the group did not renew it in time",
+            Self::NotStored => "the group did not store the lock within its time to live",
+        })
+    }
+}

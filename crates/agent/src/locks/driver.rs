@@ -1,0 +1,375 @@
+//! Runs the [`Session`] of one client: waits for its inputs, and performs its effects.
+
+use super::{
+    acquire::{Acquirer, Grant},
+    any_member::Timed,
+    call::{FirstGrant, LockCall},
+    grants::{Grants, Order, Release},
+    holds::is_broken,
+    renewer::{RenewedHold, Renewer, broken_by},
+};
+use crate::group::stray;
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, OptionFuture},
+};
+use roundelay::Time;
+use roundelay_agent_core::session::{Effect, Input, Loss, Reading, Session};
+use roundelay_client::{
+    api::{
+        refused, unavailable, unknown,
+        v1::{self, lock_event::Kind},
+    },
+    boot,
+};
+use roundelay_program::node::maybe;
+use std::{pin::pin, sync::Arc, time::Duration};
+use tokio::{
+    sync::mpsc,
+    task::JoinHandle,
+    time::{Instant, sleep, timeout},
+};
+use tonic::{Code, Status};
+
+/// The time limit for recording a job. `roundelay lock` waits a little longer.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// The parts of the agent that all sessions use.
+#[derive(Clone, Copy)]
+pub(super) struct Parts<'a> {
+    pub(super) acquirer: &'a Acquirer,
+    pub(super) renewer: &'a Arc<Renewer>,
+    pub(super) grants: &'a Grants,
+}
+
+pub(super) struct Driver<'a> {
+    parts: Parts<'a>,
+    call: &'a LockCall,
+    session: Session,
+    first: FirstGrant,
+    ticket: u64,
+    orders: mpsc::Receiver<Order>,
+    /// The events that let the client start, until it has got them.
+    greeting: Option<(Option<v1::Due>, v1::Granted)>,
+
+    grant: Option<Grant>,
+    is_grant_lost: bool,
+    hold: Option<RenewedHold>,
+
+    taking: Option<BoxFuture<'a, Result<v1::Hold, Status>>>,
+    returning: Option<BoxFuture<'a, Option<Grant>>>,
+    /// The release of a guard that has become a hold.
+    releasing: Option<JoinHandle<()>>,
+    /// The request to stop, while the client has too many unread events for it.
+    stopping: Option<BoxFuture<'a, ()>>,
+
+    take_error: Option<Status>,
+    refusal: Option<Status>,
+    /// The client's request for the release.
+    release: Option<Release>,
+}
+
+impl<'a> Driver<'a> {
+    /// Prepares the session of a new grant, and returns it with its first input.
+    pub(super) fn granted(parts: Parts<'a>, call: &'a LockCall, grant: Grant) -> (Self, Input) {
+        let granted = parts.acquirer.granted(call, &grant);
+        let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
+
+        let mut driver = Self::new(parts, call, first, (grant.due(call), granted));
+        let input = driver.on_granted(grant);
+        (driver, input)
+    }
+
+    /// Prepares the session of a hold that has just been renewed, and returns it with its first input.
+    pub(super) fn resumed(
+        parts: Parts<'a>,
+        call: &'a LockCall,
+        Timed { asked, answer }: Timed<v1::Hold>,
+    ) -> Result<(Self, Input), Status> {
+        let hold = parts
+            .renewer
+            .add(&answer)
+            .ok_or_else(|| unavailable("another call still has this hold"))?;
+        let input = Input::Resumed { id: hold.id, ttl: hold.ttl, sent: Time::ZERO + asked };
+
+        let v1::Hold { fence, slot, held_ms, .. } = answer;
+        let granted =
+            v1::Granted { fence, slot, grace_ms: call.request.grace_ms, ..Default::default() };
+        let mut driver =
+            Self::new(parts, call, FirstGrant::before(fence, held_ms), (None, granted));
+        driver.hold = Some(hold);
+        parts.grants.note_hold(driver.ticket);
+        Ok((driver, input))
+    }
+
+    /// Runs the session to its end. `exit` yields its input when the agent exits. Fails if the client has not started.
+    pub(super) async fn run(
+        &mut self,
+        mut input: Input,
+        exit: impl Future<Output = Input>,
+    ) -> Result<(), Status> {
+        let Self { call, parts, .. } = *self;
+        let mut exit = pin!(exit.fuse());
+        let mut closed = pin!(call.closed().fuse());
+        let mut stray = pin!(parts.acquirer.group.stray.closed().fuse());
+
+        while self.handle(input).await {
+            input = tokio::select! {
+                biased;
+                input = self.next_input() => input,
+                () = &mut closed => if call.client_may_continue() { Input::Disconnected } else { Input::Stopped },
+                problem = &mut stray => Input::Stop(Loss::Stray(problem)),
+                input = &mut exit => input,
+            };
+        }
+        self.refusal.take().map_or(Ok(()), Err)
+    }
+
+    fn new(
+        parts: Parts<'a>,
+        call: &'a LockCall,
+        first: FirstGrant,
+        greeting: (Option<v1::Due>, v1::Granted),
+    ) -> Self {
+        let (ticket, orders) = parts.grants.add(call, first);
+
+        Self {
+            parts,
+            call,
+            session: Session::new(call.session_config(), now()),
+            first,
+            ticket,
+            orders,
+            greeting: Some(greeting),
+            grant: None,
+            is_grant_lost: false,
+            hold: None,
+            taking: None,
+            returning: None,
+            releasing: None,
+            stopping: None,
+            take_error: None,
+            refusal: None,
+            release: None,
+        }
+    }
+}
+
+// The inputs.
+impl Driver<'_> {
+    /// Waits for the group, an order or the timer. Cancelling this loses nothing.
+    async fn next_input(&mut self) -> Input {
+        let timer =
+            OptionFuture::from(self.session.next_timer().map(|time| sleep(time.since(now()))));
+        let grant = self.grant.as_ref().filter(|_| !self.is_grant_lost);
+
+        tokio::select! {
+            biased;
+            taken = maybe(&mut self.taking) => self.on_taken(taken),
+            Some(order) = self.orders.recv(), if self.release.is_none() => self.on_order(order),
+            Some(reason) = OptionFuture::from(grant.map(Grant::lost)) => {
+                self.is_grant_lost = true;
+                Input::GuardLost(reason)
+            }
+            Some(renewed) = OptionFuture::from(self.hold.as_mut().map(RenewedHold::next)) => Input::Renewed(renewed),
+            returned = maybe(&mut self.returning) => returned.map_or(Input::NotReturned, |grant| self.on_granted(grant)),
+            _ = maybe(&mut self.releasing) => Input::GuardReleased,
+            () = maybe(&mut self.stopping) => Input::Timer,
+            Some(()) = timer => Input::Timer,
+        }
+    }
+
+    fn on_granted(&mut self, grant: Grant) -> Input {
+        let lease = self.parts.acquirer.lease_of(self.call, &grant);
+        self.parts.grants.note_ordinary(self.ticket, grant.fence(), grant.own_guard());
+
+        self.grant = Some(grant);
+        self.is_grant_lost = false;
+        Input::Granted { lease }
+    }
+
+    fn on_taken(&mut self, taken: Result<v1::Hold, Status>) -> Input {
+        let renew = |hold| {
+            self.parts.renewer.add(&hold).ok_or_else(|| unavailable("the id of the hold is in use"))
+        };
+
+        match taken.and_then(renew) {
+            Ok(hold) => {
+                let hold = self.hold.insert(hold);
+                Input::Taken { id: hold.id, ttl: hold.ttl }
+            }
+            Err(error) => {
+                let error = self.take_error.insert(error);
+                Input::NotTaken(is_broken(error).then(|| Loss::Broken(error.message().into())))
+            }
+        }
+    }
+
+    fn on_order(&mut self, order: Order) -> Input {
+        match order {
+            Order::Release(release) => {
+                self.release = Some(release);
+                Input::Stopped
+            }
+            Order::Break { by } => Input::Stop(broken_by(&by)),
+        }
+    }
+}
+
+// The effects.
+impl Driver<'_> {
+    /// Passes an input to the session, and performs its effects. Returns false if the session has ended.
+    async fn handle(&mut self, input: Input) -> bool {
+        // The clock is read first, so that a delay between the two readings makes the deadline earlier.
+        let now = now();
+        let guard_until = now + self.grant.as_ref().map_or(Duration::ZERO, Grant::valid_for);
+        let effects = self.session.handle(input, Reading { now, guard_until });
+        self.parts.grants.note_use(self.ticket, self.session.is_in_use());
+
+        let Self { call, parts, first, .. } = *self;
+        for effect in effects {
+            match effect {
+                Effect::Start(deadline) => self.start(deadline),
+                Effect::Refuse(loss) => self.refusal = Some(self.explain(loss)),
+                // A client that does not read misses these events, and only stops earlier.
+                Effect::Extend(time) => {
+                    _ = call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: time.as_nanos() }));
+                }
+                Effect::Announce(id) => {
+                    let hold = id.map(|id| id.to_string()).unwrap_or_default();
+                    call.try_send(Kind::Held(v1::Held { hold }));
+                }
+                Effect::Stop(loss, end) => self.stop(&loss, end),
+                Effect::Take => self.take(),
+                Effect::Return(id) => {
+                    self.returning = Some(Box::pin(parts.acquirer.replace(call, id, first)));
+                }
+                Effect::ReleaseGuard => self.release_guard(),
+                Effect::ReleaseHold => {
+                    tokio::spawn(self.hold.take().expect("the session has a hold").release());
+                }
+                Effect::Finish => {
+                    Box::pin(self.finish()).await;
+                    return false;
+                }
+                Effect::Suspend => {
+                    parts.grants.remove(self.ticket);
+                    return false;
+                }
+            }
+        }
+        true
+    }
+
+    fn start(&mut self, deadline: Time) {
+        // If the client is gone, the next input says so.
+        let (due, granted) = self.greeting.take().expect("a client starts once");
+        if let Some(due) = due {
+            self.call.try_send(Kind::Due(due));
+        }
+        let granted =
+            v1::Granted { ticket: self.ticket, deadline_ns: deadline.as_nanos(), ..granted };
+        self.call.try_send(Kind::Granted(granted));
+    }
+
+    fn explain(&self, loss: Loss) -> Status {
+        match loss {
+            Loss::Broken(reason) => refused(Code::Aborted, reason),
+            Loss::Stray(problem) => stray::refusal(problem),
+            Loss::NotStored if let Some(error) = &self.take_error => error.clone(),
+            loss => self.call.turn_away(loss),
+        }
+    }
+
+    fn stop(&mut self, loss: &Loss, end: Time) {
+        self.returning = None;
+
+        let lost = Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos() });
+        if !self.call.try_send(lost.clone()) {
+            self.stopping = Some(Box::pin(self.call.send(Ok(lost))));
+        }
+    }
+
+    fn take(&mut self) {
+        let request = v1::TakeHoldRequest {
+            ttl_ms: self.call.request.ttl_ms,
+            held_ms: self.first.held_ms(),
+            first_fence: self.first.fence,
+            ..Default::default()
+        };
+
+        let grant = self.grant.as_ref().expect("the session has a guard");
+        self.taking = Some(self.parts.acquirer.take_hold(self.call, grant, request));
+    }
+
+    fn release_guard(&mut self) {
+        let grant = self.grant.take().expect("the session has a guard");
+        self.parts.grants.note_hold(self.ticket);
+
+        // Only the result of a job can fail to be recorded.
+        self.releasing = Some(tokio::spawn(async move { drop(grant.release(None).await) }));
+    }
+
+    /// Releases everything, and answers the client's request for that.
+    async fn finish(&mut self) {
+        let Parts { grants, renewer, .. } = self.parts;
+        let started = Instant::now();
+        self.returning = None;
+
+        let recorded = self.record_and_release_grant().await;
+        if let Some(hold) = self.hold.take() {
+            hold.release().await;
+        }
+        // An error means that the agent exits.
+        let _ = OptionFuture::from(self.releasing.take()).await;
+
+        if self.greeting.is_none() {
+            grants.release_times.observe(started.elapsed().as_secs_f64());
+            grants.hold_times.observe(self.first.since.elapsed().as_secs_f64());
+        } else if let Some(error) = &self.take_error {
+            renewer.members.undo_take(self.call, self.first.fence, error).await;
+        }
+
+        grants.remove(self.ticket);
+        if let Some(release) = self.release.take() {
+            // An error means that the `Unlock` call has ended.
+            let _ = release.done.send(recorded);
+        }
+    }
+
+    /// Records the result of a job while its lock is still held. Fails if it may not be recorded.
+    async fn record_and_release_grant(&mut self) -> Result<(), Status> {
+        let exit_code = self.release.as_ref().and_then(|release| release.exit_code);
+
+        // The grant that has begun a job records its result, but is gone once the lock has been a hold.
+        if let Some(grant) = self.grant.take_if(|grant| grant.due(self.call).is_some()) {
+            return grant.release(exit_code).await;
+        }
+
+        let recorded = match exit_code.filter(|_| self.call.request.job.is_some()) {
+            Some(exit_code) => Box::pin(self.finish_job(exit_code)).await,
+            None => Ok(()),
+        };
+        match self.grant.take() {
+            Some(grant) => recorded.and(grant.release(None).await),
+            None => recorded,
+        }
+    }
+
+    async fn finish_job(&mut self, exit_code: u32) -> Result<(), Status> {
+        let request = v1::FinishJobRequest {
+            lock: self.call.lock.to_string(),
+            fence: self.first.fence,
+            exit_code,
+            duration_ms: self.first.held_ms(),
+        };
+
+        let finished =
+            timeout(RECORD_TIMEOUT, self.parts.renewer.members.finish_job(&request)).await;
+        finished.unwrap_or_else(|_| Err(unknown("the group has not recorded the result in time")))
+    }
+}
+
+fn now() -> Time {
+    Time::ZERO + boot::now()
+}
