@@ -165,9 +165,20 @@ pub(crate) struct Storage {
     node: Name,
     pub(crate) path: PathBuf,
     /// The directory stays locked until all copies are dropped.
-    pub(crate) lock: Option<Arc<File>>,
+    pub(crate) lock: Option<Arc<DirLock>>,
     /// Locked throughout a write, because two threads write. `None` until the first write.
     content: Mutex<Option<Content>>,
+}
+
+/// Keeps other nodes out of a data directory.
+#[derive(Debug)]
+pub(crate) struct DirLock(File);
+
+impl Drop for DirLock {
+    /// Closing the file is not enough: a child that another thread is just starting has a copy of it for a moment.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
 }
 
 /// The parts of the file that decide on the format of the envelope.
@@ -436,13 +447,13 @@ fn sync(dir: &Path) -> Result<()> {
 }
 
 /// Locks the directory. The system releases the lock when the process ends.
-fn lock(dir: &Path) -> Result<File> {
+fn lock(dir: &Path) -> Result<DirLock> {
     let path = dir.join(LOCK);
     let opened = file::options().create(true).truncate(false).open(&path);
     let file = opened.map_err(failed("write", &path))?;
 
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(DirLock(file)),
         Err(TryLockError::WouldBlock) => Err(StorageError::InUse { dir: dir.to_owned() }),
         Err(TryLockError::Error(source)) => Err(failed("lock", &path)(source)),
     }

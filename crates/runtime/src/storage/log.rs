@@ -16,7 +16,7 @@ mod tail;
 
 pub(crate) use batch::Batch;
 
-use super::{Result, StorageError, failed, sync};
+use super::{DirLock, Result, StorageError, failed, sync};
 use crate::{
     file::{self, Staged},
     label::Label,
@@ -54,7 +54,7 @@ pub(crate) struct Log {
     /// The labels of the entries that were read at the start, until the driver takes them.
     labels: Vec<Label>,
     /// Keeps the directory locked as long as this may write.
-    _lock: Option<Arc<File>>,
+    _lock: Option<Arc<DirLock>>,
 }
 
 impl Log {
@@ -124,7 +124,7 @@ impl Log {
     }
 
     /// Keeps the directory locked as long as the log is open.
-    pub(crate) fn locked(self, lock: Option<Arc<File>>) -> Self {
+    pub(crate) fn locked(self, lock: Option<Arc<DirLock>>) -> Self {
         Self { _lock: lock, ..self }
     }
 

@@ -259,6 +259,16 @@ fn newer_record_names_its_version() {
 }
 
 #[test]
+fn starting_child_does_not_keep_the_directory_locked() {
+    let dir = tempdir().unwrap();
+    let storage = Storage::open(dir.path(), &name("p1")).unwrap();
+    let _inherited = storage.lock.as_ref().unwrap().0.try_clone().unwrap();
+
+    drop(storage);
+    assert!(Storage::open(dir.path(), &name("p1")).is_ok());
+}
+
+#[test]
 fn directory_keeps_its_record() {
     let home = tempdir().unwrap();
     let dir = home.path().join("of/p1");
