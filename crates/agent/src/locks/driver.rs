@@ -98,7 +98,6 @@ impl<'a> Driver<'a> {
         let mut driver =
             Self::new(parts, call, FirstGrant::before(fence, held_ms), (None, granted));
         driver.hold = Some(hold);
-        parts.grants.note_hold(driver.ticket);
         Ok((driver, input))
     }
 

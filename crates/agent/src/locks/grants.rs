@@ -99,7 +99,7 @@ impl Grants {
         }
     }
 
-    /// Registers a held lock. Returns its ticket, and a receiver for requests about it.
+    /// Registers a lock, as a hold until [`Self::note_ordinary`]. Returns its ticket, and a receiver for requests about it.
     pub(super) fn add(
         &self,
         call: &LockCall,
