@@ -44,7 +44,7 @@ pub struct Reading {
 pub enum Input {
     /// The group has granted a guard: the first one, or that of [`Effect::Return`].
     Granted {
-        /// The longest time for which the client may rely on the guard without news from the agent.
+        /// How long the client may rely on the guard without news from the agent.
         lease: Duration,
     },
     /// The group has renewed the hold of a client whose earlier session has ended. This replaces the first grant.

@@ -37,7 +37,7 @@ pub(super) struct Calls {
     member: (Option<NodeId>, bool),
     /// The other ends of the connections for guards.
     relays: BTreeMap<Ticket, Relay>,
-    /// The requests about holds without an answer, each with the true time at which it was sent.
+    /// The unanswered requests about holds, with their true send times.
     requests: BTreeMap<Ticket, (Request, Time)>,
     tickets: u64,
 }
@@ -95,7 +95,7 @@ impl Calls {
         (!is_lost).then(|| self.dice.up_to(longest))
     }
 
-    /// Returns the request that has got its answer, with the true time at which it was sent.
+    /// Removes an answered request, and returns it with its true send time.
     pub(super) fn answered(&mut self, ticket: Ticket) -> Option<(Request, Time)> {
         self.requests.remove(&ticket)
     }

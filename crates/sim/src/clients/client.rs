@@ -34,7 +34,7 @@ pub(super) struct Client {
     guard: Option<GuardCall>,
     /// The hold that the agent renews.
     hold: Option<HoldId>,
-    /// The true time at which its take, or its last successful renewal, was sent.
+    /// The true send time of the hold's take, or of its last successful renewal.
     confirmed: Time,
 
     stage: Stage,

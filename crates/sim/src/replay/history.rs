@@ -184,8 +184,8 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         Ok(true)
     }
 
-    /// Like [`Self::advance`], for a history in which some nodes may have followed other rules. If a
-    /// node that another than this `version` recorded reacts differently, its effects are unknown:
+    /// Like [`Self::advance`], but allows for changed rules. A recording of a different `version`
+    /// may diverge at an input, whose effects are then unknown:
     /// `watch` then receives a step without effects, and the replay goes on. The invariants need all
     /// effects, so they are checked only up to that input.
     pub fn advance_despite_changes(
