@@ -156,6 +156,12 @@ impl Detector {
         self.peers.get(&id)?.heard
     }
 
+    /// Whether a peer is not up, or has missed a heartbeat. The latter shows long before the peer is suspected.
+    pub(crate) fn is_overdue(&self, id: NodeId, now: Time) -> bool {
+        let is_late = |heard| now.since(heard) > self.config.heartbeat * 3 / 2;
+        self.state(id) != Some(State::Up) || self.heard(id).is_some_and(is_late)
+    }
+
     /// The shortest recent round trip to a linked peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
         let peer = self.peers.get(&id).filter(|peer| peer.has_link)?;

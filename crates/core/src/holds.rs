@@ -6,7 +6,7 @@
 //!
 //! Each change and each renewal is an *exchange*: it goes to all members of the view, and is complete when all have
 //! replied. One member is therefore enough to carry the holds into the next view. `docs/protocols/holds.md` has the
-//! rules L1 to L15.
+//! rules L1 to L17.
 //!
 //! | module | job |
 //! | --- | --- |
@@ -15,7 +15,7 @@
 //! | `requests`, `changes` | takes, releases and breaks: at the member that is asked, and at every member |
 //! | `renewals`, `expiry` | renewals, and the timers that they restart |
 //! | `disk` | the saves that replies wait for |
-//! | `views` | carries the table from one view to the next |
+//! | `views`, `timers` | carry the table from one view to the next, and the remaining times to a newcomer |
 
 mod changes;
 mod disk;
@@ -29,6 +29,7 @@ mod mutation;
 mod renewals;
 mod requests;
 mod table;
+mod timers;
 mod types;
 mod views;
 

@@ -16,7 +16,8 @@ use crate::id::{InstanceId, mix64};
 /// * 5: a group has a size, and automatic nodes observe while it is full.
 /// * 6: nodes keep values, and pass on the stamps of rumors and the ids of ordered messages.
 /// * 7: jobs have schedules, histories and pauses.
-pub const CURRENT: u8 = 7;
+/// * 8: a newcomer takes over the remaining times of holds.
+pub const CURRENT: u8 = 8;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -39,6 +40,9 @@ pub const VALUES: u8 = 6;
 
 /// The first rules with the [`scheduler`](crate::scheduler).
 pub const SCHEDULES: u8 = 7;
+
+/// The first rules under which members tell a newcomer the remaining times of [`holds`](crate::holds).
+pub const HOLD_TIMERS: u8 = 8;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

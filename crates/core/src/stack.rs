@@ -154,6 +154,16 @@ impl Stack {
         self.instance
     }
 
+    /// Returns whether a client should take its hold before it starts, because this member misses another one. A take
+    /// then waits for the next view, which may leave this member out.
+    pub fn advises_hold(&self, now: Time) -> bool {
+        let Some((view, holds)) = self.view().zip(self.holds()) else { return false };
+
+        let mut others = view.members.iter().filter(|member| member.id != self.id);
+        holds.obstacle().is_none()
+            && others.any(|member| self.detector.machine.is_overdue(member.id, now))
+    }
+
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
         Status { lock: self.lock().map(TokenRing::status), ..self.brief_status() }

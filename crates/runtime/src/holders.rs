@@ -180,6 +180,14 @@ impl Node {
         Ok(HolderChanges(changes.fuse().boxed()))
     }
 
+    /// Returns the number of the view, and for how long a member that was lost before it may still hold this lock.
+    /// [`Self::holders`] cannot list such a client. Another member of the view may know a shorter time.
+    pub async fn lost_lease(&self, lock: LockName) -> Option<(u64, Duration)> {
+        let known = self
+            .inspect(move |core| Some((core.view()?.number, core.lock()?.embargo_until(&lock))));
+        known.await.map(|(view, end)| (view, end.since(self.now())))
+    }
+
     /// Returns the state of up to `limit` locks that this node knows, in the order of their names.
     pub async fn known_locks(&self, from: Bound<LockName>, limit: usize) -> Vec<LockStatus> {
         let locks =

@@ -54,10 +54,6 @@ impl Guard {
     ///
     /// See [`HoldError`]. There is no hold then, and the guard stays valid unless [`Guard::is_valid`] says otherwise.
     pub async fn hold(&self, terms: Terms) -> Result<Hold, HoldError> {
-        if !TTLS.contains(&terms.ttl) {
-            return Err(HoldError::BadTtl);
-        }
-
         let take = |ticket| Command::Take {
             ticket,
             lock: self.lock().clone(),
@@ -66,21 +62,38 @@ impl Guard {
             slot: self.slot(),
             terms: Box::new(terms.clone()),
         };
-        for _ in 0..TAKE_ATTEMPTS {
-            let answer = tokio::select! {
-                biased;
-                _ = self.lost() => break,
-                answer = query::send(self.node(), take) => answer?,
-            };
 
-            match answer {
-                Answer::Taken(hold) => return Ok(*hold),
-                Answer::Refused(Refusal::TooLate) => {}
-                answer => return Err(error_of(answer)),
+        for _ in 0..TAKE_ATTEMPTS {
+            if let Some(hold) = self.take(terms.ttl, take).await? {
+                return Ok(hold);
             }
         }
-
         Err(HoldError::Lost)
+    }
+
+    /// Like [`Guard::hold`], with a random id of the caller. If this node fails during the call, the caller can end the
+    /// hold through another one. **Never use an id twice,** not even after an error.
+    ///
+    /// A take that lasts longer than the time to live is repeated with another id. Such a hold expires soon by itself.
+    ///
+    /// # Errors
+    ///
+    /// See [`HoldError`].
+    pub async fn hold_as(&self, id: HoldId, terms: Terms) -> Result<Hold, HoldError> {
+        let ttl = terms.ttl;
+        let hold = Hold::new(
+            id,
+            self.lock().clone(),
+            self.fence(),
+            self.access(),
+            self.slot(),
+            terms.clone(),
+        );
+
+        match self.take(ttl, |ticket| Command::TakeAs { ticket, hold: hold.into() }).await? {
+            Some(hold) => Ok(hold),
+            None => self.hold(terms).await,
+        }
     }
 
     /// Turns this lock into a detached hold, for which no running process stands. Anybody who has its id can
@@ -94,6 +107,28 @@ impl Guard {
 
         // Dropping the guard releases it. A wait for that would let a caller that gives up lose the id of its hold.
         self.hold(terms).await
+    }
+
+    /// Sends one take. Returns None if it has lasted longer than its time to live.
+    async fn take(
+        &self,
+        ttl: Duration,
+        command: impl FnOnce(u64) -> Command,
+    ) -> Result<Option<Hold>, HoldError> {
+        if !TTLS.contains(&ttl) {
+            return Err(HoldError::BadTtl);
+        }
+
+        let answer = tokio::select! {
+            biased;
+            _ = self.lost() => return Err(HoldError::Lost),
+            answer = query::send(self.node(), command) => answer?,
+        };
+        match answer {
+            Answer::Taken(hold) => Ok(Some(*hold)),
+            Answer::Refused(Refusal::TooLate) => Ok(None),
+            answer => Err(error_of(answer)),
+        }
     }
 }
 
@@ -182,6 +217,23 @@ impl Node {
         let lock = lock.try_into().map_err(Into::into)?;
 
         match query::send(self, |ticket| Command::Break { ticket, lock, by }).await? {
+            Answer::Broken(holds) => Ok(holds),
+            answer => Err(error_of(answer)),
+        }
+    }
+
+    /// Like [`Node::break_lock`], but only for the holders that use these fencing tokens.
+    ///
+    /// # Errors
+    ///
+    /// The node is not a member.
+    pub async fn break_holders(
+        &self,
+        lock: LockName,
+        fences: Vec<u64>,
+        by: Note,
+    ) -> Result<Vec<Hold>, HoldError> {
+        match query::send(self, |ticket| Command::BreakOnly { ticket, lock, by, fences }).await? {
             Answer::Broken(holds) => Ok(holds),
             answer => Err(error_of(answer)),
         }

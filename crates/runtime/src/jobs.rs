@@ -191,6 +191,18 @@ impl Node {
         Ok(())
     }
 
+    /// Withdraws the runs that a request has begun with fencing tokens up to this one. Call this only if their work has
+    /// never started. They then count neither as failures nor as attempts.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the node is not a member.
+    pub async fn withdraw_runs(&self, request: Request, fence: u64) -> Result<(), JobError> {
+        self.ask_jobs(|ticket| Command::Withdraw { ticket, request: request.into(), fence })
+            .await?;
+        Ok(())
+    }
+
     /// Like [`Guard::finish_job`], for a job whose lock has become a [hold](crate::holds). Any member can record the
     /// outcome of the run with this fencing token. The call can be repeated: a run keeps its first outcome.
     ///

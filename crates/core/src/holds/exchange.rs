@@ -41,10 +41,15 @@ pub(super) struct Exchange {
 
 impl Members {
     pub(super) fn new(view: View, me: usize) -> Self {
-        let has_holds =
-            |position: usize| rules::known_to(view.members[position].life) >= rules::HOLDS;
-        let storing = select(all(view.len()), has_holds) | 1 << me;
-        Self { view, me, storing }
+        let mut members = Self { view, me, storing: 1 << me };
+        members.storing |= members.knowing(rules::HOLDS);
+        members
+    }
+
+    /// Returns the positions of the members that know these rules.
+    pub(super) fn knowing(&self, rules: u8) -> u64 {
+        let knows = |position: usize| rules::known_to(self.view.members[position].life) >= rules;
+        select(all(self.view.len()), knows)
     }
 
     /// Returns a member whose version has no holds (L12).
@@ -72,8 +77,23 @@ impl Members {
 impl Exchange {
     /// Sends a message to all other members.
     pub(super) fn begin(number: u64, body: Body, members: &Members, cx: &mut Cx<'_>) -> Self {
-        members.send(members.storing, body.clone(), cx);
-        Self { number, body, awaited: members.storing, ticks: 0 }
+        Self::among(members.storing, number, body, members, cx)
+    }
+
+    /// Like [`Self::begin`], with only these positions.
+    pub(super) fn among(
+        awaited: u64,
+        number: u64,
+        body: Body,
+        members: &Members,
+        cx: &mut Cx<'_>,
+    ) -> Self {
+        members.send(awaited, body.clone(), cx);
+        Self { number, body, awaited, ticks: 0 }
+    }
+
+    pub(super) fn has_all_replies(&self) -> bool {
+        self.awaited == 0
     }
 
     /// Counts a reply, and returns whether this exchange has waited for it.
@@ -98,6 +118,6 @@ impl Exchange {
     /// Returns whether all members have replied. Only a mutation is content with a majority.
     pub(super) fn is_complete(&self, members: &Members, by_majority: bool) -> bool {
         let replies = (members.storing & !self.awaited).count_ones() as usize;
-        self.awaited == 0 || (by_majority && replies >= members.view.majority())
+        self.has_all_replies() || (by_majority && replies >= members.view.majority())
     }
 }

@@ -7,7 +7,10 @@ use super::{
     types::Timer,
 };
 use crate::time::{Time, longest_elsewhere};
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use core::time::Duration;
 
 /// When each hold expires.
@@ -15,6 +18,8 @@ use core::time::Duration;
 pub(super) struct Expiry {
     ends: BTreeMap<HoldId, Time>,
     by_time: BTreeSet<(Time, HoldId)>,
+    /// The holds whose timers have started in full, because this member has missed their last renewal (L10).
+    estimates: BTreeSet<HoldId>,
     /// When [`Timer::Expiry`] fires, if it is set.
     alarm: Option<Time>,
 }
@@ -33,7 +38,32 @@ impl Expiry {
     pub(super) fn remove(&mut self, id: HoldId) {
         if let Some(end) = self.ends.remove(&id) {
             self.by_time.remove(&(end, id));
+            self.estimates.remove(&id);
         }
+    }
+
+    pub(super) fn remaining(&self, now: Time) -> Vec<(HoldId, Duration)> {
+        self.ends.iter().map(|(id, end)| (*id, end.since(now))).collect()
+    }
+
+    /// Lets other members shorten this timer, until it is set again.
+    pub(super) fn mark_as_estimate(&mut self, id: HoldId) {
+        self.estimates.insert(id);
+    }
+
+    pub(super) fn has_estimates(&self) -> bool {
+        !self.estimates.is_empty()
+    }
+
+    pub(super) fn shorten_estimate(&mut self, id: HoldId, end: Time) {
+        if self.estimates.contains(&id) && Some(end) < self.end_of(id) {
+            self.set(id, end);
+            self.mark_as_estimate(id);
+        }
+    }
+
+    pub(super) fn confirm_estimates(&mut self) {
+        self.estimates.clear();
     }
 
     /// Sets the timer for the first end. A renewal leaves the timer as it is, so it may fire in vain.
@@ -58,6 +88,7 @@ impl Expiry {
     pub(super) fn check_invariants(&self, holds: usize, is_open: bool) {
         assert_eq!(self.ends.len(), self.by_time.len(), "each timer is in the queue");
         assert!(self.ends.len() <= holds, "only holds have timers");
+        assert!(self.estimates.len() <= self.ends.len(), "only timers are estimates");
 
         if is_open && let Some((first, _)) = self.by_time.first() {
             assert!(self.alarm.is_some_and(|alarm| alarm <= *first), "the first timer is watched");
@@ -85,5 +116,29 @@ impl Holds {
         while let Some(id) = self.expiry.take_expired(now) {
             self.close(id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The answer of another member may be older than the renewal.
+    #[test]
+    fn renewed_timer_is_not_shortened() {
+        const ID: HoldId = HoldId(1);
+        let at = Time::from_nanos;
+
+        let mut expiry = Expiry::default();
+        expiry.set(ID, at(100));
+        expiry.mark_as_estimate(ID);
+        for end in [70, 50, 60] {
+            expiry.shorten_estimate(ID, at(end));
+        }
+        assert_eq!(expiry.end_of(ID), Some(at(50)));
+
+        expiry.set(ID, at(110));
+        expiry.shorten_estimate(ID, at(40));
+        assert_eq!(expiry.end_of(ID), Some(at(110)));
     }
 }

@@ -57,7 +57,7 @@ pub struct Terms {
     /// Whether no running process stands for the hold. Anybody who has its id may then release it.
     pub is_detached: bool,
     /// The fencing token that the holder uses, if it is older than that of the hold. A holder keeps its token while its
-    /// lock returns to an ordinary one and becomes a hold again. The protocol does not use it.
+    /// lock returns to an ordinary one and becomes a hold again.
     pub first_fence: Option<u64>,
 }
 
@@ -72,6 +72,25 @@ pub enum State {
     Broken(Note),
     /// The holder has stopped. The hold ends once all members know that (L6).
     Closed,
+}
+
+impl Hold {
+    /// Describes a hold for [`Command::TakeAs`](super::Command::TakeAs).
+    pub fn new(
+        id: HoldId,
+        lock: LockName,
+        fence: u64,
+        access: Access,
+        slot: u16,
+        terms: Terms,
+    ) -> Self {
+        Self { id, lock, fence, access, slot, terms, state: State::Held }
+    }
+
+    /// Returns the fencing token that the holder uses.
+    pub fn holder_fence(&self) -> u64 {
+        self.terms.first_fence.unwrap_or(self.fence)
+    }
 }
 
 impl Terms {

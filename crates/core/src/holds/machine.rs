@@ -2,7 +2,7 @@
 
 use super::{
     disk::Disk,
-    exchange::{Members, TICK},
+    exchange::{Exchange, Members, TICK},
     expiry::Expiry,
     hold::{Hold, HoldId, State},
     mutation::Mutation,
@@ -38,6 +38,8 @@ pub struct Holds {
     pub(super) disk: Option<Disk>,
     pub(super) requests: Requests,
     pub(super) renewals: Renewals,
+    /// The question of a newcomer for the remaining times (L10).
+    pub(super) timer_exchange: Option<Exchange>,
     /// By position: the number of the last exchange whose changes were applied in this view.
     pub(super) applied: Vec<u64>,
     /// The holds whose clients wait for an ordinary guard, with the lock and the ticket of the wait (L14).
@@ -166,6 +168,7 @@ impl Holds {
             disk: None,
             requests: Requests::default(),
             renewals: Renewals::default(),
+            timer_exchange: None,
             applied: Vec::new(),
             returns: BTreeMap::new(),
             notices: VecDeque::new(),
@@ -266,7 +269,9 @@ impl Holds {
     fn set_timers(&mut self, cx: &mut Cx<'_>) {
         self.expiry.set_alarm(cx);
 
-        let has_work = self.requests.batch.is_some() || !self.renewals.is_idle();
+        let has_work = self.requests.batch.is_some()
+            || !self.renewals.is_idle()
+            || self.timer_exchange.is_some();
         if has_work && !self.is_ticking {
             self.is_ticking = true;
             cx.set_timer(Timer::Tick, TICK);
@@ -278,17 +283,29 @@ impl Holds {
             Command::Load(saved) => self.on_load(*saved),
             Command::Saved(number) => self.on_saved(number, cx),
             Command::Take { ticket, lock, fence, access, slot, terms } => {
-                let id = HoldId(cx.random());
-                let hold =
-                    Hold { id, lock, fence, access, slot, terms: *terms, state: State::Held };
-                self.request(ticket, Request::Take { hold: hold.into(), asked: cx.now() }, cx);
+                let hold = Hold::new(HoldId(cx.random()), lock, fence, access, slot, *terms).into();
+                self.request(ticket, Request::Take { hold, asked: cx.now() }, cx);
+            }
+            Command::TakeAs { ticket, hold } if self.table.contains(hold.id) => {
+                answer(ticket, Answer::Refused(Refusal::IdInUse), cx);
+            }
+            Command::TakeAs { ticket, hold } => {
+                self.request(ticket, Request::Take { hold, asked: cx.now() }, cx);
             }
             Command::Renew { ticket, ids } => self.request_renewal(ticket, ids, cx),
             Command::Release { ticket, lock, id, is_holder } => {
                 self.request(ticket, Request::Release { lock, id, is_holder, was_live: false }, cx);
             }
             Command::Break { ticket, lock, by } => {
-                self.request(ticket, Request::Break { lock, by, broken: Vec::new() }, cx);
+                self.request(
+                    ticket,
+                    Request::Break { lock, by, only: None, broken: Vec::new() },
+                    cx,
+                );
+            }
+            Command::BreakOnly { ticket, lock, by, fences } => {
+                let only = Some(fences.into_iter().collect());
+                self.request(ticket, Request::Break { lock, by, only, broken: Vec::new() }, cx);
             }
             Command::Switch { ticket, is_on } => {
                 self.request(ticket, Request::Switch { is_on }, cx);
@@ -339,6 +356,8 @@ impl Holds {
             reply @ Body::Changed { .. } => self.on_changed(from, reply),
             Body::Renew { number, ids } => self.on_renew(from, number, &ids, cx),
             Body::Renewed { number, refused } => self.renewals.on_renewed(from, number, &refused),
+            Body::AskTimers { number } => self.on_ask_timers(from, number, cx),
+            Body::Timers { number, left } => self.on_timers(from, number, &left, cx.now()),
             Body::AskTable | Body::Table { .. } => {}
         }
     }
@@ -352,6 +371,9 @@ impl Holds {
         }
         if let Some(batch) = &mut self.renewals.batch {
             batch.exchange.on_tick(&members, cx);
+        }
+        if let Some(exchange) = &mut self.timer_exchange {
+            exchange.on_tick(&members, cx);
         }
     }
 }

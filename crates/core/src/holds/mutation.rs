@@ -38,6 +38,8 @@ pub enum Mutation {
     TrustsOwnDisk,
     /// L14: a client gets a guard in place of a hold that is no longer held.
     ReturnsClosed,
+    /// L10: a newcomer does not ask for the remaining times.
+    KeepsFullTimers,
 }
 
 impl Mutation {
@@ -60,5 +62,6 @@ impl Mutation {
         Self::AdmitsOld,
         Self::TrustsOwnDisk,
         Self::ReturnsClosed,
+        Self::KeepsFullTimers,
     ];
 }

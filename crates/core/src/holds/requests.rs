@@ -54,6 +54,8 @@ pub(super) enum Request {
     Break {
         lock: LockName,
         by: Note,
+        /// The fencing tokens of the holders, unless all are meant.
+        only: Option<BTreeSet<u64>>,
         broken: Vec<Hold>,
     },
     Switch {
@@ -272,11 +274,14 @@ impl Holds {
                 *was_live |= hold.state != State::Closed;
                 Ok(Some(Change::Close(*id)))
             }
-            Request::Break { lock, by, broken } => {
+            Request::Break { lock, by, only, broken } => {
                 // A repetition must neither report its own break as an earlier one, nor stop the next holder.
                 if broken.is_empty() {
                     let live = self.table.of_lock(lock).filter(|hold| hold.state != State::Closed);
-                    broken.extend(live.cloned());
+                    let is_meant = |hold: &&Hold| {
+                        only.as_ref().is_none_or(|only| only.contains(&hold.holder_fence()))
+                    };
+                    broken.extend(live.filter(is_meant).cloned());
                 }
 
                 let ids = broken.iter().map(|hold| hold.id).filter(|id| self.table.contains(*id));

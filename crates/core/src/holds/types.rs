@@ -68,6 +68,18 @@ pub enum Body {
         /// False if they come from a disk, which may be an old copy.
         is_complete: bool,
     },
+    /// A newcomer asks for the remaining times of the holds (L10).
+    AskTimers {
+        /// The number of the exchange.
+        number: u64,
+    },
+    /// Answers [`Body::AskTimers`].
+    Timers {
+        /// The number of the exchange.
+        number: u64,
+        /// For each hold, the time until the sender closes it.
+        left: Vec<(HoldId, Duration)>,
+    },
 }
 
 /// A change of the table.
@@ -176,6 +188,24 @@ pub enum Command {
     },
     /// Give up a request, which gets no answer. A take is undone; other requests may still take effect.
     Cancel(Ticket),
+    /// Like [`Command::Take`], for a caller that chooses the id. It can then release the hold if the answer is lost.
+    TakeAs {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The hold. No other take may ever have the same id, because a late release would end both.
+        hold: Box<Hold>,
+    },
+    /// Like [`Command::Break`], for some holders of the lock.
+    BreakOnly {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The name of the lock.
+        lock: LockName,
+        /// Who breaks the lock.
+        by: Note,
+        /// The [fencing tokens](Hold::holder_fence) of the holders.
+        fences: Vec<u64>,
+    },
 }
 
 /// The events of holds.
@@ -264,4 +294,6 @@ pub enum Refusal {
     Detached(LockName),
     /// A member is lost, and the next view waits for slow transfers (L15).
     Stalled,
+    /// Another hold has the id that the caller has chosen.
+    IdInUse,
 }

@@ -76,9 +76,14 @@ impl Holds {
 
         self.end_view();
         self.applied = vec![0; members.view.len()];
-        self.role = Role::Member { members, is_wedged: false, is_oversized: is_oversized(later) };
+        self.role = Role::Member {
+            members: members.clone(),
+            is_wedged: false,
+            is_oversized: is_oversized(later),
+        };
         self.replace_table(table, joins, cx.now());
         self.continue_closing(joins);
+        self.ask_for_timers(&members, cx);
 
         self.advance(cx);
     }
@@ -195,6 +200,7 @@ impl Holds {
         self.is_stalled = false;
         self.requests.end_view();
         self.renewals.end_view();
+        self.timer_exchange = None;
 
         if let Some(disk) = &mut self.disk {
             disk.end_view();
@@ -229,6 +235,7 @@ impl Holds {
                 self.expiry.set(id, now);
             } else {
                 self.restart_timer(id, now);
+                self.expiry.mark_as_estimate(id);
             }
         }
     }

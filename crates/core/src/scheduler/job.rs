@@ -4,7 +4,7 @@ use super::request::Schedule;
 use crate::{
     holds::Note,
     id::Name,
-    jobs::{Record, Run, table::Entry},
+    jobs::{Call, Record, Run, table::Entry},
     tokenring::LockName,
 };
 use alloc::{sync::Arc, vec::Vec};
@@ -104,12 +104,12 @@ impl Job {
 
     /// Returns whether the job exists, and has not been forgotten.
     pub fn exists(&self) -> bool {
-        !self.attempts.is_empty() || self.announcement.is_some() || self.paused().is_some()
+        self.last().is_some() || self.announcement.is_some() || self.paused().is_some()
     }
 
     /// Returns the last run that was started.
     pub fn last(&self) -> Option<&Attempt> {
-        self.attempts.last()
+        self.attempts.iter().rfind(|attempt| !attempt.is_withdrawn())
     }
 
     /// Returns the last success that counts for a time of the job.
@@ -117,7 +117,7 @@ impl Job {
         self.in_turn().rfind(|attempt| attempt.has_succeeded())
     }
 
-    /// Returns the last [`HISTORY_MAX`] runs, oldest first.
+    /// Returns the last [`HISTORY_MAX`] runs, oldest first. Some may be [withdrawn](Attempt::is_withdrawn).
     pub fn history(&self) -> &[Attempt] {
         &self.attempts[self.attempts.len().saturating_sub(HISTORY_MAX)..]
     }
@@ -144,7 +144,8 @@ impl Job {
     /// Returns whether a call may use this lock. A record that an earlier version has written does not name the lock.
     pub fn allows(&self, lock: &LockName) -> bool {
         let has_details = |attempt: &Attempt| attempt.slot.is_some() || attempt.lock.is_some();
-        let is_known = self.announcement.is_some() || self.attempts.iter().any(has_details);
+        let mut started = self.attempts.iter().filter(|attempt| !attempt.is_withdrawn());
+        let is_known = self.announcement.is_some() || started.any(has_details);
         !is_known || self.lock() == lock
     }
 
@@ -181,10 +182,24 @@ impl Job {
         self.attempts.retain(|it| it.run.number >= oldest || Some(it.run.number) == success);
     }
 
+    /// Returns the unfinished runs of a call up to this fence, marked as withdrawn.
+    pub(super) fn withdrawals(&self, call: &Call, fence: u64) -> Vec<Attempt> {
+        let of_call =
+            self.attempts.iter().filter(|it| it.run.call == *call && it.run.fence <= fence);
+        let unfinished = of_call.filter(|it| it.run.outcome.is_none() && !it.is_broken);
+
+        let withdraw = |mut attempt: Attempt| {
+            attempt.is_out_of_turn = true;
+            attempt.slot.get_or_insert(Slot::new(call.time_ms, 1, None));
+            attempt
+        };
+        unfinished.cloned().map(withdraw).collect()
+    }
+
     /// Returns the number for a change by the holder with this fence.
     pub(super) fn next_number(&self, fence: u64) -> u64 {
         let numbers = [
-            self.last().map(|last| last.run.number),
+            self.attempts.last().map(|last| last.run.number),
             self.pause.as_ref().map(|pause| pause.number),
             self.announcement.as_ref().map(|announcement| announcement.number),
         ];
@@ -261,6 +276,13 @@ impl Attempt {
     /// Returns whether the run has ended with exit code 0 (J2).
     pub fn has_succeeded(&self) -> bool {
         self.run.outcome.is_some_and(|outcome| outcome.exit_code == 0)
+    }
+
+    /// Returns whether the command of this run has never started (J13).
+    ///
+    /// Only such a run is out of turn although it has a slot. Version 0.1.2 keeps that form, and does not count the run.
+    pub fn is_withdrawn(&self) -> bool {
+        self.is_out_of_turn && self.slot.is_some() && self.run.outcome.is_none()
     }
 
     /// Returns the time that the run counts for, in milliseconds since 1970.

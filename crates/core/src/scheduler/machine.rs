@@ -35,6 +35,7 @@ pub(crate) enum Next {
     Decide { lock: LockName, fence: u64, request: Box<Request> },
     Pause { is_paused: bool, machine: Name, time_ms: u64 },
     Forget { fence: u64 },
+    Withdraw { request: Box<Request>, fence: u64 },
     Answer(Answer),
 }
 
@@ -152,6 +153,9 @@ impl Scheduler {
             Command::Forget { ticket, job, fence } => {
                 self.exchange(ticket, job, Next::Forget { fence }, cx);
             }
+            Command::Withdraw { ticket, request, fence } => {
+                self.exchange(ticket, request.job.clone(), Next::Withdraw { request, fence }, cx);
+            }
             Command::Cancel(ticket) => self.register.cancel(ticket),
         }
     }
@@ -230,6 +234,10 @@ impl Scheduler {
                 Job { forgotten: job.next_number(fence), ..unchanged },
                 Answer::Recorded,
             ),
+            Next::Withdraw { request, fence } => match job.withdrawals(&request.call, fence) {
+                attempts if attempts.is_empty() => Decision::Answer(Answer::Recorded),
+                attempts => Decision::Write(Job { attempts, ..unchanged }, Answer::Recorded),
+            },
             Next::Answer(answer) => Decision::Answer(answer),
         }
     }

@@ -376,3 +376,24 @@ fn newcomer_gets_a_full_table_in_chunks() {
     cron.group.run(Duration::from_secs(20));
     assert!(cron.group.machines[&3].jobs().eq(cron.group.machines[&0].jobs()));
 }
+
+/// J13.
+#[test]
+fn withdrawn_run_counts_for_nothing() {
+    let once = |time_ms| Request { attempts: 1.try_into().ok(), ..daily(time_ms) };
+    let withdraw = |cron: &mut Cron, request: Request, fence| {
+        cron.ask(2, |ticket, _| Command::Withdraw { ticket, request: request.into(), fence })
+    };
+
+    let mut cron = Cron::new();
+    cron.begin(once(DAY));
+    withdraw(&mut cron, once(DAY + 1), 1);
+    assert_eq!(cron.call(once(DAY), 0), "exhausted", "another call withdraws nothing");
+
+    assert_eq!(withdraw(&mut cron, once(DAY), 1), Answer::Recorded);
+    assert!(!cron.job_at(0).exists());
+    assert!(matches!(cron.begin(once(DAY)), Answer::Started { previous: None, .. }));
+
+    withdraw(&mut cron, once(DAY), 1);
+    assert_eq!(cron.call(once(DAY), 0), "exhausted", "a late withdrawal spares the repetition");
+}

@@ -99,6 +99,15 @@ pub enum Command {
     },
     /// Give up a request, which gets no answer.
     Cancel(Ticket),
+    /// Withdraw the runs of a call whose command has not started (J13), answered by [`Answer::Recorded`].
+    Withdraw {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The call.
+        request: Box<Request>,
+        /// The runs with larger fencing tokens stay, because they belong to a repetition of the call.
+        fence: u64,
+    },
 }
 
 /// News about a run.

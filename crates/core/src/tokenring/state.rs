@@ -126,6 +126,14 @@ impl TokenRing {
         Status { locks: self.lock_statuses(Bound::Unbounded, usize::MAX), ..self.brief_status() }
     }
 
+    /// Returns when the guards of lost instances for this lock have expired. Another member may know an earlier time.
+    pub fn embargo_until(&self, lock: &LockName) -> Time {
+        match self.locks.get(lock).filter(|lock| lock.token.is_some()) {
+            Some(lock) => self.embargo_of(lock).unwrap_or(Time::ZERO),
+            None => self.embargo,
+        }
+    }
+
     /// Like [`Self::status`], without the list of locks.
     pub(crate) fn brief_status(&self) -> Status {
         let ring = self.ring.as_ref();

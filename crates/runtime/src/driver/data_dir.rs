@@ -428,10 +428,10 @@ mod tests {
 
     #[tokio::test]
     async fn node_stops_when_saving_fails() {
-        let (node, has_view) = run_until(usize::MAX).await;
+        let (node, has_view) = Box::pin(run_until(usize::MAX)).await;
         assert!(has_view && node.failure().is_none());
 
-        let (node, has_view) = run_until(1).await;
+        let (node, has_view) = Box::pin(run_until(1)).await;
         assert!(!has_view);
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains("cannot write view.redb: "), "{failure}");

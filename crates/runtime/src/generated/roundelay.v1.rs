@@ -504,7 +504,7 @@ pub struct MessageId {
 pub struct Holds {
     #[prost(uint64, tag = "1")]
     pub view: u64,
-    #[prost(oneof = "holds::Body", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "holds::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub body: ::core::option::Option<holds::Body>,
 }
 /// Nested message and enum types in `Holds`.
@@ -526,6 +526,11 @@ pub mod holds {
         AskTable(super::Empty),
         #[prost(message, tag = "7")]
         Table(super::HoldTable),
+        /// A newcomer asks for the remaining times of the holds. This is the number of the exchange.
+        #[prost(uint64, tag = "8")]
+        AskTimers(u64),
+        #[prost(message, tag = "9")]
+        Timers(super::HoldTimers),
     }
 }
 /// Changes for the table of each member, in order. A message with an unknown change is skipped as a whole.
@@ -591,6 +596,16 @@ pub struct HoldIds {
     pub number: u64,
     #[prost(fixed64, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldTimers {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+    /// For each of these holds, the time until the sender closes it.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub left_ns: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldTable {

@@ -72,12 +72,16 @@ pub enum HoldError {
     /// The name of the lock is not valid.
     #[error(transparent)]
     BadName(#[from] BadLockName),
+    /// Another hold has the id that the caller has chosen.
+    #[error("another hold has this id; use a new one for each attempt")]
+    IdInUse,
 }
 
 impl HoldError {
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of refusal needs an arm")]
     pub(super) fn from_refusal(refusal: Refusal) -> Self {
         match refusal {
+            Refusal::IdInUse => Self::IdInUse,
             Refusal::Outside => Self::Outside,
             Refusal::OldMember(name) => Self::OldMember(name),
             Refusal::Off => Self::Off,

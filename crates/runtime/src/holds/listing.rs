@@ -39,6 +39,13 @@ impl Node {
         status.await.unwrap_or_else(|| without_holds(HoldError::Stopped))
     }
 
+    /// Returns whether work should start only after its guard has become a hold. That is so while this member misses
+    /// another one, because the group may then go on without this one.
+    pub async fn advises_hold(&self) -> bool {
+        let now = self.now();
+        self.inspect(move |core| core.advises_hold(now)).await
+    }
+
     /// Returns all holds of up to this number of locks, in the order of their names.
     pub async fn known_holds(&self, from: Bound<LockName>, locks: usize) -> Vec<Listed> {
         self.list_holds(move |holds| page(holds, from.as_ref(), locks)).await

@@ -5,6 +5,7 @@ use super::{
     v1,
 };
 use roundelay_core::holds::{Body, Change, Hold, HoldId, Message, TABLE_BYTES_MAX};
+use std::time::Duration;
 
 /// The maximum size of a table of holds, alone or in a decision, in bytes. A full table still grows when its holds are
 /// broken, because each then names who broke it.
@@ -32,6 +33,12 @@ pub(super) fn from_holds(message: &Message) -> v1::Holds {
         Body::AskTable => Wire::AskTable(v1::Empty {}),
         Body::Table { ref table, is_complete } => {
             Wire::Table(v1::HoldTable { table: table.clone(), is_complete })
+        }
+        Body::AskTimers { number } => Wire::AskTimers(number),
+        Body::Timers { number, ref left } => {
+            let nanos = |span: &Duration| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
+            let (ids, left_ns) = left.iter().map(|(id, span)| (id.0, nanos(span))).unzip();
+            Wire::Timers(v1::HoldTimers { number, ids, left_ns })
         }
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
@@ -61,6 +68,12 @@ pub(super) fn to_holds(holds: v1::Holds) -> IfKnown<Message> {
         Wire::Table(v1::HoldTable { table, is_complete }) => {
             check(table.len() <= STORED_TABLE_BYTES_MAX, "table of holds")?;
             Body::Table { table, is_complete }
+        }
+        Wire::AskTimers(number) => Body::AskTimers { number },
+        Wire::Timers(v1::HoldTimers { number, ids, left_ns }) => {
+            check(ids.len() == left_ns.len(), "number of timers")?;
+            let spans = left_ns.into_iter().map(Duration::from_nanos);
+            Body::Timers { number, left: to_ids(ids)?.into_iter().zip(spans).collect() }
         }
     };
 

@@ -153,7 +153,7 @@ mod tests {
         assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
         assert_eq!(rules::known_to(own.life), rules::HOLDS - 1);
         assert_eq!(
-            rules::SCHEDULES,
+            rules::HOLD_TIMERS,
             rules::CURRENT,
             "a stack adds holds, roles, values and schedules, which gossip ignores"
         );

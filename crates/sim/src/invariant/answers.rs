@@ -51,16 +51,18 @@ impl Invariant for Answers {
 }
 
 fn request(command: &stack::Command) -> Option<Request> {
-    use holds::Command::{Break, Release, Renew, Return, Switch, Take};
+    use holds::Command::{Break, BreakOnly, Release, Renew, Return, Switch, Take, TakeAs};
     use tokenring::Command::{Lock, Relock};
     Some(match *command {
         stack::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. })
         | stack::Command::Holds(Return { ticket, .. }) => Request::Lock(ticket),
         stack::Command::Holds(
             Take { ticket, .. }
+            | TakeAs { ticket, .. }
             | Renew { ticket, .. }
             | Release { ticket, .. }
             | Break { ticket, .. }
+            | BreakOnly { ticket, .. }
             | Switch { ticket, .. },
         ) => Request::Holds(ticket),
         stack::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),

@@ -1,7 +1,7 @@
 //! The wording of the commands, messages and events of holds.
 
 use super::{access_text, list, lower};
-use roundelay_core::holds::{Answer, Body, Change, Command, Event, HoldId, Message};
+use roundelay_core::holds::{Answer, Body, Change, Command, Event, Hold, HoldId, Message};
 
 pub(super) fn command(command: &Command) -> String {
     match command {
@@ -11,11 +11,22 @@ pub(super) fn command(command: &Command) -> String {
             let access = access_text(*access);
             format!("hold {lock}{access} #{ticket}, fence {fence}, for {:?}", terms.ttl)
         }
+        Command::TakeAs { ticket, hold: taken } => {
+            let Hold { id, lock, fence, access, terms, .. } = &**taken;
+            let access = access_text(*access);
+            format!(
+                "hold {lock}{access} as {} #{ticket}, fence {fence}, for {:?}",
+                hold(*id),
+                terms.ttl
+            )
+        }
         Command::Renew { ticket, ids } => format!("renew {} #{ticket}", holds(ids)),
         Command::Release { ticket, lock, id, .. } => {
             format!("release {} of {lock} #{ticket}", hold(*id))
         }
-        Command::Break { ticket, lock, .. } => format!("break {lock} #{ticket}"),
+        Command::Break { ticket, lock, .. } | Command::BreakOnly { ticket, lock, .. } => {
+            format!("break {lock} #{ticket}")
+        }
         Command::Switch { ticket, is_on } => {
             format!("turn holds {} #{ticket}", if *is_on { "on" } else { "off" })
         }
@@ -38,6 +49,11 @@ pub(super) fn message(message: &Message) -> String {
         Body::Changed { number, refused, .. } => format!("hold-changed #{number}{}", but(refused)),
         Body::Renew { number, ids } => format!("hold-renew #{number}: {}", holds(ids)),
         Body::Renewed { number, refused } => format!("hold-renewed #{number}{}", but(refused)),
+        Body::AskTimers { number } => format!("ask-timers #{number}"),
+        Body::Timers { number, left } => {
+            let timers = left.iter().map(|(id, span)| format!("{} {span:?}", hold(*id)));
+            format!("hold-timers #{number}: {}", list(timers, ", "))
+        }
         Body::AskTable => "ask-holds".into(),
         Body::Table { is_complete: true, .. } => "holds, complete".into(),
         Body::Table { is_complete: false, .. } => "holds, from the disk".into(),

@@ -245,3 +245,50 @@ fn oversized_view_ends_after_its_holds() {
     assert_eq!(fleet.group.view_number(0), Some(3));
     assert!(!fleet.forbids_downgrade(0));
 }
+
+#[test]
+fn chosen_id_is_refused_while_it_is_in_use() {
+    let mut fleet = Fleet::new(3, None);
+    let mut take = || {
+        let Guard { fence, access, slot, .. } = fleet.guard(0, Access::Shared);
+        let hold = Hold::new(HoldId(7), lock(), fence, access, slot, terms(TTL)).into();
+        fleet.ask(0, |ticket| Ask::TakeAs { ticket, hold })
+    };
+
+    assert!(matches!(take(), Some(Answer::Taken(_))));
+    assert_eq!(take(), Some(refused(Refusal::IdInUse)));
+    assert!(fleet.extends(1, HoldId(7)));
+}
+
+#[test]
+fn break_can_name_one_holder() {
+    let mut fleet = Fleet::new(3, None);
+    let readers = [0, 1].map(|node| {
+        let guard = fleet.guard(node, Access::Shared);
+        fleet.convert(guard, terms(TTL))
+    });
+
+    let fences = vec![readers[0].fence];
+    fleet.ask(2, |ticket| Ask::BreakOnly {
+        ticket,
+        lock: lock(),
+        by: "root".parse().unwrap(),
+        fences,
+    });
+    assert_eq!(readers.map(|hold| fleet.extends(2, hold.id)), [false, true]);
+}
+
+/// L10.
+#[test]
+fn restarts_neither_prolong_nor_shorten_a_hold() {
+    let mut fleet = Fleet::new(3, None);
+    let hold = fleet.hold(0, 100 * TTL);
+    let end = fleet.holds(0).expiry(hold).unwrap();
+
+    for node in [0, 1, 2, 0, 1, 2] {
+        fleet.group.remove(node);
+        fleet.restart(node);
+        fleet.run(TTL);
+        assert!((end..end + MOMENT).contains(&fleet.holds(node).expiry(hold).unwrap()));
+    }
+}
