@@ -119,6 +119,23 @@ def test_job_of_a_grpc_client_is_recorded_after_a_restart(trio: list[Agent], sto
             assert (job.success.machine, job.success.fence) == ("web3", fence)
 
 
+def test_acquire_does_not_wait_behind_its_own_hold(trio: list[Agent]) -> None:
+    other, slow, agent = trio
+    # The token then rests at the agent.
+    with roundelay.lock("deploy"):
+        slow.send_signal(signal.SIGSTOP)
+
+    with ThreadPoolExecutor() as pool:
+        acquired = pool.submit(roundelay.acquire, "deploy", ttl=LONG, timeout=60)
+        wait_until(lambda: ask(other, "Status").holds.count == 1)
+        agent.kill()
+        slow.send_signal(signal.SIGCONT)
+
+        with agent.successor():
+            fence = acquired.result().fence
+            assert fences(other, "deploy") == [fence]
+
+
 def test_detached_hold_is_renewed_and_released_elsewhere(other: str) -> None:
     hold = roundelay.acquire("deploy", ttl=LONG, note="release 2.1")
     assert (hold.name, hold.slot, hold.ttl) == ("deploy", None, LONG)

@@ -8,5 +8,6 @@
 
 extern crate alloc;
 
+pub mod attempt;
 pub mod session;
 pub mod timing;

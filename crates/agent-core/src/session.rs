@@ -15,16 +15,17 @@
 mod tests;
 mod types;
 
-pub use types::{Config, Effect, Input, Loss, Mutation, Reading, Renewed, Take};
+pub use types::{Config, Effect, Input, Loss, Mutation, NotTaken, Reading, Renewed, Take};
 
-use crate::timing::HAND_OVER_TIME;
+use crate::timing::{HAND_OVER_TIME, longest_grace};
 use alloc::vec::Vec;
 use core::{mem, time::Duration};
-use roundelay_core::{holds::HoldId, time::Time};
+use roundelay_core::{holds::HoldId, id::mix64, time::Time};
 
 /// The pause after a take or a return has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const EXTENSIONS_PER_LEASE: u32 = 8;
+/// A client with a grace period stops earlier before its deadline, and so needs a fresher one.
 const EXTENSIONS_WITH_GRACE: u32 = 32;
 
 /// The state machine. Its first input is [`Input::Granted`] or [`Input::Resumed`].
@@ -39,6 +40,9 @@ pub struct Session {
     /// The hold that the client knows.
     announced: Option<HoldId>,
     request: Request,
+    next_id: HoldId,
+    /// Whether a guard is too short for the grace period, so that it would stop the client at once.
+    needs_hold: bool,
     /// If the agent exits, the time until which the guard may still become a hold.
     hand_over: Option<Time>,
     /// The time of the last input.
@@ -86,6 +90,7 @@ enum Carrier<'a> {
 enum Request {
     NotBefore(Time),
     Take {
+        id: HoldId,
         sent: Time,
     },
     Return,
@@ -106,6 +111,8 @@ impl Session {
             hold: None,
             announced: None,
             request: Request::NotBefore(now + delay),
+            next_id: config.first_id,
+            needs_hold: false,
             hand_over: None,
             now,
             effects: Vec::new(),
@@ -115,7 +122,11 @@ impl Session {
     /// Handles an input, and returns its effects.
     pub fn handle(&mut self, input: Input, reading: Reading) -> Vec<Effect> {
         self.now = reading.now;
-        let has_tried = matches!(input, Input::Taken { .. } | Input::NotTaken(_));
+        let has_tried = match (&input, self.request) {
+            // A short hold can expire while the first take waits for the next view. The second one is quick then.
+            (Input::Taken { .. }, Request::Take { id, .. }) => id != self.config.first_id,
+            _ => matches!(input, Input::NotTaken(_)),
+        };
 
         self.note(input);
         self.note_validity(reading.guard_until);
@@ -128,7 +139,6 @@ impl Session {
         }
         self.finish_if_stopped();
 
-        self.check_invariants();
         mem::take(&mut self.effects)
     }
 
@@ -157,7 +167,7 @@ impl Session {
 impl Session {
     fn note(&mut self, input: Input) {
         match input {
-            Input::Granted { lease } => self.on_granted(lease),
+            Input::Granted { lease, advises_hold } => self.on_granted(lease, advises_hold),
             Input::Resumed { id, ttl, sent } => self.add_hold(id, ttl, sent),
             Input::GuardLost(reason) => {
                 if let Some(guard) = &mut self.guard {
@@ -165,10 +175,12 @@ impl Session {
                 }
             }
             Input::Taken { id, ttl } => {
-                let Request::Take { sent } = self.request else { panic!("no take is under way") };
+                let Request::Take { sent, .. } = self.request else {
+                    panic!("no take is under way")
+                };
                 self.add_hold(id, ttl, sent);
             }
-            Input::NotTaken(loss) => self.on_not_taken(loss),
+            Input::NotTaken(reason) => self.on_not_taken(reason),
             Input::NotReturned => self.request = Request::NotBefore(self.now + RETRY_DELAY),
             Input::Renewed(_) if self.omits(Mutation::IgnoresRenewals) => {}
             Input::Renewed(renewed) => self.on_renewed(renewed),
@@ -183,12 +195,22 @@ impl Session {
         }
     }
 
-    fn on_granted(&mut self, lease: Duration) {
+    fn on_granted(&mut self, lease: Duration, advises_hold: bool) {
         assert!(self.guard.is_none(), "a session has one guard");
         self.guard = Some(Guard { lease, until: Time::ZERO, next_extension: self.now, loss: None });
+        self.needs_hold = self.config.grace > longest_grace(lease);
 
         if self.request == Request::Return {
             self.request = Request::NotBefore(self.now + RETRY_DELAY);
+        }
+
+        // No take completes before the next view. If that leaves the member out, a client that has started under its
+        // guard has to stop, whereas one that still waits only asks another member (L17).
+        let is_guard_at_risk = advises_hold && !self.omits(Mutation::IgnoresMissingMember);
+        match self.config.take {
+            Take::After(_) | Take::First if self.needs_hold => self.config.take = Take::Required,
+            Take::After(_) if is_guard_at_risk => self.config.take = Take::First,
+            _ => {}
         }
     }
 
@@ -198,16 +220,23 @@ impl Session {
         self.request = Request::NotBefore(self.now);
     }
 
-    fn on_not_taken(&mut self, loss: Option<Loss>) {
-        let Request::Take { sent } = self.request else { panic!("no take is under way") };
+    fn on_not_taken(&mut self, reason: NotTaken) {
+        let Request::Take { id, sent } = self.request else { panic!("no take is under way") };
 
         // An agent that exits makes one last attempt, at once.
         let was_last = self.hand_over.is_some_and(|end| end <= sent + HAND_OVER_TIME);
         let pause = if self.hand_over.is_some() { Duration::ZERO } else { RETRY_DELAY };
         self.request = Request::NotBefore(self.now + pause);
 
-        if let Some(loss) = loss.or(was_last.then_some(Loss::Exit)) {
-            self.stop(loss);
+        if reason == NotTaken::Uncertain {
+            self.abandon(id);
+        }
+        match reason {
+            NotTaken::Broken(by) => self.stop(Loss::Broken(by)),
+            // The loss of the guard may be reported a moment later.
+            NotTaken::Uncertain if self.stage == Stage::Waiting => self.stop(Loss::NotStored),
+            _ if was_last => self.stop(Loss::Exit),
+            _ => {}
         }
     }
 
@@ -268,13 +297,17 @@ impl Session {
 impl Session {
     fn carrier(&self) -> Carrier<'_> {
         match (&self.guard, &self.hold) {
-            (Some(_), Some(hold)) if hold.loss.is_none() && !hold.must_return => {
+            (Some(_), Some(hold)) if hold.loss.is_none() && !self.returns(hold) => {
                 Carrier::Hold(hold)
             }
             (Some(guard), _) => Carrier::Guard(guard),
             (None, Some(hold)) => Carrier::Hold(hold),
             (None, None) => panic!("a session has a guard or a hold"),
         }
+    }
+
+    fn returns(&self, hold: &Hold) -> bool {
+        hold.must_return && !self.needs_hold
     }
 
     /// Lets the client start, unless it has to wait for a request.
@@ -288,10 +321,13 @@ impl Session {
         }
 
         match (self.carrier(), self.config.take) {
-            (Carrier::Guard(_), Take::First | Take::Required) if !has_tried => {
-                return self.send_request();
+            (Carrier::Guard(_), Take::First | Take::Required | Take::Detached) if !has_tried => {
+                self.release_replaced();
+                return self.take();
             }
-            (Carrier::Guard(_), Take::Required) => return self.stop(Loss::NotStored),
+            (Carrier::Guard(_), Take::Required | Take::Detached) => {
+                return self.stop(Loss::NotStored);
+            }
             // A client that has waited for its hold leaves no guard behind, however soon its machine fails.
             (Carrier::Hold(_), _) if self.guard.is_some() => self.request = Request::Release,
             _ => {}
@@ -305,6 +341,10 @@ impl Session {
         self.stage = Stage::Working;
         let deadline = self.next_deadline();
         self.effects.push(Effect::Start(deadline));
+
+        if self.config.take == Take::Detached {
+            self.end(Effect::Suspend);
+        }
     }
 
     /// Keeps the lock for a client that works.
@@ -360,8 +400,11 @@ impl Session {
     /// Moves the deadline as far as the carrier allows, and returns it.
     fn next_deadline(&mut self) -> Time {
         if let Some(guard) = &mut self.guard {
-            let count =
-                if self.config.has_grace { EXTENSIONS_WITH_GRACE } else { EXTENSIONS_PER_LEASE };
+            let count = if self.config.grace.is_zero() {
+                EXTENSIONS_PER_LEASE
+            } else {
+                EXTENSIONS_WITH_GRACE
+            };
             guard.next_extension = self.now + (guard.lease / count).max(Duration::from_millis(1));
         }
 
@@ -375,7 +418,7 @@ impl Session {
 
         let is_needed = match &self.hold {
             None => self.config.take != Take::Never,
-            Some(hold) => hold.must_return && self.guard.is_none(),
+            Some(hold) => self.returns(hold) && self.guard.is_none(),
         };
         is_needed.then_some(time)
     }
@@ -385,12 +428,26 @@ impl Session {
             return;
         }
 
-        let (request, effect) = match &self.hold {
-            None => (Request::Take { sent: self.now }, Effect::Take),
-            Some(hold) => (Request::Return, Effect::Return(hold.id)),
-        };
-        self.request = request;
-        self.effects.push(effect);
+        if let Some(hold) = &self.hold {
+            self.request = Request::Return;
+            self.effects.push(Effect::Return(hold.id));
+        } else {
+            self.take();
+        }
+    }
+
+    fn take(&mut self) {
+        let id = self.next_id;
+        self.next_id = HoldId(mix64(!id.0));
+
+        self.request = Request::Take { id, sent: self.now };
+        self.effects.push(Effect::Take(id));
+    }
+
+    fn abandon(&mut self, id: HoldId) {
+        if !self.omits(Mutation::AbandonsNothing) {
+            self.effects.push(Effect::Abandon(id));
+        }
     }
 
     fn stop(&mut self, loss: Loss) {
@@ -398,6 +455,11 @@ impl Session {
             Stage::Waiting => {
                 self.stage = Stage::Stopped;
                 self.effects.push(Effect::Refuse(loss));
+
+                // The agent may exit before the take is answered.
+                if let Request::Take { id, .. } = self.request {
+                    self.abandon(id);
+                }
             }
             Stage::Working => {
                 self.stage = Stage::Stopping;
@@ -415,7 +477,7 @@ impl Session {
             self.stage = Stage::Stopped;
         }
 
-        // A take is never abandoned, because its hold would block the lock until it expires.
+        // A take is awaited, so that the lock is free when the session ends.
         if self.stage == Stage::Stopped && !matches!(self.request, Request::Take { .. }) {
             self.end(Effect::Finish);
         }
@@ -430,7 +492,8 @@ impl Session {
         self.config.mutation == Some(mutation)
     }
 
-    fn check_invariants(&self) {
+    /// Panics if the session has broken its promise. An agent must not risk that, because it would drop the guard.
+    pub fn check_invariants(&self) {
         // The simulator has to find the harm of a missing rule by itself.
         if self.config.mutation.is_some() {
             return;

@@ -1,7 +1,7 @@
 //! The times of a lock's holder.
 
 use core::time::Duration;
-use roundelay_core::time::{Time, shortest_elsewhere};
+use roundelay_core::time::{Time, longest_elsewhere, shortest_elsewhere};
 
 /// How long a lock stays an ordinary one after its grant, so that a short command waits for no disk.
 pub const HOLD_DELAY: Duration = Duration::from_millis(100);
@@ -9,12 +9,37 @@ pub const HOLD_DELAY: Duration = Duration::from_millis(100);
 pub const HAND_OVER_TIME: Duration = Duration::from_secs(1);
 /// Even a long hold is renewed this often, so that its holder soon learns of a break.
 pub const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(1250);
+/// An abandoned hold is released again after this time, because the first release may have overtaken its take.
+pub const SECOND_RELEASE_DELAY: Duration = Duration::from_secs(3);
 
 const RENEWALS_PER_TTL: u32 = 8;
+/// A hold counts as no longer renewed when it has missed this many renewals.
+const MISSED_RENEWALS_MAX: u32 = 3;
+/// The heartbeat of agents, which extends their leases.
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// Returns the pause between two renewals of a hold.
 pub fn renewal_pause(ttl: Duration) -> Duration {
     (ttl / RENEWALS_PER_TTL).min(RENEWAL_PAUSE_MAX)
+}
+
+/// Returns whether the timer of a member shows that nobody renews a hold.
+pub fn is_unrenewed(ttl: Duration, expires_in: Duration) -> bool {
+    longest_elsewhere(ttl).saturating_sub(expires_in) > MISSED_RENEWALS_MAX * renewal_pause(ttl)
+}
+
+/// Returns the longest grace period that a lease or a time to live allows.
+///
+/// The period has to begin that long before the deadline. A healthy lock may be two heartbeats short of its whole time.
+/// Half of the rest is left for delays, so that they do not stop the command.
+pub fn longest_grace(span: Duration) -> Duration {
+    (span / 2).saturating_sub(HEARTBEAT).max(span / 4)
+}
+
+/// Returns the time to live for a grace period that is too long for the lease. The command then outlasts at least the
+/// same outages as one without a grace period.
+pub fn ttl_for_grace(grace: Duration, lease: Duration) -> Option<Duration> {
+    (grace > longest_grace(lease)).then(|| 2 * (grace + lease.max(HEARTBEAT)))
 }
 
 /// Converts a deadline on the clock of a member to the clock of an observer. The result is never too late.

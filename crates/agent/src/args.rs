@@ -1,6 +1,6 @@
 //! The command line of the agent.
 
-use clap::Args;
+use clap::{Arg, Args, Command, builder::TypedValueParser, parser::ValueSource};
 use roundelay::{Group, Name};
 use roundelay_client::address::Address;
 use roundelay_program::args::{Format, OutputArgs, SECURITY, Security, lease, time};
@@ -12,6 +12,52 @@ use std::{
 
 /// Marks a `--join` target as a DNS name that lists several agents.
 pub const DNS_PREFIX: &str = "dns:";
+
+/// The value of `--lease`.
+#[derive(Clone, Copy, Debug)]
+pub struct Lease {
+    pub(crate) time: Duration,
+    is_default: bool,
+}
+
+impl Lease {
+    pub(crate) const DEFAULT: Duration = Duration::from_secs(5);
+
+    /// The time in milliseconds, if the operator has set it.
+    pub(crate) fn chosen_ms(self) -> Option<u64> {
+        (!self.is_default).then_some(self.time.as_millis() as u64)
+    }
+}
+
+/// Tells the default from the same value in a setting.
+#[derive(Clone)]
+struct LeaseParser;
+
+impl TypedValueParser for LeaseParser {
+    type Value = Lease;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        text: &OsStr,
+    ) -> Result<Lease, clap::Error> {
+        self.parse_ref_(command, arg, text, ValueSource::CommandLine)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        text: &OsStr,
+        source: ValueSource,
+    ) -> Result<Lease, clap::Error> {
+        Ok(Lease {
+            time: lease.parse_ref(command, arg, text)?,
+            is_default: source == ValueSource::DefaultValue,
+        })
+    }
+}
 
 /// The largest value of `--expect`.
 const EXPECTED_MAX: usize = 10_000;
@@ -78,8 +124,8 @@ pub struct Agent {
     pub advertise: Option<Address>,
 
     /// How long an unreachable member keeps its locks; the agent that creates the group decides
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
-    pub lease: Duration,
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = LeaseParser)]
+    pub lease: Lease,
 
     /// On SIGTERM, wait up to this time for commands whose locks are not holds, such as beside a member of an earlier
     /// version. Other commands go on without the agent [default: stop them immediately]

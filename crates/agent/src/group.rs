@@ -110,6 +110,13 @@ impl GroupState {
         }
     }
 
+    /// The lease of the group, or zero while that is unknown.
+    pub(crate) fn lease(&self) -> Duration {
+        let of_member =
+            || Some(Duration::from_millis(self.route.upstream().current()?.status.lease_ms));
+        self.node.view().map(|view| view.lease).or_else(of_member).unwrap_or_default()
+    }
+
     /// Waits for the first view.
     pub(crate) async fn joined(&self) {
         let _ = self.leases_end.subscribe().wait_for(Option::is_some).await;
@@ -213,8 +220,8 @@ impl GroupState {
     async fn wait_of(&self, member: &Name) -> Option<Duration> {
         let known = self.node.members().await.into_iter().find(|known| known.name == *member)?;
         let has_key = self.node.credentials().is_some();
-        let status = match status_at(&MemberTarget::new(&self.node, known.address)).await {
-            Ok(status) => status,
+        let status = match self.route.dial(known.address).await {
+            Ok(member) => member.status.answer,
             // Without a key, agents on different machines cannot call each other. Every restart would have to wait.
             Err(error) if !has_key && error.is::<Misconfigured>() => return Some(Duration::ZERO),
             Err(_) => return None,
@@ -246,7 +253,7 @@ impl GroupState {
     }
 }
 
-/// Connects to another agent, and reads its status. The caller sets the time limit.
+/// Reads the status of an agent that may be in any group. The caller sets the time limit.
 pub(crate) async fn status_at(target: &MemberTarget) -> anyhow::Result<v1::StatusResponse> {
     let mut calls = Box::pin(Agent::reach_member(target)).await?.calls;
     Ok(calls.status(v1::StatusRequest::default()).await?.into_inner())

@@ -5,6 +5,7 @@ mod departure;
 mod dns_bootstrap;
 mod fleet;
 mod identity;
+mod lease;
 mod rejoin;
 pub(crate) mod reload;
 
@@ -92,6 +93,12 @@ async fn run_until_exit(
         tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));
     }
     let group = Arc::clone(&state.group);
+    tokio::spawn(lease::report(
+        args.lease,
+        Arc::clone(&group),
+        args.data_dir.is_some(),
+        context.output.clone(),
+    ));
     // Clients need the member of an observer until they have released their locks.
     let following = tokio::spawn(follow(Arc::clone(&group), context.output.clone()));
     let mut daemon = Daemon {

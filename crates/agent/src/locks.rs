@@ -4,22 +4,28 @@
 //! in `relayed`). From the grant on, a `Session` of `roundelay-agent-core` decides what happens. `driver` runs it, and
 //! registers the lock in `grants` until its release.
 //!
-//! `renewer` renews the holds of all clients through `any_member`. A member answers these calls in
-//! `holds`. `table` and `pages` list the locks of the whole group, and `breaking` stops their holders.
+//! `renewer` and `releaser` reach the group through `hold_calls`, which a member answers in `holds`. After a restart,
+//! `orphans` continues their work from `hold_file`.
+//!
+//! `table` and `pages` list the locks of the whole group, `stuck` explains them, and `breaking` stops their holders.
 
 pub(crate) mod acquire;
-pub(crate) mod any_member;
 pub(crate) mod breaking;
 pub(crate) mod call;
 pub(crate) mod drain;
 mod driver;
 pub(crate) mod grants;
+mod hold_calls;
+pub(crate) mod hold_file;
 pub(crate) mod holds;
 pub(crate) mod jobs;
+mod orphans;
 mod owner;
 mod pages;
 mod relayed;
-pub(crate) mod renewer;
+mod releaser;
+mod renewer;
 pub(crate) mod sessions;
+pub(crate) mod stuck;
 pub(crate) mod table;
 pub(crate) mod waiters;

@@ -16,4 +16,6 @@ pub struct Options {
     pub creates_alone: bool,
     /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
     pub is_stateless: bool,
+    /// The `--lease` of the agent, if it has that setting.
+    pub lease_ms: Option<u64>,
 }

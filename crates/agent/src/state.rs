@@ -5,7 +5,7 @@ use crate::{
     group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
-        acquire::Acquirer, drain::Drain, grants::Grants, holds::MemberHolds,
+        acquire::Acquirer, drain::Drain, grants::Grants, hold_file::HoldFile, holds::MemberHolds,
         sessions::LockSessions, table::LockTable,
     },
     messages::{
@@ -13,6 +13,7 @@ use crate::{
         message_log::{GroupOfLog, MessageLog},
     },
     options::Options,
+    os::Boot,
     picture::{Picture, events::EventLog, parts::Parts},
     server::{
         Server, discovery,
@@ -74,12 +75,8 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
         });
-        let acquirer = Acquirer {
-            node: node.clone(),
-            group: group.clone(),
-            table: table.clone(),
-            holds: holds.clone(),
-        };
+        let hold_file = HoldFile::open(options.data_dir.as_deref(), Boot::current());
+        let acquirer = Acquirer::new(table.clone(), holds.clone(), hold_file);
 
         let messages = Arc::new(Messages::new(
             node.clone(),
@@ -105,6 +102,7 @@ impl AgentState {
             group: group.clone(),
             data_dir: options.data_dir.clone(),
             keys: options.security.keys.clone(),
+            lease_ms: options.lease_ms,
         };
 
         let calls = Calls {
@@ -145,7 +143,7 @@ impl AgentState {
         let calls = self.calls.clone();
         let upkeep = tokio::spawn(async move {
             tokio::join!(
-                calls.sessions.renewer.run(),
+                calls.sessions.run(),
                 calls.drain.exit_when_done(),
                 calls.status.roster.run(),
                 picture.run()
@@ -154,6 +152,7 @@ impl AgentState {
 
         self.calls.left.requested().await;
         server.close().await;
+        self.calls.sessions.save().await;
         filling.abort();
         upkeep.abort();
     }

@@ -5,13 +5,16 @@ pub(crate) mod examine;
 pub(crate) mod roster;
 
 use crate::{
-    group::{GroupState, observer::holds_status},
+    group::GroupState,
     locks::{drain::Drain, holds::MemberHolds},
     messages::{Messages, message_log::MessageLog, repetition::member_without_ids},
 };
 use roster::Roster;
 use roundelay::{Node, NodeId, PeerState, Standing, Time, core::node};
-use roundelay_client::{api::v1, boot};
+use roundelay_client::{
+    api::{v1, versions::holds_status},
+    boot,
+};
 use roundelay_program::Shutdown;
 use roundelay_program::output::OtherGroup;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -91,6 +94,7 @@ impl StatusSource {
             provisional,
             features: Some(v1::Features { send_ids }),
             unanswered,
+            lease_ms: self.group.lease().as_millis() as u64,
         };
 
         // An observer reports the state of the group as its member sees it.

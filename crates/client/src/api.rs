@@ -1,17 +1,27 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
 pub mod cursor;
+mod errors;
 pub mod grace;
 pub mod jobs;
 mod topics;
+pub mod versions;
+
+pub use errors::{
+    Failure, OUTCOME, REFUSED, UNKNOWN, invalid, refused, unavailable, unknown, with_outcome,
+};
 
 use prost::Message;
 use roundelay::{LockName, Topic};
-use std::{fmt::Display, marker::PhantomData, ops::RangeInclusive, time::Duration};
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    marker::PhantomData,
+    ops::RangeInclusive,
+    time::Duration,
+};
 use tonic::{
-    Code, Status,
+    Status,
     codec::{self, BufferSettings},
-    metadata::MetadataValue,
 };
 use tonic_prost::ProstCodec;
 
@@ -30,13 +40,6 @@ pub mod v1 {
 
 /// The descriptors of the API, for gRPC server reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/roundelay.client.v1.bin");
-
-/// The metadata key under which an error reports the outcome of the request.
-pub const OUTCOME: &str = "roundelay-outcome";
-/// The request was not carried out, and will not be.
-pub const REFUSED: &str = "refused";
-/// It is unknown whether the request was carried out.
-pub const UNKNOWN: &str = "unknown";
 
 /// The metadata key under which `Deliveries` reports its first position.
 pub const FROM: &str = "roundelay-from";
@@ -77,36 +80,9 @@ pub fn spare_members(members: usize, running: usize) -> usize {
     running.saturating_sub(members / 2 + 1)
 }
 
-/// Returns whether the reason for a lost lock says that somebody has broken it.
-pub fn is_break(reason: &str) -> bool {
-    reason.contains("was broken by ")
-}
-
-/// The error for a request that was not carried out, and will not be.
-pub fn refused(code: Code, reason: impl Display) -> Status {
-    with_outcome(code, reason, REFUSED)
-}
-
-/// Refuses a request that is not valid.
-pub fn invalid(reason: impl Display) -> Status {
-    refused(Code::InvalidArgument, reason)
-}
-
-/// Refuses a request that may succeed later.
-pub fn unavailable(reason: impl Display) -> Status {
-    refused(Code::Unavailable, reason)
-}
-
-/// The error for a request that may have been carried out or not.
-pub fn unknown(reason: impl Display) -> Status {
-    with_outcome(Code::Unknown, reason, UNKNOWN)
-}
-
-/// An error with this code, and the outcome [`REFUSED`] or [`UNKNOWN`].
-pub fn with_outcome(code: Code, reason: impl Display, outcome: &'static str) -> Status {
-    let mut status = Status::new(code, reason.to_string());
-    status.metadata_mut().insert(OUTCOME, MetadataValue::from_static(outcome));
-    status
+/// Draws an id that no other request has.
+pub fn random_id() -> u64 {
+    RandomState::new().hash_one(())
 }
 
 impl v1::delivery::Kind {

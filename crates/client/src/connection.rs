@@ -3,7 +3,7 @@
 use crate::{
     address::{Address, Endpoint, is_localhost, is_loopback},
     api::{
-        ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME,
+        ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
         v1::{self, agent_client::AgentClient},
     },
 };
@@ -195,18 +195,17 @@ impl Agent {
     /// Converts the error of a call into a message and an exit code.
     pub fn explain(&self, status: &Status) -> anyhow::Error {
         let Self { address, .. } = self;
-        if status.code() == Code::Unimplemented {
-            Unsupported(address.to_string()).into()
-        } else if status.code() == Code::PermissionDenied {
-            Misconfigured(format!("cannot use {address}: {}", status.message())).into()
-        } else if status.metadata().contains_key(OUTCOME) {
-            anyhow::anyhow!("{}", status.message())
-        } else {
-            NoAgent(format!(
+        match Failure::of(status) {
+            Failure::Unsupported => Unsupported(address.to_string()).into(),
+            _ if status.code() == Code::PermissionDenied => {
+                Misconfigured(format!("cannot use {address}: {}", status.message())).into()
+            }
+            Failure::Disconnected => NoAgent(format!(
                 "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
                  check that the agent is running"
             ))
-            .into()
+            .into(),
+            _ => anyhow::anyhow!("{}", status.message()),
         }
     }
 

@@ -8,6 +8,7 @@
 //! | [`api`] | the gRPC API of `proto/client.proto`, with its errors, cursors and grace periods |
 //! | [`address`] | the addresses of agents and other nodes, as people write them |
 //! | [`boot`] | the clock on which the deadlines of locks are measured |
+//! | [`presence`] | shows a restarted agent that a command still runs |
 //! | [`web`] | HTTP requests to the port of an agent |
 
 pub mod address;
@@ -15,6 +16,7 @@ pub mod api;
 pub mod boot;
 pub mod connection;
 pub mod link;
+pub mod presence;
 pub mod series;
 pub mod web;
 

@@ -1,13 +1,13 @@
 //! A connection to the agent that survives its restart. This implements the table in `docs/outages.md`.
 
 use crate::{
-    api::{OUTCOME, REFUSED, v1},
+    api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
 };
 use roundelay::Credentials;
 use std::{fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// How long a client without a time limit waits for an agent that it has lost.
 pub const RESTART_MAX: Duration = Duration::from_secs(30);
@@ -155,7 +155,7 @@ impl Link {
     /// Converts the error of a write. It is repeated only if the agent has refused it for now.
     pub fn check_write<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| {
-            if is_refusal(&status) && status.code() == Code::Unavailable {
+            if Failure::of(&status) == Failure::RefusedForNow {
                 return Postponed(status.message().into()).into();
             }
 
@@ -166,7 +166,7 @@ impl Link {
 
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
     pub fn postpone(&mut self, status: &Status) -> anyhow::Error {
-        if status.metadata().contains_key(OUTCOME) {
+        if Failure::of(status) != Failure::Disconnected {
             return Postponed(status.message().into()).into();
         }
 
@@ -200,11 +200,6 @@ impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Link").field("agent", &self.agent).finish_non_exhaustive()
     }
-}
-
-/// Whether the agent has said that a request did not take effect, and never will.
-pub fn is_refusal(status: &Status) -> bool {
-    status.metadata().get(OUTCOME).is_some_and(|outcome| outcome == REFUSED)
 }
 
 /// Tries to connect until the deadline, and then fails with `cause`.

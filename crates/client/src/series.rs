@@ -1,10 +1,6 @@
 //! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/outages.md`).
 
-use crate::{
-    api::{OUTCOME, v1},
-    link::is_refusal,
-};
-use std::hash::{BuildHasher as _, RandomState};
+use crate::api::{Failure, random_id, v1};
 use tonic::{Code, Status};
 
 /// The messages that a client sends one after the other.
@@ -25,7 +21,7 @@ impl Series {
     /// Begins a series of ordered or published messages. Without a name, it gets a random one.
     pub fn new(name: Option<String>, is_ordered: bool) -> Self {
         let is_named = name.is_some();
-        let name = name.unwrap_or_else(|| format!("{:016x}", RandomState::new().hash_one(())));
+        let name = name.unwrap_or_else(|| format!("{:016x}", random_id()));
         Self { name, is_named, is_ordered, next: 1, has_ids: false, attempt: None }
     }
 
@@ -88,9 +84,8 @@ impl Series {
     /// Notes that a call has failed with this many messages under way. Returns true if their outcome is unknown, and
     /// another attempt can settle it.
     pub fn on_failure(&mut self, status: &Status, under_way: u64) -> bool {
-        let is_cut =
-            !status.metadata().contains_key(OUTCOME) && status.code() != Code::Unimplemented;
-        let is_interrupted = is_cut || (!is_refusal(status) && status.code() == Code::Unknown);
+        let is_interrupted =
+            matches!(Failure::of(status), Failure::Disconnected | Failure::Unknown(Code::Unknown));
 
         let Some(attempt) = self.attempt.as_mut().filter(|_| is_interrupted) else { return false };
         attempt.count = attempt.count.max(under_way);

@@ -109,7 +109,6 @@ pub fn lease(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::api::grace;
 
     #[test]
     fn times_are_parsed() {
@@ -130,23 +129,6 @@ mod tests {
         }
         for text in ["", ".", "s", "1x", "-1s", "1..2s", "0s", "1e9h", "99999999999h", "NaNs"] {
             assert!(duration(text).is_err(), "{text}");
-        }
-    }
-
-    /// The flags accept the times that the refusal of a grace period suggests.
-    #[test]
-    fn both_remedies_for_a_long_grace_period_work() {
-        for (grace, lease) in [("30s", "5s"), ("1.6s", "5s"), ("300ms", "1s"), ("1h", "1m")] {
-            let grace = duration(grace).unwrap();
-            let lease = duration(lease).unwrap();
-
-            let reason = grace::check(grace, lease).unwrap_err();
-            let after = |words| {
-                duration(reason.split_once(words).unwrap().1.split([' ', ',']).next().unwrap())
-            };
-
-            assert_eq!(grace::check(after("at most ").unwrap(), lease), Ok(()), "{reason}");
-            assert_eq!(grace::check(grace, after("--lease ").unwrap()), Ok(()), "{reason}");
         }
     }
 

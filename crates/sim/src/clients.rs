@@ -126,6 +126,11 @@ impl<'a> Clients<'a> {
         (working.clone().count(), working.filter(|client| client.has_hold()).count())
     }
 
+    /// Returns whether a healthy client still waits for its lock.
+    pub(crate) fn has_healthy_waiter(&self) -> bool {
+        self.all.iter().any(|client| client.usage.habit == Habit::Healthy && client.is_waiting())
+    }
+
     pub(crate) fn counts(&mut self) -> &mut Counts {
         &mut self.world.counts
     }
@@ -252,13 +257,13 @@ impl<'a> Clients<'a> {
     }
 
     fn on_command(&mut self, node: NodeId, command: &Command) {
-        use holds::Command::{Break, Cancel, Release, Renew, Return, Switch, Take};
+        use holds::Command::{Break, Cancel, Release, Renew, Return, Switch, TakeAs};
 
         match *command {
             Command::Lock(tokenring::Command::Lock { ticket, .. }) if !Self::owns(ticket) => {}
             Command::Lock(tokenring::Command::Lock { ticket, .. })
             | Command::Holds(
-                Take { ticket, .. }
+                TakeAs { ticket, .. }
                 | Renew { ticket, .. }
                 | Return { ticket, .. }
                 | Break { ticket, .. }
@@ -293,7 +298,8 @@ impl<'a> Clients<'a> {
                     epoch: step.clock.shows.since(Time::ZERO),
                     slow_ppm: step.clock.slow_ppm,
                 };
-                self.tell_relay(ticket, AtRelay::Granted(claim, clock), now);
+                let advises_hold = step.machine.node().advises_hold(step.clock.shows);
+                self.tell_relay(ticket, AtRelay::Granted { claim, clock, advises_hold }, now);
             }
             Event::Lock(Released { ticket, .. } | Lost { ticket, .. } | Refused { ticket, .. }) => {
                 self.world.ledger.end_guard(node, ticket);

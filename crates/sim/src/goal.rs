@@ -60,6 +60,7 @@ pub(crate) const GRANTED: Goal =
 const RELEASED: Goal = goal("lock_released", "docs/protocols/token-ring.md: bounded waiting");
 pub(crate) const HOLD_ANSWERED: Goal = goal("hold_answered", "docs/protocols/holds.md: progress");
 pub(crate) const HOLDS_END: Goal = goal("holds_end", "docs/protocols/holds.md: progress");
+pub(crate) const HOLD_EXPIRES: Goal = goal("hold_expires", "docs/protocols/holds.md: L10");
 pub(crate) const HOLDS_RETURN: Goal = goal("holds_return", "docs/protocols/holds.md: L14");
 const SENT: Goal = goal("send_answered", "docs/protocols/multicast.md: validity");
 const DELIVERED: Goal = goal("all_delivered", "docs/protocols/multicast.md: uniform agreement");

@@ -9,10 +9,13 @@ from dataclasses import dataclass
 import grpc
 
 from . import _api, _calls
-from ._calls import Steps
-from ._errors import LockBroken, NotHeld, OutcomeUnknown, Refused
+from ._calls import Deadline, Steps
+from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused
 from ._lock import is_nested
 from ._request import LockOptions, LockRequest
+
+#: The versions of agents that would take a repeated request for a new one.
+WITHOUT_ATTEMPTS = ("0.1.0", "0.1.1", "0.1.2")
 
 
 @dataclass(frozen=True)
@@ -53,7 +56,24 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
             yield from _calls.probe(address, request.answer_timeout())
         return (yield from _calls.ask(address, "Detach", request.fields(), request.patience(), _explained))
 
-    return _to_hold((yield from _calls.repeat(attempt, request.deadline)))
+    while True:
+        try:
+            return _to_hold((yield from _calls.repeat(attempt, request.deadline)))
+        except NotSent:
+            raise
+        except NoAgent:
+            deadline = Deadline(_calls.RESTART_MAX) if options.timeout is None else request.deadline
+            if not (yield from _can_repeat(address, deadline)):
+                raise
+
+
+def _can_repeat(address: str, deadline: Deadline) -> Steps[bool]:
+    """Waits for a lost agent, and returns whether it releases the hold of an earlier attempt."""
+    try:
+        status = yield from _calls.repeat(lambda: _calls.probe(address, deadline.left()), deadline)
+    except Error:
+        return False
+    return status.version not in WITHOUT_ATTEMPTS and deadline.allows_retry()
 
 
 def renew(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[Hold]:

@@ -1,6 +1,8 @@
 """The options of a lock, and the request that they result in."""
 
+import itertools
 import math
+import secrets
 import time
 from dataclasses import dataclass
 
@@ -66,6 +68,9 @@ class LockRequest:
         self._options = options
         self._is_nested = is_nested
         self._called_ms = time.time_ns() // 1_000_000
+        # With these two, the agent finds what an earlier attempt has left in the group.
+        self._id = secrets.randbits(64)
+        self._attempts = itertools.count()
 
         limit = options.timeout
         if options.every and limit is not None:
@@ -100,6 +105,8 @@ class LockRequest:
             "hold": True,
             "ttl_ms": _to_ms(options.ttl),
             "note": options.note,
+            "request_id": self._id,
+            "attempt": next(self._attempts),
         }
 
     def _job(self) -> dict[str, object]:

@@ -2,16 +2,20 @@
 
 use super::{
     Config,
-    Effect::{self, Announce, Extend, Finish, Refuse, ReleaseGuard, ReleaseHold, Start, Suspend},
-    Input, Loss, Reading, Renewed, Session, Take,
+    Effect::{
+        self, Abandon, Announce, Extend, Finish, Refuse, ReleaseGuard, ReleaseHold, Start, Suspend,
+    },
+    Input, Loss, NotTaken, Reading, Renewed, Session, Take,
 };
 use crate::timing::HOLD_DELAY;
 use alloc::vec::Vec;
 use core::time::Duration;
-use roundelay_core::{holds::HoldId, time::Time};
+use roundelay_core::{holds::HoldId, id::mix64, time::Time};
 
 const ID: HoldId = HoldId(7);
-const GRANTED: Input = Input::Granted { lease: Duration::from_secs(5) };
+const NEXT_ID: HoldId = HoldId(mix64(!ID.0));
+const LEASE: Duration = Duration::from_secs(5);
+const GRANTED: Input = Input::Granted { lease: LEASE, advises_hold: false };
 const TTL: Duration = Duration::from_secs(10);
 const TAKEN: Input = Input::Taken { id: ID, ttl: TTL };
 
@@ -22,13 +26,18 @@ fn at(ms: u64) -> Time {
 impl Session {
     /// Handles an input while the guard, if any, is valid for four more seconds.
     fn at(&mut self, ms: u64, input: Input) -> Vec<Effect> {
-        self.handle(input, Reading { now: at(ms), guard_until: at(ms + 4000) })
+        let effects = self.handle(input, Reading { now: at(ms), guard_until: at(ms + 4000) });
+        self.check_invariants();
+        effects
     }
 }
 
 fn new(take: Take) -> Session {
     let stop_time = Duration::from_secs(2);
-    Session::new(Config { take, stop_time, has_grace: false, mutation: None }, Time::ZERO)
+    Session::new(
+        Config { take, stop_time, grace: Duration::ZERO, first_id: ID, mutation: None },
+        Time::ZERO,
+    )
 }
 
 fn renewed(sent: u64, is_extended: Result<bool, Loss>, must_return: bool) -> Input {
@@ -50,7 +59,7 @@ fn guarded() -> Session {
 fn taking() -> Session {
     let mut session = guarded();
     assert_eq!(session.next_timer(), Some(at(100)));
-    assert_eq!(session.at(100, Input::Timer), [Effect::Take]);
+    assert_eq!(session.at(100, Input::Timer), [Effect::Take(ID)]);
     session
 }
 
@@ -72,7 +81,7 @@ fn returning() -> Session {
 /// The client waits for a take that was sent at 0.
 fn waiting(take: Take) -> Session {
     let mut session = new(take);
-    assert_eq!(session.at(0, GRANTED), [Effect::Take]);
+    assert_eq!(session.at(0, GRANTED), [Effect::Take(ID)]);
     session
 }
 
@@ -110,22 +119,25 @@ fn guard_stays_after_a_slow_take_until_the_hold_covers_the_deadline() {
 
 #[test]
 fn hold_that_has_expired_on_its_way_is_replaced() {
-    assert_eq!(taking().at(11_000, TAKEN), [ReleaseHold, Extend(at(15_000)), Effect::Take]);
+    assert_eq!(
+        taking().at(11_000, TAKEN),
+        [ReleaseHold, Extend(at(15_000)), Effect::Take(NEXT_ID)]
+    );
 }
 
 #[test]
 fn failed_take_is_repeated_unless_the_lock_is_broken() {
     let mut session = taking();
-    assert_eq!(session.at(200, Input::NotTaken(None)), []);
-    assert_eq!(session.at(1200, Input::Timer), [Extend(at(5200)), Effect::Take]);
+    assert_eq!(session.at(200, Input::NotTaken(NotTaken::Refused)), []);
+    assert_eq!(session.at(1200, Input::Timer), [Extend(at(5200)), Effect::Take(NEXT_ID)]);
     assert_eq!(
-        session.at(1300, Input::NotTaken(Some(broken()))),
+        session.at(1300, Input::NotTaken(NotTaken::Broken("by an operator".into()))),
         [Effect::Stop(broken(), at(3300))]
     );
 }
 
 #[test]
-fn take_is_never_abandoned() {
+fn session_waits_for_its_take() {
     let mut session = taking();
     assert_eq!(session.at(200, Input::Stopped), []);
     assert!(!session.is_in_use());
@@ -138,7 +150,7 @@ fn returned_hold_stays_until_the_guard_covers_the_deadline() {
     assert_eq!(session.at(5000, renewed(4900, Ok(true), true)), [Extend(at(10_100))]);
 
     let effects = session.at(6200, Input::Timer);
-    assert_eq!(effects, [Announce(None), ReleaseHold, Extend(at(10_200)), Effect::Take]);
+    assert_eq!(effects, [Announce(None), ReleaseHold, Extend(at(10_200)), Effect::Take(NEXT_ID)]);
 }
 
 #[test]
@@ -178,13 +190,16 @@ fn hold_outlasts_its_session() {
 fn exiting_agent_makes_one_attempt_to_take_a_hold() {
     let exiting = || {
         let mut session = guarded();
-        assert_eq!(session.at(10, Input::HandOver), [Effect::Take]);
+        assert_eq!(session.at(10, Input::HandOver), [Effect::Take(ID)]);
         session
     };
 
     let effects = exiting().at(20, TAKEN);
     assert_eq!(effects, [Announce(Some(ID)), ReleaseGuard, Extend(at(10_010)), Suspend]);
-    assert_eq!(exiting().at(20, Input::NotTaken(None)), [Effect::Stop(Loss::Exit, at(2020))]);
+    assert_eq!(
+        exiting().at(20, Input::NotTaken(NotTaken::Refused)),
+        [Effect::Stop(Loss::Exit, at(2020))]
+    );
     assert_eq!(exiting().at(1010, Input::Timer).pop(), Some(Effect::Stop(Loss::Exit, at(3010))));
 }
 
@@ -196,7 +211,7 @@ fn client_can_wait_for_its_hold() {
         assert_eq!(session.at(60, Input::GuardReleased), [Start(at(10_000))]);
     }
 
-    let failed = |take| waiting(take).at(50, Input::NotTaken(None));
+    let failed = |take| waiting(take).at(50, Input::NotTaken(NotTaken::Refused));
     assert_eq!(failed(Take::First), [Start(at(4050))]);
     assert_eq!(failed(Take::Required), [Refuse(Loss::NotStored), Finish]);
 }
@@ -217,17 +232,74 @@ fn client_does_not_start_with_a_lost_guard() {
         assert_eq!(session.at(10, Input::GuardLost("gone".into())), []);
         session
     };
-    assert_eq!(lost().at(20, Input::NotTaken(None)), [Refuse(Loss::Guard("gone".into())), Finish]);
+    assert_eq!(
+        lost().at(20, Input::NotTaken(NotTaken::Refused)),
+        [Refuse(Loss::Guard("gone".into())), Finish]
+    );
     assert_eq!(lost().at(20, TAKEN), [Announce(Some(ID)), ReleaseGuard]);
 
     // The report of the loss may come second.
     let reading = Reading { now: at(10), guard_until: at(10) };
-    assert_eq!(waiting(Take::First).handle(Input::NotTaken(None), reading), [Start(at(10))]);
+    assert_eq!(
+        waiting(Take::First).handle(Input::NotTaken(NotTaken::Refused), reading),
+        [Start(at(10))]
+    );
 }
 
 #[test]
 fn take_from_before_the_exit_is_not_the_last_attempt() {
     let mut session = taking();
     assert_eq!(session.at(200, Input::HandOver), []);
-    assert_eq!(session.at(300, Input::NotTaken(None)), [Effect::Take]);
+    assert_eq!(session.at(300, Input::NotTaken(NotTaken::Refused)), [Effect::Take(NEXT_ID)]);
+}
+
+#[test]
+fn take_without_an_answer_is_abandoned() {
+    const UNCERTAIN: Input = Input::NotTaken(NotTaken::Uncertain);
+    assert_eq!(taking().at(200, UNCERTAIN), [Abandon(ID)]);
+    assert_eq!(
+        waiting(Take::First).at(200, UNCERTAIN),
+        [Abandon(ID), Refuse(Loss::NotStored), Finish]
+    );
+    assert_eq!(waiting(Take::Detached).at(200, Input::HandOver), [Refuse(Loss::Exit), Abandon(ID)]);
+}
+
+#[test]
+fn client_waits_for_its_hold_while_a_member_is_missing() {
+    let granted = |take| new(take).at(0, Input::Granted { lease: LEASE, advises_hold: true });
+    assert_eq!(granted(Take::After(HOLD_DELAY)), [Effect::Take(ID)]);
+    assert_eq!(granted(Take::Never), [Start(at(4000))]);
+}
+
+#[test]
+fn detached_hold_is_left_to_its_client() {
+    let mut session = waiting(Take::Detached);
+    assert_eq!(session.at(50, TAKEN), [Announce(Some(ID)), ReleaseGuard]);
+    assert_eq!(session.at(60, Input::GuardReleased), [Start(at(10_000)), Suspend]);
+}
+
+#[test]
+fn long_grace_period_never_depends_on_a_guard() {
+    let config = Config { grace: Duration::from_secs(4), ..new(Take::After(HOLD_DELAY)).config };
+
+    let mut session = Session::new(config, Time::ZERO);
+    assert_eq!(session.at(0, GRANTED), [Effect::Take(ID)]);
+    assert_eq!(
+        session.at(10, Input::NotTaken(NotTaken::Refused)),
+        [Refuse(Loss::NotStored), Finish]
+    );
+
+    // A resumed session learns the lease only from a guard.
+    let mut session = Session::new(config, Time::ZERO);
+    session.at(0, Input::Resumed { id: ID, ttl: TTL, sent: at(0) });
+    assert_eq!(session.at(1000, renewed(900, Ok(false), true)), [Effect::Return(ID)]);
+    assert_eq!(session.at(1100, GRANTED), [ReleaseGuard]);
+    assert_eq!(session.at(5000, renewed(4900, Ok(true), true)), [Extend(at(14_900))]);
+}
+
+#[test]
+fn waiting_client_gets_one_more_take_if_the_first_comes_too_late() {
+    let mut session = waiting(Take::Required);
+    assert_eq!(session.at(11_000, TAKEN), [ReleaseHold, Effect::Take(NEXT_ID)]);
+    assert_eq!(session.at(22_000, TAKEN), [Refuse(Loss::NotStored), Finish]);
 }

@@ -11,8 +11,10 @@ pub struct Config {
     pub take: Take,
     /// How long it may take to stop its work, if its deadline allows that.
     pub stop_time: Duration,
-    /// Whether it has a grace period. It then stops earlier before its deadline, and so needs a fresher one.
-    pub has_grace: bool,
+    /// How long before its deadline it begins to stop, if it has chosen that. Otherwise zero.
+    pub grace: Duration,
+    /// The id for the first take. Those of further takes follow from it.
+    pub first_id: HoldId,
     /// The rule that a test leaves out.
     pub mutation: Option<Mutation>,
 }
@@ -22,12 +24,14 @@ pub struct Config {
 pub enum Take {
     /// The client cannot resume a hold, or it is an observer, which takes the hold itself.
     Never,
-    /// The client starts at once, and gets its hold after this time.
+    /// The client starts at once, and gets its hold after this time. While a member is missing, this is `First`.
     After(Duration),
     /// The client starts after the first attempt, with or without a hold.
     First,
-    /// The client starts only with a hold.
+    /// The client starts only with a hold. A grace period that is too long for a guard implies this.
     Required,
+    /// The same, and the session ends then. The client renews and releases the hold by itself.
+    Detached,
 }
 
 /// The facts that change without an input.
@@ -46,6 +50,8 @@ pub enum Input {
     Granted {
         /// How long the client may rely on the guard without news from the agent.
         lease: Duration,
+        /// Whether the member of the guard misses another one, so that the group may soon go on without it.
+        advises_hold: bool,
     },
     /// The group has renewed the hold of a client whose earlier session has ended. This replaces the first grant.
     Resumed {
@@ -60,13 +66,13 @@ pub enum Input {
     GuardLost(String),
     /// [`Effect::Take`] has succeeded.
     Taken {
-        /// The hold.
+        /// The hold. It has another id if the member runs version 0.1.2, or has repeated the take.
         id: HoldId,
         /// Its time to live.
         ttl: Duration,
     },
-    /// [`Effect::Take`] has failed, with the reason if somebody has broken the lock meanwhile.
-    NotTaken(Option<Loss>),
+    /// [`Effect::Take`] has failed.
+    NotTaken(NotTaken),
     /// [`Effect::ReleaseGuard`] has ended.
     GuardReleased,
     /// [`Effect::Return`] has failed.
@@ -83,6 +89,17 @@ pub enum Input {
     HandOver,
     /// The time of [`Session::next_timer`](super::Session::next_timer) has come.
     Timer,
+}
+
+/// The reason why a take has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NotTaken {
+    /// The group stores no such hold now.
+    Refused,
+    /// Somebody has broken the lock. The text says who.
+    Broken(String),
+    /// The member has failed or has lost the guard. The other members may have the hold.
+    Uncertain,
 }
 
 /// The answer to a renewal.
@@ -109,8 +126,10 @@ pub enum Effect {
     Announce(Option<HoldId>),
     /// Tell the client to stop its work by this time, and give up a return.
     Stop(Loss, Time),
-    /// Store the guard as a hold, and renew that from then on.
-    Take,
+    /// Store the guard as a hold with this id, and renew that from then on.
+    Take(HoldId),
+    /// Release this hold in case the group has it. The client has never relied on it (L16).
+    Abandon(HoldId),
     /// Ask for a guard in place of this hold (L14).
     Return(HoldId),
     /// Release the guard, because the hold has replaced it.
@@ -153,6 +172,10 @@ pub enum Mutation {
     ReturnsAtOnce,
     /// H11: the lock is released without waiting for the client to stop.
     ReleasesAtOnce,
+    /// L16: the hold of a take without an answer is left to its timers.
+    AbandonsNothing,
+    /// L17: a client starts under its guard although a member is missing.
+    IgnoresMissingMember,
 }
 
 impl fmt::Display for Loss {
@@ -165,7 +188,7 @@ impl fmt::Display for Loss {
                  data directories"
             }
             Self::Expired => "the group did not renew it in time",
-            Self::NotStored => "the group did not store the lock within its time to live",
+            Self::NotStored => "not all members have stored the lock in time",
         })
     }
 }

@@ -11,7 +11,7 @@ use crate::messages::message_log::MessageLog;
 use choice::Candidates;
 use roundelay::{Name, Node};
 use roundelay_client::{
-    api::{OUTCOME, unavailable, unknown, v1},
+    api::{Failure, unavailable, unknown, v1},
     connection::{Client, MemberTarget},
 };
 use std::{
@@ -53,7 +53,7 @@ pub(crate) struct Upstream {
 pub(crate) struct UpstreamMember {
     pub(crate) name: Name,
     /// The address of the member, and the credentials for it.
-    pub(crate) target: MemberTarget,
+    pub(super) target: MemberTarget,
     pub(crate) calls: Client,
     /// A second connection for ordered messages. On a slow link, they would delay all other calls.
     pub(crate) messages: Client,
@@ -131,12 +131,17 @@ impl Upstream {
     }
 
     /// The addresses of the members that this observer does not use, the best first.
-    pub(crate) async fn other_members(&self) -> Vec<String> {
+    pub(super) async fn other_members(&self) -> Vec<String> {
         let members = Candidates::of(&self.node).await.into_members().into_iter();
 
         let current = self.current.borrow();
         let used = current.as_ref().map(|member| &member.name);
         members.filter(|it| Some(&it.name) != used).map(|it| it.address).collect()
+    }
+
+    /// The origin of the group that this agent has observed last.
+    pub(super) fn last_origin(&self) -> Option<u64> {
+        self.log.group().map(|group| group.origin)
     }
 
     /// When this group no longer waits for the clients of a forgotten one, if a member has said so.
@@ -159,17 +164,11 @@ impl UpstreamMember {
 
 /// Converts the error of a call to a member for a client of this agent.
 pub(crate) fn relay_error(error: Status) -> Status {
-    if error.metadata().contains_key(OUTCOME) {
+    if Failure::of(&error) != Failure::Disconnected {
         return error;
     }
     let reason = error.message();
     unknown(format!("the member that this observer uses closed the connection: {reason}"))
-}
-
-/// Returns whether the group of a member can store holds. An earlier version does not say, and cannot.
-pub(crate) fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
-    let old = || v1::HoldsStatus { old_member: member.node.clone(), ..Default::default() };
-    member.holds.clone().unwrap_or_else(old)
 }
 
 pub(crate) fn no_member() -> Status {
@@ -181,12 +180,15 @@ pub(crate) fn no_member() -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::api::{REFUSED, UNKNOWN};
+    use tonic::Code;
 
     #[test]
     fn lost_member_makes_outcome_unknown() {
-        let outcome = |error| relay_error(error).metadata().get(OUTCOME).unwrap().clone();
-        assert_eq!(outcome(Status::unavailable("connection reset")), UNKNOWN);
-        assert_eq!(outcome(unavailable("no quorum")), REFUSED);
+        let outcome = |error| Failure::of(&relay_error(error));
+        assert_eq!(
+            outcome(Status::unavailable("connection reset")),
+            Failure::Unknown(Code::Unknown)
+        );
+        assert_eq!(outcome(unavailable("no quorum")), Failure::RefusedForNow);
     }
 }

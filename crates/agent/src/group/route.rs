@@ -1,11 +1,20 @@
 //! Decides where a call goes: to the node of this agent, or to a member while the node observes.
 //!
-//! The role can change at any moment, so each attempt of a call reads it again.
+//! The role can change at any moment, so each attempt of a call reads it again. All connections to members come
+//! from here, and their group is checked.
+
+mod any;
+mod dialing;
+mod policy;
+
+pub(crate) use any::{Callee, Timed};
+pub(crate) use dialing::Dialed;
+pub(crate) use policy::Policy;
 
 use super::observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error};
 use roundelay::Node;
 use roundelay_client::{
-    api::{OUTCOME, Reply, refused, unavailable, unknown},
+    api::{Failure, Reply, refused, unavailable, unknown},
     connection::Client,
 };
 use std::time::Duration;
@@ -14,6 +23,8 @@ use tonic::{Code, Response, Status};
 
 /// The pause before a member gets a request again.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// How long a call may wait for the group. That is enough to remove a silent member, or to begin a new group.
+pub(crate) const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The time limit of a read. It is enough to replace a silent member, and shorter than the limit of commands.
 const READ_TIMEOUT: Duration = Duration::from_millis(4500);
@@ -32,17 +43,6 @@ pub(crate) struct Route {
 pub(crate) enum Hop {
     Own,
     Member(Box<UpstreamMember>),
-}
-
-/// The effect of a call, which decides whether it can be repeated.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effect {
-    /// The call changes nothing.
-    Read,
-    /// The call may be repeated only after a refusal.
-    Change,
-    /// A change that members without holds do not know.
-    ChangeOfHolds,
 }
 
 impl Route {
@@ -71,13 +71,13 @@ impl Route {
 
     /// Whether the own node has refused a call that a member should get now.
     pub(crate) fn has_moved(&self, error: &Status) -> bool {
-        self.node.observes() && is_temporary(error)
+        self.node.observes() && Failure::of(error) == Failure::RefusedForNow
     }
 
     /// Makes a call with one answer: `own` in this agent, or `relayed` at a member.
     pub(crate) async fn call<R: Clone, T, Own, Relayed>(
         &self,
-        effect: Effect,
+        policy: Policy,
         request: R,
         own: impl Fn(R) -> Own,
         relayed: impl Fn(Client, R) -> Relayed,
@@ -86,7 +86,7 @@ impl Route {
         Own: Future<Output = Result<T, Status>>,
         Relayed: Future<Output = Reply<T>>,
     {
-        let limit = if effect == Effect::Read { READ_TIMEOUT } else { CHANGE_TIMEOUT };
+        let limit = if policy == Policy::Read { READ_TIMEOUT } else { CHANGE_TIMEOUT };
         let deadline = Instant::now() + limit;
 
         loop {
@@ -101,7 +101,7 @@ impl Route {
             };
 
             let call = relayed(member.calls.clone(), request.clone());
-            if let Some(reply) = Box::pin(self.relay(effect, &member, call, deadline)).await {
+            if let Some(reply) = Box::pin(self.relay(policy, &member, call, deadline)).await {
                 return reply;
             }
         }
@@ -110,17 +110,12 @@ impl Route {
     /// Waits for the answer of a member. Returns None if the call should be repeated elsewhere.
     async fn relay<T>(
         &self,
-        effect: Effect,
+        policy: Policy,
         member: &UpstreamMember,
         call: impl Future<Output = Reply<T>>,
         deadline: Instant,
     ) -> Option<Reply<T>> {
-        let is_read = effect == Effect::Read;
-        if effect == Effect::ChangeOfHolds && member.status.holds.is_none() {
-            let reason = format!("{} runs a version without holds; upgrade it first", member.name);
-            return Some(Err(refused(Code::FailedPrecondition, reason)));
-        }
-
+        let is_read = policy == Policy::Read;
         let given_up = async {
             // A suspended member does not answer, although its connection stays open.
             sleep(RETRY_DELAY).await;
@@ -139,8 +134,14 @@ impl Route {
             () = given_up, if is_read => return None,
         };
 
-        let is_cut = !error.metadata().contains_key(OUTCOME);
-        if is_temporary(&error) || (is_read && is_cut) {
+        let failure = Failure::of(&error);
+        if failure == Failure::Unsupported {
+            let reason =
+                format!("{} runs a version that cannot do this; upgrade it first", member.name);
+            return Some(Err(refused(Code::Unimplemented, reason)));
+        }
+
+        if policy.repeats(failure) {
             self.upstream.check().await;
             if !self.upstream.uses(member) && Instant::now() < deadline {
                 return None;
@@ -150,7 +151,10 @@ impl Route {
     }
 }
 
-/// Whether a request was not carried out, and may succeed later or elsewhere.
-pub(crate) fn is_temporary(error: &Status) -> bool {
-    error.code() == Code::Unavailable && error.metadata().contains_key(OUTCOME)
+/// For a call that fails with `FAILED_PRECONDITION` if any member is too old, and not only the one that was asked.
+pub(crate) fn require_upgrade(error: Status) -> Status {
+    match Failure::of(&error) {
+        Failure::Unsupported => refused(Code::FailedPrecondition, error.message()),
+        _ => error,
+    }
 }

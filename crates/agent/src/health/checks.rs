@@ -3,13 +3,13 @@
 use super::{
     certificate::certificate,
     finding::{Check, Verdict, finding, is_problem},
-    fleet, jobs,
+    fleet, jobs, locks,
     majority::Evidence,
     probe::{Probe, probe},
     summary::is_observer,
 };
 use futures_util::future::join_all;
-use roundelay_client::api::v1::{self, Finding};
+use roundelay_client::api::v1::{self, Finding, Severity};
 use roundelay_program::output::{
     OtherGroup, counted, first_names, grouped, holds_problem, shell_word,
 };
@@ -35,11 +35,13 @@ pub struct Facts {
     pub examined: v1::ExamineResponse,
     /// The jobs, or the reason why they are unknown.
     pub jobs: Result<Vec<v1::JobInfo>, String>,
+    /// The locks that are stuck, each with the reason.
+    pub stuck: Vec<(String, String)>,
 }
 
 /// Probes the other members, and runs all checks. A brief result fits a screen, whatever the number of agents.
 pub async fn check_all(facts: &Facts, is_brief: bool) -> Vec<Finding> {
-    let Facts { status, list, examined, jobs } = facts;
+    let Facts { status, list, examined, jobs, stuck } = facts;
     let failed = &examined.failed_links;
 
     let (probed, unprobed) = choose(&list.members, &status.node);
@@ -67,10 +69,13 @@ pub async fn check_all(facts: &Facts, is_brief: bool) -> Vec<Finding> {
     ]);
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
+    let lease = locks::ignored_lease(examined.lease_ms, status.lease_ms);
+    findings.extend(lease.map(|text| Check::Lease.finds("", Severity::Warning, text)));
 
     // Without a majority, the records may be old, and the first finding explains why jobs do not run.
     if status.quorum {
         findings.extend(jobs::check(jobs, is_brief.then_some(LINES_MAX)));
+        findings.extend(locks::check(stuck, is_brief.then_some(LINES_MAX)));
     }
     findings
 }

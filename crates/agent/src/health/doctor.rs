@@ -155,6 +155,7 @@ mod tests {
             list: <_>::default(),
             examined: <_>::default(),
             jobs: Ok(Vec::new()),
+            stuck: Vec::new(),
         };
 
         let first = doctor.recent(&status, ready(Some(facts))).await;

@@ -27,15 +27,19 @@ pub(super) enum Check {
     Fleet,
     /// A job that fails, is overdue or is paused.
     Job,
+    /// A lock that does not become free by itself, or only late.
+    Lock,
+    /// A `--lease` that differs from that of the group.
+    Lease,
 }
 
 impl Check {
-    /// The finding about the machine or job `of`, or about the whole group if that is empty.
+    /// The finding about the machine, job or lock `of`, or about the whole group if that is empty.
     pub(super) fn finds(self, of: &str, severity: Severity, text: String) -> Finding {
         let subject = match self {
             Self::Group | Self::Member => of.into(),
-            Self::Job if of.is_empty() => "jobs".into(),
-            Self::Job => format!("job {of}"),
+            Self::Job | Self::Lock if of.is_empty() => format!("{}s", self.name()),
+            Self::Job | Self::Lock => format!("{} {of}", self.name()),
             _ => self.name().into(),
         };
         Finding {
@@ -62,6 +66,8 @@ impl Check {
             Self::Zones => "zones",
             Self::Fleet => "fleet",
             Self::Job => "job",
+            Self::Lock => "lock",
+            Self::Lease => "lease",
         }
     }
 }

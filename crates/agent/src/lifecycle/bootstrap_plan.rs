@@ -143,6 +143,7 @@ impl Plan {
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,
             is_stateless: args.data_dir.is_none(),
+            lease_ms: args.lease.chosen_ms(),
         }
     }
 
@@ -159,7 +160,7 @@ impl Plan {
             .open(true)
             .automatic(can_observe(args, reached) && !must_be_found)
             .avoid(rejoin::given_up())
-            .lease(args.lease)
+            .lease(args.lease.time)
             .fences_above(args.fence_above.unwrap_or(0));
 
         // Every restart of this agent creates a group. A joiner would keep it alive beside the previous one.

@@ -3,33 +3,43 @@
 use super::{
     call::{FirstGrant, LockCall, NotGranted},
     grants::slot,
+    hold_calls::HoldCalls,
+    hold_file::HoldFile,
     holds::{self, MemberHolds, check_available, check_versions},
     jobs::{self, metrics::Waiter},
     relayed::{self, QUORUM_WAIT, RelayedLock},
+    releaser::Releaser,
     table::{LockTable, Usage},
 };
-use crate::group::{GroupState, observer::holds_status};
+use crate::group::GroupState;
 use futures_util::future::BoxFuture;
 use roundelay::{
     Guard, LockError, LockName, Node,
     holds::HoldId,
     jobs::{JobError, Request, Running, Turn},
 };
+use roundelay_agent_core::session::Loss;
 use roundelay_client::api::{
     grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
+    versions::holds_status,
 };
 use roundelay_program::output::describe_holders;
 use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
 use tonic::{Code, Status};
 
 /// A refusal within this time comes from the holder of the lock, and not from a timeout.
 const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
 /// The pause between attempts while the state of a lock is unknown.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The node is not asked for missing members more often, so that quick hand-offs do not wait for that.
+const ADVICE_AGE_MAX: Duration = Duration::from_millis(10);
 
 const OBSERVING: &str = "the agent is an observer now";
 
@@ -73,9 +83,9 @@ impl Grant {
     }
 
     /// Waits until the lock is lost, and returns the reason.
-    pub(crate) async fn lost(&self) -> String {
+    pub(crate) async fn lost(&self) -> Loss {
         match self {
-            Self::Own(guard, _) => guard.lost().await.to_string(),
+            Self::Own(guard, _) => Loss::Guard(guard.lost().await.to_string()),
             Self::Relayed(lock) => Box::pin(lock.lost()).await,
         }
     }
@@ -116,18 +126,52 @@ pub(crate) struct Acquirer {
     pub(crate) group: Arc<GroupState>,
     pub(crate) table: Arc<LockTable>,
     pub(crate) holds: Arc<MemberHolds>,
+    pub(crate) releaser: Arc<Releaser>,
+    /// The last answer of [`Node::advises_hold`], and its time.
+    advice: Mutex<Option<(bool, Instant)>>,
+}
+
+/// A job that begins under a guard. Its run is withdrawn if the call ends before the group has answered.
+struct Beginning<'a> {
+    acquirer: &'a Acquirer,
+    call: &'a LockCall,
+    fence: u64,
+    is_answered: bool,
+}
+
+impl Drop for Beginning<'_> {
+    fn drop(&mut self) {
+        self.acquirer.table.grants.note_beginning(self.call, self.fence, false);
+        if !self.is_answered {
+            self.acquirer.releaser.begin_withdrawal(&self.call.request, self.fence);
+        }
+    }
 }
 
 impl Acquirer {
+    pub(crate) fn new(table: Arc<LockTable>, holds: Arc<MemberHolds>, file: HoldFile) -> Self {
+        let releaser = Arc::new(Releaser::new(HoldCalls(holds.clone()), file));
+        Self {
+            node: table.node.clone(),
+            group: table.group.clone(),
+            table,
+            holds,
+            releaser,
+            advice: Mutex::default(),
+        }
+    }
+
     /// Refuses a call that cannot succeed, before it waits. An agent outside of its group checks after the grant.
     pub(crate) async fn check(&self, call: &LockCall) -> Result<(), Status> {
-        call.check_grace(self.lease())?;
+        let lease = self.group.lease();
+        call.check_grace(lease)?;
 
         let request = &call.request;
         if !request.replaces.is_empty() {
             Ok(())
-        } else if request.ttl_ms > 0 {
+        } else if call.ttl_with(lease).is_some() {
             check_available(&self.holds_status().await)
+                .map_err(|error| call.explain_no_hold(error, lease))
         } else if !request.note.is_empty() {
             check_versions(&self.holds_status().await)
         } else {
@@ -173,12 +217,24 @@ impl Acquirer {
         first: FirstGrant,
     ) -> Option<Grant> {
         let hold = &hold.to_string();
-        match self.group.route.upstream_if_observing() {
-            Some(upstream) => {
-                let lock = RelayedLock::replace(upstream, call, hold, first).await.ok()?;
-                Some(Grant::Relayed(Box::new(lock)))
-            }
-            None => self.return_hold(call, hold).await.ok(),
+        if !self.node.observes() {
+            return self.return_hold(call, hold).await.ok();
+        }
+
+        let lock = RelayedLock::replace(&self.group.route, call, hold, first).await.ok()?;
+        Some(Grant::Relayed(Box::new(lock)))
+    }
+
+    /// Whether the member that has granted a lock misses another one (L17).
+    pub(crate) async fn advises_hold(&self, grant: &Grant) -> bool {
+        if let Grant::Relayed(lock) = grant {
+            return lock.granted.advises_hold;
+        }
+
+        let mut advice = self.advice.lock().await;
+        match *advice {
+            Some((advises, asked)) if asked.elapsed() < ADVICE_AGE_MAX => advises,
+            _ => advice.insert((self.node.advises_hold().await, Instant::now())).0,
         }
     }
 
@@ -202,7 +258,7 @@ impl Acquirer {
     /// Returns how long a client may rely on an ordinary lock, at most.
     pub(crate) fn lease_of(&self, call: &LockCall, grant: &Grant) -> Duration {
         let lease = match grant {
-            Grant::Own(..) => self.lease(),
+            Grant::Own(..) => self.group.lease(),
             Grant::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
         };
         call.ttl().map_or(lease, |ttl| lease.min(ttl))
@@ -276,7 +332,21 @@ impl Acquirer {
         };
         drop(waiter);
 
-        match guard.begin_request(request.clone()).await.map_err(jobs::call::explain)? {
+        let fence = guard.fence();
+        self.table.grants.note_beginning(call, fence, true);
+        let mut beginning = Beginning { acquirer: self, call, fence, is_answered: false };
+
+        if call.request.attempt > 0 {
+            tokio::select! {
+                withdrawn = self.node.withdraw_runs(request.clone(), fence) => withdrawn.map_err(jobs::call::explain)?,
+                // The next step reports the loss.
+                _ = guard.lost() => {}
+            }
+        }
+        let turn = guard.begin_request(request.clone()).await;
+        beginning.is_answered = !matches!(turn, Err(JobError::Lost));
+
+        match turn.map_err(jobs::call::explain)? {
             Turn::Due(job) => Ok(Grant::Own(guard.into(), Some(job))),
             Turn::NotDue(skip) => Err(NotGranted::of(*skip, request)),
             _ => Err(unavailable("the job cannot start now").into()),
@@ -329,7 +399,7 @@ impl Acquirer {
     /// Acquires the lock if it is free. After a view change, or while a member does not respond,
     /// that is unknown for a while. Then this tries again until it gets the lock or finds a holder.
     async fn try_lock(&self, call: &LockCall) -> Result<Guard, Status> {
-        let lease = self.lease();
+        let lease = self.group.lease();
         let started = Instant::now();
         let limit = 2 * lease + STOP_GRACE;
         let mut is_announced = false;
@@ -375,11 +445,6 @@ impl Acquirer {
 
         let is_from_holder = asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await;
         is_from_holder || self.is_taken(call).await
-    }
-
-    /// The lease of the group. A node without a view holds no lock, or has just lost it.
-    pub(super) fn lease(&self) -> Duration {
-        self.node.view().map_or(Duration::ZERO, |view| view.lease)
     }
 
     /// Whether a lock that was not available is known to be in use.

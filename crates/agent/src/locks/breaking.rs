@@ -1,16 +1,16 @@
-//! Breaks a lock: tells all of its holders to stop, wherever they run.
+//! Breaks a lock: tells its holders to stop, wherever they run.
 //!
 //! A break never frees the lock. Each holder releases it when it has stopped, or its deadline passes (L7).
 
 use super::{
-    holds::{MemberHolds, check_in_use, fence_of, holder},
+    holds::{MemberHolds, check_in_use, holder},
     jobs::steering::report_break,
     table::LockTable,
 };
 use futures_util::future::join_all;
 use roundelay::{
     Holder, Holders, LockName, Name, Node,
-    holds::{Hold, Note},
+    holds::{Hold, Listed, Note},
 };
 use roundelay_client::api::{invalid, lock_name, unavailable, unknown, v1};
 use std::{
@@ -61,7 +61,10 @@ pub(crate) async fn break_lock(
     check_in_use(&holds.status().await)?;
 
     // Without any holder, the exchange proves that this member is up to date.
-    let before = current_holders(&table.node, &lock).await?;
+    let mut before = current_holders(&table.node, &lock).await?;
+    if let Some(fence) = request.holder {
+        keep_only(fence, &mut before, &lock, table).await?;
+    }
     report_break(&lock, &before, table, holds).await?;
     let (held, ordinary): (Vec<_>, Vec<_>) =
         before.into_iter().partition(|holder| holder.hold.is_some());
@@ -90,6 +93,31 @@ pub(crate) async fn break_lock(
     Ok(v1::BreakResponse { broken, unreachable: table.describe(&lock, left).await })
 }
 
+/// Keeps the holder that uses this fencing token. The group knows it by a newer one if its hold has returned.
+async fn keep_only(
+    fence: u64,
+    holders: &mut Vec<Holder>,
+    lock: &LockName,
+    table: &LockTable,
+) -> Result<(), Status> {
+    let ordinary = holders.iter().filter(|holder| holder.hold.is_none()).cloned().collect();
+    let described = table.describe(lock, ordinary).await;
+    let newer =
+        described.iter().find(|holder| holder.fence == fence).and_then(|holder| holder.group_fence);
+
+    holders.retain(|holder| match &holder.hold {
+        Some(listed) => listed.hold.holder_fence() == fence,
+        None => holder.fence == newer.unwrap_or(fence),
+    });
+
+    match described.iter().find(|holder| holder.machine_unknown && holders.is_empty()) {
+        Some(holder) => {
+            Err(unavailable(format!("{} does not say which fence its client uses", holder.member)))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Returns all holders of a lock. A silent member may have one, so this waits until it answers or is removed.
 async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, Status> {
     let started = Instant::now();
@@ -112,7 +140,7 @@ async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, St
     }
 }
 
-/// Breaks the holds of a lock, and describes them. `known` has the holders from a moment before.
+/// Breaks the holds among these holders, and describes them. A client that has got the lock since then goes on.
 async fn break_holds(
     lock: &LockName,
     by: &Note,
@@ -120,15 +148,16 @@ async fn break_holds(
     table: &LockTable,
     holds: &MemberHolds,
 ) -> Result<Vec<v1::LockHolder>, Status> {
-    let broken = holds.break_holds(lock.clone(), by.clone()).await?;
+    let listed: Vec<&Listed> = known.iter().filter_map(|holder| holder.hold.as_ref()).collect();
+    let meant = listed.iter().map(|listed| listed.hold.holder_fence()).collect();
+    let broken = holds.in_group(table.node.break_holders(lock.clone(), meant, by.clone())).await?;
 
     // The clients of this agent need not wait for their next renewal.
-    let fences: Vec<u64> = broken.iter().map(fence_of).collect();
+    let fences: Vec<u64> = broken.iter().map(Hold::holder_fence).collect();
     table.grants.break_clients(lock, &fences, by.as_str());
 
-    let listed = known.iter().filter_map(|holder| holder.hold.as_ref());
     let expiries: BTreeMap<_, _> =
-        listed.map(|listed| (listed.hold.id, listed.expires_in)).collect();
+        listed.iter().map(|listed| (listed.hold.id, listed.expires_in)).collect();
     let describe =
         |hold: &Hold| holder(hold, expiries.get(&hold.id).copied().unwrap_or(hold.terms.ttl));
     Ok(broken.iter().map(describe).collect())

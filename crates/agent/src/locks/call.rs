@@ -8,11 +8,12 @@ use roundelay::{
     jobs::{Request, Skip},
 };
 use roundelay_agent_core::{
+    attempt::Attempt,
     session::{Config, Take},
-    timing::HOLD_DELAY,
+    timing::{HOLD_DELAY, longest_grace, ttl_for_grace},
 };
 use roundelay_client::api::{
-    grace, invalid, lock_name, refused, unavailable,
+    Failure, grace, invalid, lock_name, random_id, refused, unavailable,
     v1::{self, lock_event::Kind},
 };
 use std::{
@@ -44,6 +45,8 @@ pub(crate) struct LockCall {
     pub(crate) access: Access,
     pub(crate) owner: Owner,
     pub(crate) job: Option<Box<Request>>,
+    /// Whether the client wants a detached hold.
+    pub(crate) is_detached: bool,
     started: Instant,
     events: mpsc::Sender<Event>,
     closed_by_agent: ClosedByAgent,
@@ -90,7 +93,17 @@ impl LockCall {
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         let started = Instant::now();
         Ok((
-            Self { request, lock, access, owner, job, started, events, closed_by_agent },
+            Self {
+                request,
+                lock,
+                access,
+                owner,
+                job,
+                is_detached: false,
+                started,
+                events,
+                closed_by_agent,
+            },
             LockEvents(stream),
         ))
     }
@@ -102,7 +115,7 @@ impl LockCall {
     }
 
     /// Whether this agent turns the lock into a hold. For a relayed call, the observer does.
-    fn wants_hold(&self) -> bool {
+    pub(crate) fn wants_hold(&self) -> bool {
         self.request.hold && !self.request.relayed
     }
 
@@ -110,6 +123,26 @@ impl LockCall {
     pub(crate) fn ttl(&self) -> Option<Duration> {
         (self.wants_hold() && self.request.ttl_ms > 0)
             .then(|| Duration::from_millis(self.request.ttl_ms))
+    }
+
+    /// The time to live for the hold, unless the default is enough.
+    pub(crate) fn ttl_with(&self, lease: Duration) -> Option<Duration> {
+        let chosen = Some(Duration::from_millis(self.request.ttl_ms)).filter(|ttl| !ttl.is_zero());
+        // An agent outside of its group knows no lease.
+        let implied =
+            ttl_for_grace(self.grace(), lease).filter(|_| self.request.hold && !lease.is_zero());
+        chosen.or(implied.map(|ttl| ttl.min(*TTLS.end())))
+    }
+
+    /// The identity of the request, if its client has given it one and has not started yet.
+    pub(crate) fn attempt(&self) -> Option<Attempt> {
+        let v1::LockRequest { request_id: request, attempt: number, .. } = self.request;
+        let is_new = self.request.resume.is_empty() && self.request.replaces.is_empty();
+        (is_new && request != 0).then_some(Attempt { request, number })
+    }
+
+    fn grace(&self) -> Duration {
+        Duration::from_millis(self.request.grace_ms)
     }
 
     /// The fencing token that the client uses and the time of its grant, if the lock replaces its hold.
@@ -121,12 +154,14 @@ impl LockCall {
 
     /// How long the client may take to stop its work, if its deadline allows that.
     pub(crate) fn stop_time(&self) -> Duration {
-        grace::stop_time(Duration::from_millis(self.request.grace_ms))
+        grace::stop_time(self.grace())
     }
 
     pub(crate) fn session_config(&self) -> Config {
         let take = if !self.wants_hold() {
             Take::Never
+        } else if self.is_detached {
+            Take::Detached
         } else if self.request.ttl_ms > 0 {
             Take::Required
         } else if self.request.job.is_some() {
@@ -138,30 +173,43 @@ impl LockCall {
         Config {
             take,
             stop_time: self.stop_time(),
-            has_grace: self.request.grace_ms > 0,
+            grace: self.grace(),
+            first_id: self.attempt().map_or_else(|| HoldId(random_id()), Attempt::hold),
             mutation: None,
         }
     }
 
-    /// Refuses a call whose grace period the lease does not allow.
+    /// Refuses a call whose grace period is too long for its hold, or for the lease if it takes no hold.
     pub(crate) fn check_grace(&self, lease: Duration) -> Result<(), Status> {
-        let grace = Duration::from_millis(self.request.grace_ms);
-        if let Some(ttl) = self.ttl()
-            && grace > grace::longest(ttl)
-        {
-            let longest = grace::longest(ttl);
-            let reason = format!(
-                "a grace period of {grace:?} is too long for a time to live of {ttl:?}; use at most {longest:?}, or a \
-                 longer time to live"
-            );
-            return Err(refused(Code::FailedPrecondition, reason));
-        }
+        let (span, name, remedy) = match self.ttl_with(lease) {
+            Some(ttl) => (ttl, "time to live", "a longer time to live"),
+            None => (lease, "lease", "a hold"),
+        };
 
-        // A node without a view has no lease to report, and its lock is lost already.
-        if lease.is_zero() {
+        let grace = self.grace();
+        let longest = longest_grace(span);
+        if grace <= longest || span.is_zero() {
             return Ok(());
         }
-        grace::check(grace, lease).map_err(|reason| refused(Code::FailedPrecondition, reason))
+        let reason = format!(
+            "a grace period of {grace:?} is too long for a {name} of {span:?}; use at most {longest:?}, or {remedy}"
+        );
+        Err(refused(Code::FailedPrecondition, reason))
+    }
+
+    /// Explains that the group cannot store a hold, to a client that may have asked for none.
+    pub(crate) fn explain_no_hold(&self, error: Status, lease: Duration) -> Status {
+        if self.request.ttl_ms > 0
+            || Failure::of(&error) != Failure::Refused(Code::FailedPrecondition)
+        {
+            return error;
+        }
+
+        let longest = longest_grace(lease);
+        refused(
+            error.code(),
+            format!("a grace period above {longest:?} needs a hold, but {}", error.message()),
+        )
     }
 
     /// The error for a call that only another agent can serve. Without an outcome, it makes an observer ask another member.

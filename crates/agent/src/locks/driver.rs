@@ -2,22 +2,22 @@
 
 use super::{
     acquire::{Acquirer, Grant},
-    any_member::Timed,
     call::{FirstGrant, LockCall},
     grants::{Grants, Order, Release},
+    hold_file::{Record, State},
     holds::is_broken,
     renewer::{RenewedHold, Renewer, broken_by},
 };
-use crate::group::stray;
+use crate::group::{route::Timed, stray};
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, OptionFuture},
 };
-use roundelay::Time;
-use roundelay_agent_core::session::{Effect, Input, Loss, Reading, Session};
+use roundelay::{Time, holds::HoldId};
+use roundelay_agent_core::session::{Effect, Input, Loss, NotTaken, Reading, Session};
 use roundelay_client::{
     api::{
-        refused, unavailable, unknown,
+        Failure, refused, unavailable, unknown,
         v1::{self, lock_event::Kind},
     },
     boot,
@@ -56,13 +56,15 @@ pub(super) struct Driver<'a> {
     is_grant_lost: bool,
     hold: Option<RenewedHold>,
 
-    taking: Option<BoxFuture<'a, Result<v1::Hold, Status>>>,
+    taking: Option<BoxFuture<'a, Result<Timed<v1::Hold>, Status>>>,
     returning: Option<BoxFuture<'a, Option<Grant>>>,
     /// The release of a guard that has become a hold.
     releasing: Option<JoinHandle<()>>,
     /// The request to stop, while the client has too many unread events for it.
     stopping: Option<BoxFuture<'a, ()>>,
 
+    /// The hold of a client that wants a detached one.
+    detached: Option<Timed<v1::Hold>>,
     take_error: Option<Status>,
     refusal: Option<Status>,
     /// The client's request for the release.
@@ -71,12 +73,17 @@ pub(super) struct Driver<'a> {
 
 impl<'a> Driver<'a> {
     /// Prepares the session of a new grant, and returns it with its first input.
-    pub(super) fn granted(parts: Parts<'a>, call: &'a LockCall, grant: Grant) -> (Self, Input) {
-        let granted = parts.acquirer.granted(call, &grant);
+    pub(super) fn granted(
+        parts: Parts<'a>,
+        call: &'a LockCall,
+        grant: Grant,
+        advises_hold: bool,
+    ) -> (Self, Input) {
+        let granted = v1::Granted { advises_hold, ..parts.acquirer.granted(call, &grant) };
         let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
 
         let mut driver = Self::new(parts, call, first, (grant.due(call), granted));
-        let input = driver.on_granted(grant);
+        let input = driver.on_granted(grant, advises_hold);
         (driver, input)
     }
 
@@ -124,6 +131,11 @@ impl<'a> Driver<'a> {
         self.refusal.take().map_or(Ok(()), Err)
     }
 
+    /// Returns the hold that the session has left to its client, if that is detached.
+    pub(super) fn into_detached(self) -> Option<Timed<v1::Hold>> {
+        self.detached.filter(|_| self.greeting.is_none())
+    }
+
     fn new(
         parts: Parts<'a>,
         call: &'a LockCall,
@@ -147,6 +159,7 @@ impl<'a> Driver<'a> {
             returning: None,
             releasing: None,
             stopping: None,
+            detached: None,
             take_error: None,
             refusal: None,
             release: None,
@@ -166,41 +179,50 @@ impl Driver<'_> {
             biased;
             taken = maybe(&mut self.taking) => self.on_taken(taken),
             Some(order) = self.orders.recv(), if self.release.is_none() => self.on_order(order),
-            Some(reason) = OptionFuture::from(grant.map(Grant::lost)) => {
+            Some(loss) = OptionFuture::from(grant.map(Grant::lost)) => {
                 self.is_grant_lost = true;
-                Input::GuardLost(reason)
+                if let Loss::Guard(reason) = loss { Input::GuardLost(reason) } else { Input::Stop(loss) }
             }
             Some(renewed) = OptionFuture::from(self.hold.as_mut().map(RenewedHold::next)) => Input::Renewed(renewed),
-            returned = maybe(&mut self.returning) => returned.map_or(Input::NotReturned, |grant| self.on_granted(grant)),
+            returned = maybe(&mut self.returning) => returned.map_or(Input::NotReturned, |grant| self.on_granted(grant, false)),
             _ = maybe(&mut self.releasing) => Input::GuardReleased,
             () = maybe(&mut self.stopping) => Input::Timer,
             Some(()) = timer => Input::Timer,
         }
     }
 
-    fn on_granted(&mut self, grant: Grant) -> Input {
+    fn on_granted(&mut self, grant: Grant, advises_hold: bool) -> Input {
         let lease = self.parts.acquirer.lease_of(self.call, &grant);
         self.parts.grants.note_ordinary(self.ticket, grant.fence(), grant.own_guard());
 
         self.grant = Some(grant);
         self.is_grant_lost = false;
-        Input::Granted { lease }
+        Input::Granted { lease, advises_hold }
     }
 
-    fn on_taken(&mut self, taken: Result<v1::Hold, Status>) -> Input {
-        let renew = |hold| {
-            self.parts.renewer.add(&hold).ok_or_else(|| unavailable("the id of the hold is in use"))
+    fn on_taken(&mut self, taken: Result<Timed<v1::Hold>, Status>) -> Input {
+        let taken = match taken {
+            Ok(taken) => taken,
+            Err(error) => return Input::NotTaken(self.on_not_taken(error)),
+        };
+        let Some(hold) = self.parts.renewer.add(&taken.answer) else {
+            return Input::NotTaken(NotTaken::Refused);
         };
 
-        match taken.and_then(renew) {
-            Ok(hold) => {
-                let hold = self.hold.insert(hold);
-                Input::Taken { id: hold.id, ttl: hold.ttl }
-            }
-            Err(error) => {
-                let error = self.take_error.insert(error);
-                Input::NotTaken(is_broken(error).then(|| Loss::Broken(error.message().into())))
-            }
+        self.detached = self.call.is_detached.then_some(taken);
+        let hold = self.hold.insert(hold);
+        Input::Taken { id: hold.id, ttl: hold.ttl }
+    }
+
+    fn on_not_taken(&mut self, error: Status) -> NotTaken {
+        if is_broken(&error) {
+            NotTaken::Broken(error.message().into())
+        } else if Failure::of(&error).is_uncertain() {
+            NotTaken::Uncertain
+        } else {
+            self.take_error =
+                Some(self.call.explain_no_hold(error, self.parts.acquirer.group.lease()));
+            NotTaken::Refused
         }
     }
 
@@ -224,6 +246,9 @@ impl Driver<'_> {
         let guard_until = now + self.grant.as_ref().map_or(Duration::ZERO, Grant::valid_for);
         let effects = self.session.handle(input, Reading { now, guard_until });
         self.parts.grants.note_use(self.ticket, self.session.is_in_use());
+        if cfg!(debug_assertions) {
+            self.session.check_invariants();
+        }
 
         let Self { call, parts, first, .. } = *self;
         for effect in effects {
@@ -234,18 +259,18 @@ impl Driver<'_> {
                 Effect::Extend(time) => {
                     _ = call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: time.as_nanos() }));
                 }
-                Effect::Announce(id) => {
-                    let hold = id.map(|id| id.to_string()).unwrap_or_default();
-                    call.try_send(Kind::Held(v1::Held { hold }));
-                }
+                Effect::Announce(id) => self.announce(id),
                 Effect::Stop(loss, end) => self.stop(&loss, end),
-                Effect::Take => self.take(),
+                Effect::Take(id) => self.take(id),
+                Effect::Abandon(id) => {
+                    parts.acquirer.releaser.abandon(call.lock.as_str(), id.into());
+                }
                 Effect::Return(id) => {
                     self.returning = Some(Box::pin(parts.acquirer.replace(call, id, first)));
                 }
                 Effect::ReleaseGuard => self.release_guard(),
                 Effect::ReleaseHold => {
-                    tokio::spawn(self.hold.take().expect("the session has a hold").release());
+                    tokio::spawn(self.release_hold().expect("the session has a hold"));
                 }
                 Effect::Finish => {
                     Box::pin(self.finish()).await;
@@ -271,6 +296,17 @@ impl Driver<'_> {
         self.call.try_send(Kind::Granted(granted));
     }
 
+    fn announce(&self, id: Option<HoldId>) {
+        let Self { call, parts, first, .. } = *self;
+        let hold = id.map(|id| id.to_string()).unwrap_or_default();
+        call.try_send(Kind::Held(v1::Held { hold }));
+
+        if let Some(id) = id.filter(|_| !call.is_detached) {
+            let state = State::Held { request: call.request.request_id, fence: first.fence };
+            parts.acquirer.releaser.file.set(id, Record { lock: call.lock.to_string(), state });
+        }
+    }
+
     fn explain(&self, loss: Loss) -> Status {
         match loss {
             Loss::Broken(reason) => refused(Code::Aborted, reason),
@@ -283,22 +319,44 @@ impl Driver<'_> {
     fn stop(&mut self, loss: &Loss, end: Time) {
         self.returning = None;
 
-        let lost = Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos() });
+        let broken = Some(matches!(loss, Loss::Broken(_)));
+        let lost =
+            Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos(), broken });
         if !self.call.try_send(lost.clone()) {
             self.stopping = Some(Box::pin(self.call.send(Ok(lost))));
         }
     }
 
-    fn take(&mut self) {
+    fn take(&mut self, id: HoldId) {
+        let Self { call, parts: Parts { acquirer, .. }, first, .. } = *self;
+        let grant = self.grant.as_ref().expect("the session has a guard");
+
+        let ttl = call.ttl_with(acquirer.lease_of(call, grant)).unwrap_or_default();
         let request = v1::TakeHoldRequest {
-            ttl_ms: self.call.request.ttl_ms,
-            held_ms: self.first.held_ms(),
-            first_fence: self.first.fence,
+            id: Some(id.0),
+            ttl_ms: ttl.as_millis() as u64,
+            detached: call.is_detached,
+            held_ms: first.held_ms(),
+            first_fence: first.fence,
             ..Default::default()
         };
 
-        let grant = self.grant.as_ref().expect("the session has a guard");
-        self.taking = Some(self.parts.acquirer.take_hold(self.call, grant, request));
+        let asked = boot::now();
+        let taking = acquirer.take_hold(call, grant, request);
+        self.taking = Some(Box::pin(async move { Ok(Timed { asked, answer: taking.await? }) }));
+    }
+
+    /// Returns the release of the hold, if there is one.
+    fn release_hold(&mut self) -> Option<impl Future<Output = ()> + use<>> {
+        let hold = self.hold.take()?;
+        hold.stop_renewing();
+
+        let releaser = Arc::clone(&self.parts.acquirer.releaser);
+        let lock = self.call.lock.clone();
+        Some(async move {
+            releaser.release(lock.as_str(), hold.id).await;
+            drop(hold);
+        })
     }
 
     fn release_guard(&mut self) {
@@ -311,22 +369,25 @@ impl Driver<'_> {
 
     /// Releases everything, and answers the client's request for that.
     async fn finish(&mut self) {
-        let Parts { grants, renewer, .. } = self.parts;
+        let Parts { grants, acquirer, .. } = self.parts;
         let started = Instant::now();
         self.returning = None;
 
-        let recorded = self.record_and_release_grant().await;
-        if let Some(hold) = self.hold.take() {
-            hold.release().await;
+        if self.greeting.as_ref().is_some_and(|(due, _)| due.is_some()) {
+            acquirer.releaser.withdraw_run(&self.call.request, self.first.fence).await;
         }
+
+        let is_old_member = matches!(&self.grant, Some(Grant::Relayed(lock)) if lock.ignores_ids);
+        let recorded = self.record_and_release_grant().await;
+        OptionFuture::from(self.release_hold()).await;
         // An error means that the agent exits.
         let _ = OptionFuture::from(self.releasing.take()).await;
 
         if self.greeting.is_none() {
             grants.release_times.observe(started.elapsed().as_secs_f64());
             grants.hold_times.observe(self.first.since.elapsed().as_secs_f64());
-        } else if let Some(error) = &self.take_error {
-            renewer.members.undo_take(self.call, self.first.fence, error).await;
+        } else if is_old_member {
+            acquirer.releaser.release_by_fence(self.call, self.first.fence).await;
         }
 
         grants.remove(self.ticket);
@@ -364,7 +425,7 @@ impl Driver<'_> {
         };
 
         let finished =
-            timeout(RECORD_TIMEOUT, self.parts.renewer.members.finish_job(&request)).await;
+            timeout(RECORD_TIMEOUT, self.parts.acquirer.releaser.calls.finish_job(&request)).await;
         finished.unwrap_or_else(|_| Err(unknown("the group has not recorded the result in time")))
     }
 }

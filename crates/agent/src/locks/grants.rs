@@ -2,13 +2,13 @@
 
 use super::{
     call::{FirstGrant, LockCall},
-    owner::{Owner, note_text},
+    owner::Owner,
 };
 use prometheus_client::metrics::{
     gauge::Gauge,
     histogram::{Histogram, exponential_buckets},
 };
-use roundelay::{Access, Guard, LockName};
+use roundelay::{Access, Guard, LockName, holds::Note};
 use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,8 +43,13 @@ struct All {
     clients: BTreeMap<(LockName, u64), Held>,
     /// The tickets of the locks that are not holds.
     ordinary: BTreeSet<u64>,
+    /// The clients that have a guard but no session yet, because their job begins. By lock and fencing token.
+    beginning: BTreeMap<(LockName, u64), Owner>,
+    /// The processes that keep a lock after its command has ended, by ticket.
+    leftovers: BTreeMap<u64, Note>,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 struct Held {
     owner: Owner,
     /// The fencing token that the client knows.
@@ -56,6 +61,7 @@ struct Held {
     is_broken: bool,
     /// Whether the client is on an observer.
     is_relayed: bool,
+    is_job: bool,
     /// Whether the client has started its work, and may not have stopped it yet.
     is_in_use: bool,
     since: Instant,
@@ -114,6 +120,7 @@ impl Grants {
             guard: Weak::new(),
             is_broken: false,
             is_relayed: call.request.relayed,
+            is_job: call.job.is_some(),
             is_in_use: false,
             since,
             stop_time: call.stop_time(),
@@ -163,13 +170,20 @@ impl Grants {
                 all.clients.remove(&(lock, ticket));
             }
             all.ordinary.remove(&ticket);
+            all.leftovers.remove(&ticket);
         });
     }
 
-    /// Counts a lock whose client does not stay.
-    pub(super) fn count_detached(&self, waited: Duration) {
-        self.next_ticket.fetch_add(1, Ordering::Relaxed);
-        self.wait_times.observe(waited.as_secs_f64());
+    /// Notes the client of a guard while its job begins, or the end of that.
+    pub(super) fn note_beginning(&self, call: &LockCall, fence: u64, is_beginning: bool) {
+        let key = (call.lock.clone(), fence);
+        self.all.send_modify(|all| {
+            if is_beginning {
+                all.beginning.insert(key, call.owner.clone());
+            } else {
+                all.beginning.remove(&key);
+            }
+        });
     }
 
     /// Whether a client may still work under an ordinary lock.
@@ -232,7 +246,33 @@ impl Grants {
     pub(super) fn clients_of(&self, lock: &LockName) -> BTreeMap<u64, v1::LockHolder> {
         let all = self.all.borrow();
         let clients = all.clients.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
-        clients.map(|(_, held)| (held.group_fence, held.describe())).collect()
+        let clients = clients.map(|(_, held)| (held.group_fence, held.describe()));
+
+        let beginning = all.beginning.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+        let beginning =
+            beginning.map(|((_, fence), owner)| (*fence, owner.describe(*fence, Duration::ZERO)));
+        clients.chain(beginning).collect()
+    }
+
+    /// Notes a process that keeps the lock of a client. Returns false for a job, whose record has that instead.
+    pub(crate) fn note_leftover(&self, lock: &LockName, fence: u64, process: Note) -> bool {
+        self.all.send_if_modified(|all| {
+            let mut clients = all.clients.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+            let found =
+                clients.find(|(_, held)| held.fence == fence && !held.is_job && !held.is_relayed);
+            let Some(((_, ticket), _)) = found else { return false };
+
+            all.leftovers.insert(*ticket, process);
+            true
+        })
+    }
+
+    pub(super) fn leftovers(&self) -> Vec<(LockName, Note)> {
+        let all = self.all.borrow();
+        all.leftovers
+            .iter()
+            .map(|(ticket, process)| (all.locks[ticket].clone(), process.clone()))
+            .collect()
     }
 
     /// The locks that clients hold, or only those that are not holds.
@@ -282,14 +322,8 @@ impl All {
 
 impl Held {
     fn describe(&self) -> v1::LockHolder {
-        v1::LockHolder {
-            member: self.owner.machine.to_string(),
-            fence: self.fence,
-            held_ms: Some(self.since.elapsed().as_millis() as u64),
-            group_fence: (self.group_fence != self.fence).then_some(self.group_fence),
-            note: note_text(self.owner.note.as_ref()),
-            ..v1::LockHolder::default()
-        }
+        let group_fence = (self.group_fence != self.fence).then_some(self.group_fence);
+        v1::LockHolder { group_fence, ..self.owner.describe(self.fence, self.since.elapsed()) }
     }
 }
 

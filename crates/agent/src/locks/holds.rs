@@ -4,13 +4,23 @@ use super::{
     grants::{Grants, slot},
     owner::{Owner, note_text},
 };
-use crate::group::GroupState;
+use crate::group::{
+    GroupState,
+    route::{GROUP_TIMEOUT, Timed},
+};
 use roundelay::{
     Guard, LockName, Name, Node,
-    holds::{Hold, HoldError, HoldId, Note, Renewal, State, default_ttl},
+    holds::{Hold, HoldError, HoldId, Renewal, State, default_ttl},
     jobs::Outcome,
 };
-use roundelay_client::api::{invalid, lock_name, refused, unavailable, unknown, v1};
+use roundelay_agent_core::{attempt::HoldIds, timing::is_unrenewed};
+use roundelay_client::{
+    api::{
+        Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unavailable, unknown, v1,
+        with_outcome,
+    },
+    boot,
+};
 use std::{
     collections::BTreeSet,
     ops::Bound,
@@ -20,8 +30,6 @@ use std::{
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
-/// How long a call may wait for the group. That is enough to remove a silent member, or to begin a new group.
-pub(crate) const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The most locks that the answer to `SwitchHolds` names.
 const NAMES_MAX: usize = 10;
 
@@ -50,13 +58,15 @@ impl MemberHolds {
         &self,
         request: v1::TakeHoldRequest,
     ) -> Result<v1::Hold, Status> {
-        let lost = || unavailable(HoldError::Lost);
+        let lost = || explain_take(&HoldError::Lost, &request);
         let (guard, owner) = self.grants.guard(request.ticket).ok_or_else(lost)?;
         let hold = take(&self.node, &guard, owner, request).await?;
 
         // The observer no longer listens to this grant once it has the hold, so it would miss a break.
         if self.grants.guard(request.ticket).is_none() {
-            let _ = self.end(name_of(&hold)).await;
+            let _ = self
+                .end(v1::HoldRequest { lock: hold.lock, hold: hold.id, ..Default::default() })
+                .await;
             return Err(lost());
         }
         Ok(hold)
@@ -106,15 +116,29 @@ impl MemberHolds {
         }
     }
 
-    /// Releases a hold for the agent that has seen its holder stop, or knows that it never started.
+    /// Releases holds for the agent that has seen their holder stop, or knows that it never started.
     pub(crate) async fn end(&self, request: v1::HoldRequest) -> Result<(), Status> {
-        let lock = lock_name(&request.lock).map_err(invalid)?;
-        let id = match request.fence {
-            0 => request.hold.parse().map_err(invalid)?,
-            fence => self.in_group(self.find(&lock, fence, &request.machine)).await?,
-        };
+        let v1::HoldRequest { lock, hold, fence, machine, further } = request;
+        let lock = lock_name(&lock).map_err(invalid)?;
+        if fence > 0 {
+            let is_meant =
+                |hold: &Hold| hold.fence == fence && hold.terms.machine.as_str() == machine;
+            return self.in_group(self.end_some(&lock, is_meant)).await;
+        }
 
-        self.in_group(self.node.end_hold(lock, id)).await
+        let ids = HoldIds { first: hold.parse().map_err(invalid)?, further };
+        match further {
+            0 => self.in_group(self.node.end_hold(lock, ids.first)).await,
+            _ => self.in_group(self.end_some(&lock, |hold| ids.contains(hold.id))).await,
+        }
+    }
+
+    pub(crate) async fn withdraw_run(&self, request: v1::WithdrawRunRequest) -> Result<(), Status> {
+        let lock = lock_name(&request.lock).map_err(invalid)?;
+        let call = jobs::request(&request.job.unwrap_or_default(), &lock).map_err(invalid)?;
+
+        let withdraw = async { Ok(self.node.withdraw_runs(call, request.fence).await) };
+        self.in_group(withdraw).await?.map_err(unknown)
     }
 
     pub(crate) async fn finish_job(&self, request: v1::FinishJobRequest) -> Result<(), Status> {
@@ -125,10 +149,6 @@ impl MemberHolds {
         // A newcomer may not have the record yet, so another member is worth a try.
         let finish = async { Ok(self.node.finish_job_of(lock, fence, outcome).await) };
         self.in_group(finish).await?.map_err(unknown)
-    }
-
-    pub(crate) async fn break_holds(&self, lock: LockName, by: Note) -> Result<Vec<Hold>, Status> {
-        self.in_group(self.node.break_lock(lock, by)).await
     }
 
     pub(crate) async fn switch(&self, is_on: bool) -> Result<v1::SwitchHoldsResponse, Status> {
@@ -145,20 +165,24 @@ impl MemberHolds {
         !self.group.is_cut_off() && self.group.is_confirmed()
     }
 
-    /// Returns the hold of a machine with this fencing token. The exchange first brings the table up to date.
-    async fn find(&self, lock: &LockName, fence: u64, machine: &str) -> Result<HoldId, HoldError> {
+    /// Ends the holds of a lock that `is_meant` selects. The exchange first brings the table up to date.
+    async fn end_some(
+        &self,
+        lock: &LockName,
+        is_meant: impl Fn(&Hold) -> bool,
+    ) -> Result<(), HoldError> {
         self.node.renew_holds(Vec::new()).await?;
+        let mut known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
+        known.retain(|it| it.hold.lock == *lock && is_meant(&it.hold));
 
-        let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
-        let is_wanted = |hold: &Hold| {
-            hold.lock == *lock && hold.fence == fence && hold.terms.machine.as_str() == machine
-        };
-        known
-            .into_iter()
-            .map(|it| it.hold)
-            .find(is_wanted)
-            .map(|hold| hold.id)
-            .ok_or(HoldError::Unknown)
+        let mut ended = Err(HoldError::Unknown);
+        for listed in known {
+            match self.node.end_hold(lock.clone(), listed.hold.id).await {
+                Ok(()) | Err(HoldError::Unknown) => ended = Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+        ended
     }
 
     /// Waits for the answer of the group. At first, this agent may be in another group than the hold, and
@@ -200,7 +224,7 @@ pub(crate) async fn take(
     request: v1::TakeHoldRequest,
 ) -> Result<v1::Hold, Status> {
     let asked = Instant::now();
-    let lease = node.view().ok_or_else(|| explain(&HoldError::Outside))?.lease;
+    let lease = node.view().ok_or_else(|| explain_take(&HoldError::Outside, &request))?.lease;
     let ttl = match request.ttl_ms {
         0 => default_ttl(lease),
         ttl_ms => Duration::from_millis(ttl_ms),
@@ -214,8 +238,20 @@ pub(crate) async fn take(
     terms.is_detached = request.detached;
     terms.since_ms = terms.since_ms.saturating_sub(request.held_ms);
 
-    let hold = guard.hold(terms).await.map_err(|error| explain(&error))?;
+    let id = HoldId(request.id.unwrap_or_else(random_id));
+    let hold = guard.hold_as(id, terms).await.map_err(|error| explain_take(&error, &request))?;
     Ok(to_api(&hold, asked))
+}
+
+/// A member that loses its guard or its group during a take may leave the hold with the others. An observer of version
+/// 0.1.2 chooses no id, and expects a refusal then.
+fn explain_take(error: &HoldError, request: &v1::TakeHoldRequest) -> Status {
+    match error {
+        HoldError::Lost | HoldError::Outside | HoldError::Stopped if request.id.is_some() => {
+            with_outcome(Code::Unavailable, error, UNKNOWN)
+        }
+        _ => explain(error),
+    }
 }
 
 /// Refuses a request that needs holds, if the group cannot store any.
@@ -242,7 +278,9 @@ pub(crate) fn explain(error: &HoldError) -> Status {
     let (code, advice) = match error {
         HoldError::Unknown | HoldError::OtherLock(_) => (Code::NotFound, ""),
         HoldError::Broken(_) => (Code::Aborted, ""),
-        HoldError::BadTtl | HoldError::BadName(_) => (Code::InvalidArgument, ""),
+        HoldError::BadTtl | HoldError::BadName(_) | HoldError::IdInUse => {
+            (Code::InvalidArgument, "")
+        }
         HoldError::TooMany => (Code::ResourceExhausted, ""),
         HoldError::Off => (Code::FailedPrecondition, " (`roundelay holds on`)"),
         HoldError::NoDisk(_) => (Code::FailedPrecondition, " (--data-dir)"),
@@ -255,12 +293,13 @@ pub(crate) fn explain(error: &HoldError) -> Status {
 
 /// Whether a call has failed because somebody has broken the hold.
 pub(super) fn is_broken(error: &Status) -> bool {
-    error.code() == Code::Aborted
+    Failure::of(error) == Failure::Refused(Code::Aborted)
 }
 
-/// Returns the request that names a hold.
-pub(crate) fn name_of(hold: &v1::Hold) -> v1::HoldRequest {
-    v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), ..Default::default() }
+/// Returns a hold that was taken or renewed, with the time that remains of it now.
+pub(crate) fn with_validity(Timed { asked, answer: hold }: Timed<v1::Hold>) -> v1::Hold {
+    let left = (asked + Duration::from_millis(hold.ttl_ms)).saturating_sub(boot::now());
+    v1::Hold { valid_ms: left.as_millis() as u64, ..hold }
 }
 
 /// Describes the holder of a hold.
@@ -268,21 +307,23 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
     let terms = &hold.terms;
     v1::LockHolder {
         member: terms.machine.to_string(),
-        fence: fence_of(hold),
+        fence: hold.holder_fence(),
         slot: slot(hold.access, hold.slot),
         held_ms: Some(held_ms(hold)),
         note: note_text(terms.note.as_ref()),
         expires_ms: Some(expires_in.as_millis() as u64),
         detached: terms.is_detached,
         group_fence: None,
+        unrenewed: lacks_renewals(hold, expires_in),
+        machine_unknown: false,
         hold: if is_releasable(hold) { hold.id.to_string() } else { String::new() },
         broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },
     }
 }
 
-/// The fencing token that the holder uses.
-pub(crate) fn fence_of(hold: &Hold) -> u64 {
-    hold.terms.first_fence.unwrap_or(hold.fence)
+/// Whether the hold of a running client should have been renewed by now.
+pub(super) fn lacks_renewals(hold: &Hold, expires_in: Duration) -> bool {
+    hold.state == State::Held && !hold.terms.is_detached && is_unrenewed(hold.terms.ttl, expires_in)
 }
 
 /// Whether an operator may release a hold. A broken one may belong to a machine that will never report its end.
@@ -300,7 +341,7 @@ fn to_api(hold: &Hold, asked: Instant) -> v1::Hold {
     v1::Hold {
         id: hold.id.to_string(),
         lock: hold.lock.to_string(),
-        fence: fence_of(hold),
+        fence: hold.holder_fence(),
         slot: slot(hold.access, hold.slot),
         machine: terms.machine.to_string(),
         note: note_text(terms.note.as_ref()),

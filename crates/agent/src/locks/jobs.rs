@@ -7,17 +7,23 @@ pub(crate) mod call;
 mod health;
 pub(crate) mod list;
 pub(crate) mod metrics;
+mod run;
 pub(crate) mod steering;
 
 use roundelay::{
     calendar::Zone,
-    jobs::{Attempt, Schedule},
+    jobs::{Attempt, Job, Schedule},
 };
 use roundelay_program::output::{exactly, shell_word};
 use std::time::UNIX_EPOCH;
 
 fn now_ms() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// The history of a job, without the runs that were withdrawn.
+fn started_runs(job: &Job) -> impl DoubleEndedIterator<Item = &Attempt> {
+    job.history().iter().filter(|attempt| !attempt.is_withdrawn())
 }
 
 /// Formats a time in the zone of a schedule, or else in that of this agent.

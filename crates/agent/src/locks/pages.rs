@@ -104,7 +104,7 @@ pub(super) fn join_pages(pages: Vec<(String, v1::LocksResponse)>) -> v1::LocksRe
 
     let mut locks = merge_locks(pages.into_iter().map(|(name, page)| (name, page.locks)).collect());
     locks.retain(|info| end.as_ref().is_none_or(|end| info.lock <= *end));
-    v1::LocksResponse { locks, silent: Vec::new(), more: end.is_some(), draining }
+    v1::LocksResponse { locks, more: end.is_some(), draining, ..Default::default() }
 }
 
 /// Reduces an answer to the page that follows this name.

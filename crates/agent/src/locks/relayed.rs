@@ -7,18 +7,19 @@
 use super::call::{FirstGrant, LockCall, NotGranted};
 use crate::group::{
     GroupState,
-    observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error},
-    route::{Hop, RETRY_DELAY, is_temporary},
+    observer::{ANSWER_TIMEOUT, UpstreamMember, no_member, relay_error},
+    route::{Dialed, Hop, Policy, RETRY_DELAY, Route, Timed},
 };
 use roundelay::Time;
-use roundelay_agent_core::timing::local_deadline;
+use roundelay_agent_core::{session::Loss, timing::local_deadline};
 use roundelay_client::{
     api::{
-        OUTCOME, Reply, refused, unavailable, unknown,
+        Failure, Reply, refused, unavailable, unknown,
         v1::{self, lock_event::Kind},
+        versions,
     },
     boot,
-    connection::{Agent, Client, MemberTarget},
+    connection::Client,
 };
 use roundelay_program::log::TARGET;
 use std::time::Duration;
@@ -32,6 +33,8 @@ use tonic::{Code, Response, Status, Streaming};
 pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// The time limit for calls that may have to wait until the group notices a dead member.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time of a member is not read again within this time. An older reading makes a deadline earlier, by a fifth of its age.
+const READING_AGE_MAX: Duration = Duration::from_millis(100);
 
 const SILENT: &str = "no member of the group responds";
 
@@ -40,6 +43,8 @@ pub(crate) struct RelayedLock {
     pub(super) granted: v1::Granted,
     pub(super) due: Option<v1::Due>,
     pub(super) waited: Duration,
+    /// Whether the member chooses the id of a hold itself.
+    pub(super) ignores_ids: bool,
     calls: Client,
     /// A task updates this from the events of the member, until the lock is dropped.
     validity: watch::Receiver<Validity>,
@@ -49,7 +54,7 @@ struct Validity {
     /// When the lock expires, on the boot clock of this machine.
     deadline: Duration,
     /// The reason if the lock is lost.
-    lost: Option<String>,
+    lost: Option<Loss>,
 }
 
 /// Asks one member after the other, for as long as the client waits. Returns None if this agent is a member now.
@@ -78,20 +83,28 @@ pub(super) async fn acquire(
 
         // A member takes a limit of zero for a try, which can last much longer.
         let wait_ms = call.wait().map(|left| (left.as_millis() as u64).max((!is_try).into()));
-        let request = v1::LockRequest { wait_ms, ..relayed_request(call) };
+        // The member before may have begun the job, so each turn counts as an attempt.
+        let attempt = call.request.attempt.saturating_add(turn as u32);
+        let request = v1::LockRequest { wait_ms, attempt, ..relayed_request(call) };
         let limit = time_left(Duration::MAX).saturating_add(ANSWER_TIMEOUT);
 
-        let target = member_for_locks(upstream, &member, turn).await;
-        let attempt = RelayedLock::attempt(&target, request, call, || group.reaches_majority());
+        let attempt = async {
+            let dialed = dial(&group.route, &member, turn).await?;
+            RelayedLock::attempt(dialed, request, call, || group.reaches_majority()).await
+        };
         let error = match timeout(limit, attempt).await.map_err(|_| unavailable(SILENT))? {
             Ok(lock) => return Ok(Some(RelayedLock { waited: started.elapsed(), ..lock })),
-            Err(NotGranted::Failed(error)) if !error.metadata().contains_key(OUTCOME) => {
+            Err(NotGranted::Failed(error)) => error,
+            Err(skipped) => return Err(skipped),
+        };
+        let error = match Failure::of(&error) {
+            Failure::Disconnected => {
                 tracing::debug!(target: TARGET, %error, "the member that should grant the lock is gone");
                 unavailable(SILENT)
             }
-            // A leaving member of an earlier version refuses the call like that of its own client.
-            Err(NotGranted::Failed(error)) if is_temporary(&error) && !is_try => error,
-            Err(error) => return Err(error),
+            // A member has already made a try wait for the group.
+            failure if Policy::Read.repeats(failure) && !is_try => error,
+            _ => return Err(error.into()),
         };
 
         if time_left(SLOW_TIMEOUT).is_zero() {
@@ -106,7 +119,7 @@ pub(super) async fn acquire(
 impl RelayedLock {
     /// Asks a member for an ordinary lock in place of a hold.
     pub(super) async fn replace(
-        upstream: &Upstream,
+        route: &Route,
         call: &LockCall,
         hold: &str,
         first: FirstGrant,
@@ -122,9 +135,8 @@ impl RelayedLock {
         };
         // A repeated attempt asks another member, if the usual one drains.
         let turn = boot::now().as_secs() as usize;
-        let member = upstream.refreshed().await.ok_or_else(no_member)?;
-        let target = member_for_locks(upstream, &member, turn).await;
-        Self::attempt(&target, request, call, || false).await
+        let member = route.upstream().refreshed().await.ok_or_else(no_member)?;
+        Self::attempt(dial(route, &member, turn).await?, request, call, || false).await
     }
 
     /// Asks the member to store the lock as a hold.
@@ -135,32 +147,29 @@ impl RelayedLock {
         let request = v1::TakeHoldRequest { ticket: self.granted.ticket, ..request };
         let mut calls = self.calls.clone();
 
-        // A hold that the member has stored nevertheless expires by itself.
         async move {
             match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
                 Ok(Ok(hold)) => Ok(hold.into_inner()),
-                Ok(Err(error)) if error.code() == Code::Unimplemented => Err(refused(
+                Ok(Err(error)) if Failure::of(&error) == Failure::Unsupported => Err(refused(
                     Code::FailedPrecondition,
                     "the member that this observer uses has no holds; upgrade it first",
                 )),
-                Ok(Err(error)) if error.metadata().contains_key(OUTCOME) => Err(error),
-                Ok(Err(_)) | Err(_) => Err(unavailable("the member that granted the lock is gone")),
+                Ok(Err(error)) => Err(error),
+                Err(_) => Err(unknown(SILENT)),
             }
         }
     }
 
     /// An error without an outcome means that another member may grant the lock.
     async fn attempt(
-        member: &MemberTarget,
+        member: Box<Dialed>,
         request: v1::LockRequest,
         call: &LockCall,
         has_majority_elsewhere: impl Fn() -> bool,
     ) -> Result<Self, NotGranted> {
-        // Each lock has its own connection, because a shared one would run out of streams.
-        let reached = timeout(ANSWER_TIMEOUT, Agent::reach_member(member)).await;
-        let reached = reached.map_err(|_| Status::unavailable("no answer"))?;
-        let Agent { mut calls, .. } =
-            reached.map_err(|error| Status::unavailable(error.to_string()))?;
+        let Dialed { mut calls, status } = *member;
+        let ignores_ids = versions::is_before_0_1_3(&status.answer);
+        let clock = Timed { asked: status.asked, answer: status.answer.clock_ns };
 
         // The member accepts the call at once, and reports the grant later.
         let mut events = answer(calls.lock(request)).await?;
@@ -188,10 +197,13 @@ impl RelayedLock {
             }
         };
 
-        let deadline = to_local_time(&mut calls, granted.deadline_ns).await?;
+        let is_fresh = boot::now() < clock.asked + READING_AGE_MAX;
+        let clock = if is_fresh { clock } else { read_clock(&mut calls).await? };
+        let deadline = to_local_time(&clock, granted.deadline_ns);
+
         let (updates, validity) = watch::channel(Validity { deadline, lost: None });
         tokio::spawn(follow_renewals(events, calls.clone(), updates));
-        Ok(Self { granted, due, waited: Duration::ZERO, calls, validity })
+        Ok(Self { granted, due, waited: Duration::ZERO, ignores_ids, calls, validity })
     }
 
     /// How long the lock stays valid without a renewal.
@@ -200,16 +212,16 @@ impl RelayedLock {
     }
 
     /// Waits until the lock is lost, and returns the reason. A suspended member reports nothing.
-    pub(super) async fn lost(&self) -> String {
+    pub(super) async fn lost(&self) -> Loss {
         let mut validity = self.validity.clone();
         while !self.valid_for().is_zero() {
             let left = self.valid_for().min(boot::POLL);
             let lost = validity.wait_for(|validity| validity.lost.is_some());
             if let Ok(lost) = timeout(left, lost).await {
-                return lost.ok().and_then(|validity| validity.lost.clone()).unwrap_or_default();
+                return lost.ok().and_then(|validity| validity.lost.clone()).unwrap_or(Loss::Exit);
             }
         }
-        "the member that granted the lock does not renew it".into()
+        Loss::Guard("the member that granted the lock does not renew it".into())
     }
 
     /// Releases the lock. Fails if the result of its job may not be recorded.
@@ -227,21 +239,11 @@ impl RelayedLock {
     }
 }
 
-/// The member to ask for a lock: the current one, or the others in turn while that drains.
-async fn member_for_locks(
-    upstream: &Upstream,
-    current: &UpstreamMember,
-    turn: usize,
-) -> MemberTarget {
-    let target = current.target.clone();
-    if current.status.draining.is_none() {
-        return target;
-    }
-
-    let mut others = upstream.other_members().await;
-    match turn.checked_rem(others.len()) {
-        Some(index) => MemberTarget { address: others.swap_remove(index), ..target },
-        None => target,
+/// Opens the connection for one lock. A shared one would run out of streams.
+async fn dial(route: &Route, usual: &UpstreamMember, turn: usize) -> Result<Box<Dialed>, Status> {
+    match timeout(ANSWER_TIMEOUT, route.dial_for_lock(usual, turn)).await {
+        Ok(dialed) => dialed.map_err(|error| Status::unavailable(error.to_string())),
+        Err(_) => Err(Status::unavailable("no answer")),
     }
 }
 
@@ -267,15 +269,24 @@ async fn follow_renewals(
         };
         let renewed = match event {
             Ok(Some(v1::LockEvent { kind: Some(Kind::Renewed(renewed)) })) => renewed,
-            Ok(Some(v1::LockEvent { kind: Some(Kind::Lost(lost)) })) => break lost.reason,
+            Ok(Some(v1::LockEvent { kind: Some(Kind::Lost(lost)) })) => {
+                break if versions::is_break(&lost) {
+                    Loss::Broken(lost.reason)
+                } else {
+                    Loss::Guard(lost.reason)
+                };
+            }
             Ok(Some(_)) => continue,
             Ok(None) | Err(_) => {
-                break "the connection to the member that granted the lock is gone".into();
+                break Loss::Guard(
+                    "the connection to the member that granted the lock is gone".into(),
+                );
             }
         };
 
         // If this fails, the next message fails, too.
-        if let Ok(deadline) = to_local_time(&mut calls, renewed.deadline_ns).await {
+        if let Ok(clock) = read_clock(&mut calls).await {
+            let deadline = to_local_time(&clock, renewed.deadline_ns);
             validity.send_modify(|validity| validity.deadline = validity.deadline.max(deadline));
         }
     };
@@ -284,13 +295,17 @@ async fn follow_renewals(
 }
 
 /// Converts a time on the clock of a member to the local clock. The result is never too late.
-async fn to_local_time(calls: &mut Client, remote_ns: u64) -> Result<Duration, Status> {
-    let asked = Time::ZERO + boot::now();
-    let status = answer(calls.status(v1::StatusRequest::default())).await?;
+fn to_local_time(clock: &Timed<u64>, remote_ns: u64) -> Duration {
+    let asked = Time::ZERO + clock.asked;
+    local_deadline(asked, Time::from_nanos(clock.answer), Time::from_nanos(remote_ns))
+        .since(Time::ZERO)
+}
 
-    let deadline =
-        local_deadline(asked, Time::from_nanos(status.clock_ns), Time::from_nanos(remote_ns));
-    Ok(deadline.since(Time::ZERO))
+/// Reads the boot clock of a member, in nanoseconds.
+async fn read_clock(calls: &mut Client) -> Result<Timed<u64>, Status> {
+    let asked = boot::now();
+    let status = answer(calls.status(v1::StatusRequest::default())).await?;
+    Ok(Timed { asked, answer: status.clock_ns })
 }
 
 /// Waits for the answer of a member. The error for a timeout has no outcome.

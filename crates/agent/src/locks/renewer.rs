@@ -1,9 +1,7 @@
 //! Renews the holds of all clients of this agent, in one call.
 
-use super::{
-    any_member::{AnyMember, PATIENCE, Timed},
-    holds::name_of,
-};
+use super::hold_calls::{HoldCalls, PATIENCE};
+use crate::group::route::Timed;
 use roundelay::{Time, holds::HoldId};
 use roundelay_agent_core::{
     session::{Loss, Renewed},
@@ -21,7 +19,7 @@ use tokio::{
 };
 
 pub(crate) struct Renewer {
-    pub(crate) members: AnyMember,
+    calls: HoldCalls,
     holds: Mutex<BTreeMap<u64, Entry>>,
     /// The pause between renewals that the shortest hold needs. None without holds.
     pause: watch::Sender<Option<Duration>>,
@@ -37,14 +35,13 @@ struct Entry {
 pub(super) struct RenewedHold {
     pub(super) id: HoldId,
     pub(super) ttl: Duration,
-    name: v1::HoldRequest,
     answers: watch::Receiver<Option<Renewed>>,
     renewer: Arc<Renewer>,
 }
 
 impl Renewer {
-    pub(crate) fn new(members: AnyMember) -> Self {
-        Self { members, holds: Mutex::default(), pause: watch::Sender::new(None) }
+    pub(crate) fn new(calls: HoldCalls) -> Self {
+        Self { calls, holds: Mutex::default(), pause: watch::Sender::new(None) }
     }
 
     /// Renews a hold from now on, unless another session does.
@@ -64,7 +61,7 @@ impl Renewer {
             }
             is_shorter
         });
-        Some(RenewedHold { id, ttl, name: name_of(hold), answers, renewer: self.clone() })
+        Some(RenewedHold { id, ttl, answers, renewer: self.clone() })
     }
 
     /// Renews the holds. Never returns.
@@ -83,7 +80,7 @@ impl Renewer {
             let Some(pause) = self.update_pause() else { continue };
             let patience = PATIENCE.min(2 * pause);
             let renewed = tokio::select! {
-                renewed = self.members.renew_all(patience, || self.renewed_ids()) => renewed.ok(),
+                renewed = self.calls.renew_all(patience, || self.renewed_ids()) => renewed.ok(),
                 () = self.all_ended() => None,
             };
             if let Some(renewed) = renewed {
@@ -151,12 +148,11 @@ impl RenewedHold {
         self.answers.borrow_and_update().clone().expect("each change is an answer")
     }
 
-    /// Releases the hold. Its entry stays meanwhile, so that no other session resumes it.
-    pub(super) async fn release(self) {
+    /// Ends the renewals before a release. The entry stays, so that no other session resumes the hold.
+    pub(super) fn stop_renewing(&self) {
         if let Some(entry) = self.renewer.holds().get_mut(&self.id.0) {
             entry.is_renewed = false;
         }
-        self.renewer.members.release(&self.name).await;
     }
 }
 

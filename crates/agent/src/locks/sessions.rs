@@ -2,40 +2,50 @@
 
 use super::{
     acquire::{Acquirer, Grant},
-    any_member::{AnyMember, Timed},
     call::{LockCall, NotGranted},
     drain::{Drain, extend_stop_timeout},
     driver::{Driver, Parts},
     grants::Grants,
-    holds::{check_available, is_broken},
+    holds::{check_available, is_broken, with_validity},
+    orphans::Orphans,
     renewer::Renewer,
+    stuck,
 };
 use crate::group::stray;
+use roundelay::holds::HoldId;
 use roundelay_agent_core::{
+    attempt::Attempt,
     session::{Input, Loss},
     timing::HAND_OVER_TIME,
 };
 use roundelay_client::{
     api::{
+        Failure,
         grace::STOP_GRACE,
-        refused, unavailable,
+        invalid, refused, unavailable,
         v1::{self, lock_event::Kind},
     },
     boot::{self, nanos},
 };
 use roundelay_program::Shutdown;
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 use tonic::{Code, Status};
 
 /// How long a client has to confirm that it has stopped its command.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long an agent that exits waits for its disk.
+const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const DRAINING: &str =
     "the agent is draining, and grants no locks until it is restarted or the drain is cancelled";
@@ -43,7 +53,8 @@ const DRAINING: &str =
 /// Serves the calls of clients that wait for a lock or hold one.
 pub(crate) struct LockSessions {
     pub(crate) acquirer: Acquirer,
-    pub(crate) renewer: Arc<Renewer>,
+    renewer: Arc<Renewer>,
+    orphans: Orphans,
     grants: Arc<Grants>,
     drain: Arc<Drain>,
     leaving: Shutdown,
@@ -55,19 +66,37 @@ pub(crate) struct LockSessions {
 
 impl LockSessions {
     pub(crate) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
-        let Acquirer { node, holds, .. } = &acquirer;
-        let members = AnyMember { node: node.clone(), own: holds.clone() };
-        let renewer = Arc::new(Renewer::new(members));
-
         Self {
+            renewer: Arc::new(Renewer::new(acquirer.releaser.calls.clone())),
+            orphans: Orphans::find(&acquirer.releaser),
             acquirer,
-            renewer,
             grants,
             drain,
             leaving: Shutdown::new(),
             is_sparing: false.into(),
             is_handing_over: false.into(),
         }
+    }
+
+    /// Renews, releases and saves the holds of this machine. Never returns.
+    pub(crate) async fn run(&self) {
+        let releaser = &self.acquirer.releaser;
+        tokio::join!(
+            self.renewer.run(),
+            self.orphans.run(releaser),
+            releaser.run(),
+            releaser.file.run()
+        );
+    }
+
+    /// Saves the last changes of the holds, before the agent exits.
+    pub(crate) async fn save(&self) {
+        drop(timeout(SAVE_TIMEOUT, self.acquirer.releaser.file.save()).await);
+    }
+
+    /// Names the processes of this machine that keep a lock, by lock.
+    pub(crate) async fn stuck_here(&self) -> BTreeMap<String, String> {
+        stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.orphans).await
     }
 
     /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all clients
@@ -92,7 +121,7 @@ impl LockSessions {
         // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
         // leaving would cost the majority if several members did so.
         if self.grants.has_relayed() {
-            delay += self.acquirer.lease();
+            delay += self.acquirer.group.lease();
             extend_stop_timeout(delay);
         }
         drop(timeout(delay, self.grants.ordinary_released()).await);
@@ -106,7 +135,7 @@ impl LockSessions {
     pub(crate) async fn serve(&self, call: &LockCall) {
         let served = if call.request.resume.is_empty() {
             match self.acquire(call).await {
-                Ok(Some(grant)) => Box::pin(self.begin(call, grant)).await,
+                Ok(Some(grant)) => Box::pin(self.begin(call, grant)).await.map(drop),
                 Ok(None) => Ok(()),
                 Err(error) => Err(error),
             }
@@ -119,26 +148,22 @@ impl LockSessions {
         }
     }
 
-    /// Acquires a lock as a detached hold. Returns None if the client is gone.
-    pub(crate) async fn detach(&self, call: &LockCall) -> Result<Option<v1::Hold>, Status> {
-        let Some(grant) = self.acquire(call).await? else { return Ok(None) };
-        self.grants.count_detached(grant.waited());
-
-        let request = v1::TakeHoldRequest {
-            detached: true,
-            ttl_ms: call.request.ttl_ms,
-            ..Default::default()
+    /// Acquires a lock as a detached hold. The hold is released again if nobody waits for the answer.
+    pub(crate) async fn detach(
+        &self,
+        call: &LockCall,
+        answer: oneshot::Sender<Result<Option<v1::Hold>, Status>>,
+    ) {
+        let detached = async {
+            let Some(grant) = self.acquire(call).await? else { return Ok(None) };
+            Box::pin(self.begin(call, grant)).await
         };
-        let asked = boot::now();
-        let taken = self.acquirer.take_hold(call, &grant, request).await;
 
-        let fence = grant.fence();
-        // Only the result of a job can fail to be recorded.
-        let _ = grant.release(None).await;
-        if let Err(error) = &taken {
-            self.renewer.members.undo_take(call, fence, error).await;
+        if let Err(Ok(Some(hold))) = answer.send(detached.await)
+            && let Ok(id) = hold.id.parse()
+        {
+            self.acquirer.releaser.release(&hold.lock, id).await;
         }
-        Ok(Some(Timed { asked, answer: taken? }.into_hold()))
     }
 
     /// The error for a ticket that releases nothing. The next instance of the agent may continue its hold.
@@ -184,6 +209,10 @@ impl LockSessions {
 
     /// Waits for the lock. Returns None if the call has ended without an error.
     async fn acquire(&self, call: &LockCall) -> Result<Option<Grant>, Status> {
+        if let Some(ids) = call.attempt().and_then(Attempt::abandoned).filter(|_| call.wants_hold())
+        {
+            self.acquirer.releaser.abandon(call.lock.as_str(), ids);
+        }
         Box::pin(self.acquirer.check(call)).await?;
 
         let waits = call.request.wait_ms != Some(0);
@@ -201,11 +230,25 @@ impl LockSessions {
 
         match acquired {
             Ok(grant) => Ok(Some(grant)),
-            Err(NotGranted::Failed(error)) => Err(error),
+            Err(NotGranted::Failed(error)) => {
+                Err(Box::pin(self.add_local_reason(call, error)).await)
+            }
             Err(NotGranted::Skipped(success)) => {
                 call.try_send(Kind::Skipped(*success));
                 Ok(None)
             }
+        }
+    }
+
+    /// Adds to a refusal which process of this machine keeps the lock.
+    async fn add_local_reason(&self, call: &LockCall, error: Status) -> Status {
+        if Failure::of(&error) != Failure::Refused(Code::DeadlineExceeded) {
+            return error;
+        }
+
+        match self.stuck_here().await.get(call.lock.as_str()) {
+            Some(reason) => refused(error.code(), format!("{}; {reason}", error.message())),
+            None => error,
         }
     }
 
@@ -238,9 +281,10 @@ impl LockSessions {
         Ok(())
     }
 
-    /// Gives a granted lock to its client.
-    async fn begin(&self, call: &LockCall, grant: Grant) -> Result<(), Status> {
+    /// Gives a granted lock to its client. Returns the hold if that is detached.
+    async fn begin(&self, call: &LockCall, grant: Grant) -> Result<Option<v1::Hold>, Status> {
         self.grants.wait_times.observe(grant.waited().as_secs_f64());
+        let advises_hold = call.request.hold && self.acquirer.advises_hold(&grant).await;
 
         // `end_all` does not wait for a lock that is granted after it has begun.
         let allowed = if self.leaving.is_requested() {
@@ -249,16 +293,21 @@ impl LockSessions {
             call.check_grace(self.acquirer.lease_of(call, &grant))
         };
         if let Err(error) = allowed {
+            if grant.due(call).is_some() {
+                self.acquirer.releaser.withdraw_run(&call.request, grant.fence()).await;
+            }
             let _ = grant.release(None).await;
             return Err(error);
         }
 
-        let (mut driver, input) = Driver::granted(self.parts(), call, grant);
-        driver.run(input, self.exit(call)).await
+        let (mut driver, input) = Driver::granted(self.parts(), call, grant, advises_hold);
+        driver.run(input, self.exit(call)).await?;
+        Ok(driver.into_detached().map(with_validity))
     }
 
     /// Continues the hold of a client whose earlier call has ended.
     async fn resume(&self, call: &LockCall) -> Result<(), Status> {
+        let id: HoldId = call.request.resume.parse().map_err(invalid)?;
         let request = v1::HoldRequest {
             lock: call.lock.to_string(),
             hold: call.request.resume.clone(),
@@ -268,14 +317,14 @@ impl LockSessions {
             biased;
             () = self.leaving.requested() => return Err(unavailable(Loss::Exit)),
             () = call.closed() => return Ok(()),
-            renewed = self.renewer.members.renew(&request) => renewed,
+            renewed = self.acquirer.releaser.calls.renew(&request) => renewed,
         };
         let renewed = match renewed {
             Err(error) if is_broken(&error) => {
-                self.end_broken(call, &request, error.message()).await;
+                self.end_broken(call, id, error.message()).await;
                 return Ok(());
             }
-            Err(error) if error.code() == Code::NotFound => {
+            Err(error) if Failure::of(&error) == Failure::Refused(Code::NotFound) => {
                 return Err(refused(Code::NotFound, Loss::Ended));
             }
             renewed => renewed?,
@@ -289,17 +338,24 @@ impl LockSessions {
         }
 
         let (mut driver, input) = Driver::resumed(self.parts(), call, renewed)?;
+        self.orphans.remove(id);
         driver.run(input, self.exit(call)).await
     }
 
     /// Stops a client whose hold was broken while it had no agent, and releases the hold when the client is gone.
-    async fn end_broken(&self, call: &LockCall, hold: &v1::HoldRequest, reason: &str) {
+    async fn end_broken(&self, call: &LockCall, id: HoldId, reason: &str) {
+        self.orphans.remove(id);
         let deadline_ns = nanos(boot::now() + call.stop_time());
-        call.send(Ok(Kind::Lost(v1::Lost { reason: reason.into(), deadline_ns }))).await;
+        call.send(Ok(Kind::Lost(v1::Lost {
+            reason: reason.into(),
+            deadline_ns,
+            broken: Some(true),
+        })))
+        .await;
 
         call.closed().await;
         if !call.client_may_continue() {
-            self.renewer.members.release(hold).await;
+            self.acquirer.releaser.release(call.lock.as_str(), id).await;
         }
     }
 }

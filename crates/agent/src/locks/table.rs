@@ -8,14 +8,14 @@ use super::{
     waiters::Waiters,
 };
 use crate::group::GroupState;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use roundelay::{
     Access, Holder, Holders, LockError, LockName, MemberState, Name, Node,
     core::tokenring::LockStatus,
 };
 use roundelay_client::{
     api::{Reply, v1},
-    connection::{Agent, Client, MemberTarget},
+    connection::Client,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,6 +29,8 @@ use tokio::time::timeout;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most locks that one member contributes to a page, so that the node is not kept busy.
 const PAGE_LOCKS: usize = 2000;
+/// The most holds in the list of those that nobody renews.
+const UNRENEWED_MAX: usize = 100;
 
 pub(crate) struct LockTable {
     pub(crate) node: Node,
@@ -65,24 +67,20 @@ impl LockTable {
 
         let draining =
             if self.drain.is_active() { vec![self.node.name().to_string()] } else { Vec::new() };
-        selected(v1::LocksResponse { draining, ..own }, request)
+        let lock = request.lock.as_deref().and_then(LockName::new).filter(|_| request.own);
+        let lost = OptionFuture::from(lock.map(|lock| self.node.lost_lease(lock))).await;
+        let (view, lost_lease) = lost.flatten().unwrap_or_default();
+        selected(
+            v1::LocksResponse { draining, view, lost_lease_ms: whole_ms(lost_lease), ..own },
+            request,
+        )
     }
 
     /// The requested locks according to all members of the view that answer in time.
     pub(crate) async fn of_group(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
-        let me = self.node.name();
-        let view = self.node.view();
-        let members = view.iter().flat_map(|view| view.members.iter());
+        let (own, asked) = tokio::join!(self.own(request), self.pages_of_others(request));
 
-        let addresses = self.addresses().await;
-        let others = members.map(|member| &member.name).filter(|name| *name != me);
-        let asked = join_all(others.map(async |name| {
-            let page = self.ask_at(addresses.get(name), |calls| own_page(calls, request.clone()));
-            (name.to_string(), page.await)
-        }));
-        let (own, asked) = tokio::join!(self.own(request), asked);
-
-        let mut pages = vec![(me.to_string(), own)];
+        let mut pages = vec![(self.node.name().to_string(), own)];
         let mut silent = Vec::new();
         for (name, answer) in asked {
             match answer {
@@ -93,13 +91,40 @@ impl LockTable {
         selected(v1::LocksResponse { silent, ..join_pages(pages) }, request)
     }
 
+    /// The locks with holds that nobody renews. Every member knows all of them.
+    pub(crate) async fn unrenewed(&self) -> v1::LocksResponse {
+        let mut known = self.node.known_holds(Bound::Unbounded, usize::MAX).await;
+        known.retain(|listed| holds::lacks_renewals(&listed.hold, listed.expires_in));
+        known.truncate(UNRENEWED_MAX);
+        v1::LocksResponse { locks: infos_of_holds(&known), ..Default::default() }
+    }
+
     /// The holders of one lock, and the number of waiting clients.
     pub(crate) async fn holders(&self, lock: &LockName) -> Result<v1::HoldersResponse, LockError> {
         let Holders { holders, waiting, silent, .. } = self.node.holders(lock.clone()).await?;
         let holders = self.describe(lock, holders).await;
 
         let silent = silent.iter().map(ToString::to_string).collect();
-        Ok(v1::HoldersResponse { holders, waiting, silent })
+        Ok(v1::HoldersResponse { holders, waiting, silent, unlisted_ms: 0 })
+    }
+
+    /// For how many milliseconds a client that no member lists may still hold a lock.
+    pub(crate) async fn unlisted_ms(&self, lock: &LockName) -> Result<u64, LockError> {
+        let (view, lost_lease) =
+            self.node.lost_lease(lock.clone()).await.ok_or(LockError::NotStarted)?;
+        let mut lost_ms = whole_ms(lost_lease);
+
+        // A newcomer has to assume a loss, and only the member with the token knows whether one concerns this lock.
+        if lost_ms > 0 {
+            let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };
+            let pages =
+                self.pages_of_others(&request).await.into_iter().filter_map(|(_, page)| page);
+            lost_ms = pages
+                .filter(|page| page.view == view)
+                .map(|page| page.lost_lease_ms)
+                .fold(lost_ms, u64::min);
+        }
+        Ok(lost_ms.max(whole_ms(self.group.forgotten_for().unwrap_or_default())))
     }
 
     /// Describes the holders of a lock. Only the member that has granted an ordinary lock knows its client.
@@ -110,9 +135,14 @@ impl LockTable {
     ) -> Vec<v1::LockHolder> {
         let ordinary = holders.iter().filter(|holder| holder.hold.is_none());
         let members: BTreeSet<&Name> = ordinary.map(|holder| &holder.member).collect();
-        let answers =
-            join_all(members.into_iter().map(|member| self.granted_by(member, lock))).await;
-        let clients: BTreeMap<u64, v1::LockHolder> = answers.into_iter().flatten().collect();
+        let answers = join_all(members.iter().map(|member| self.granted_by(member, lock))).await;
+        let silent: BTreeSet<&Name> = members
+            .into_iter()
+            .zip(&answers)
+            .filter_map(|(member, it)| it.is_none().then_some(member))
+            .collect();
+        let clients: BTreeMap<u64, v1::LockHolder> =
+            answers.into_iter().flatten().flatten().collect();
 
         let describe = |holder: &Holder| match (&holder.hold, clients.get(&holder.fence)) {
             (Some(listed), _) => holds::holder(&listed.hold, listed.expires_in),
@@ -121,6 +151,7 @@ impl LockTable {
                 member: holder.member.to_string(),
                 fence: holder.fence,
                 held_ms: Some(holder.held_for.as_millis() as u64),
+                machine_unknown: silent.contains(&holder.member),
                 ..Default::default()
             },
         };
@@ -155,6 +186,24 @@ impl LockTable {
         self.ask_at(self.addresses().await.get(member), call).await
     }
 
+    /// Asks the other members of the view for their locks. Returns their names, with the answers that came in time.
+    async fn pages_of_others(
+        &self,
+        request: &v1::LocksRequest,
+    ) -> Vec<(String, Option<v1::LocksResponse>)> {
+        let me = self.node.name();
+        let view = self.node.view();
+        let members = view.iter().flat_map(|view| view.members.iter());
+
+        let addresses = self.addresses().await;
+        let others = members.map(|member| &member.name).filter(|name| *name != me);
+        join_all(others.map(async |name| {
+            let page = self.ask_at(addresses.get(name), |calls| own_page(calls, request.clone()));
+            (name.to_string(), page.await)
+        }))
+        .await
+    }
+
     async fn ask_at<T, F>(
         &self,
         address: Option<&String>,
@@ -163,12 +212,10 @@ impl LockTable {
     where
         F: Future<Output = Reply<T>>,
     {
-        let target = MemberTarget::new(&self.node, address?.clone());
-        let answer = async {
-            let Agent { calls, .. } = Agent::reach_member(&target).await.ok()?;
-            Some(call(calls).await.ok()?.into_inner())
-        };
-        timeout(ANSWER_TIMEOUT, answer).await.ok()?
+        let member =
+            timeout(ANSWER_TIMEOUT, self.group.route.dial(address?.clone())).await.ok()?.ok()?;
+        let answer = timeout(ANSWER_TIMEOUT, call(member.calls)).await.ok()?.ok()?;
+        Some(answer.into_inner())
     }
 
     /// The addresses of the members that are alive.
@@ -178,23 +225,26 @@ impl LockTable {
         alive.map(|member| (member.name, member.address)).collect()
     }
 
-    /// The clients that have got a lock from this member, by the fencing tokens that the group knows.
-    async fn granted_by(&self, member: &Name, lock: &LockName) -> BTreeMap<u64, v1::LockHolder> {
+    /// The clients that have got a lock from this member, by the fencing tokens that the group knows. None if
+    /// the member does not answer.
+    async fn granted_by(
+        &self,
+        member: &Name,
+        lock: &LockName,
+    ) -> Option<BTreeMap<u64, v1::LockHolder>> {
         if member == self.node.name() {
-            return self.grants.clients_of(lock);
+            return Some(self.grants.clients_of(lock));
         }
 
         let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };
-        let page = self.ask(member, |calls| own_page(calls, request)).await.unwrap_or_default();
+        let page = self.ask(member, |calls| own_page(calls, request)).await?;
         let holders = page
             .locks
             .into_iter()
             .filter(|info| info.lock == lock.as_str())
             .flat_map(|info| info.holders);
-        holders
-            .filter(|holder| holder.held_ms.is_some())
-            .map(|holder| (holder.group_fence.unwrap_or(holder.fence), holder))
-            .collect()
+        let clients = holders.filter(|holder| holder.held_ms.is_some());
+        Some(clients.map(|holder| (holder.group_fence.unwrap_or(holder.fence), holder)).collect())
     }
 
     /// Describes a lock for a client. `lease_ms` is the time until the leases of lost members end.
@@ -204,6 +254,7 @@ impl LockTable {
         let holders = lock.holders.iter().map(|holder| {
             let unknown = || v1::LockHolder {
                 member: node.name_of(holder.member),
+                machine_unknown: holder.member != node.name().id(),
                 fence: holder.fence,
                 ..Default::default()
             };
@@ -232,6 +283,10 @@ impl LockTable {
 /// lease of a lost member can cause that.
 pub(crate) fn waits_for_lease(lock: &LockStatus) -> bool {
     lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
+}
+
+fn whole_ms(span: Duration) -> u64 {
+    span.as_nanos().div_ceil(1_000_000) as u64
 }
 
 async fn own_page(mut calls: Client, request: v1::LocksRequest) -> Reply<v1::LocksResponse> {

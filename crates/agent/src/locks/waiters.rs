@@ -1,10 +1,9 @@
-//! Names the machines that wait for a lock, and says what blocks them.
+//! Names the machines that wait for a lock.
 
 use roundelay::{LockName, Name};
-use roundelay_client::api::v1::{LockInfo, LockWaiter};
-use roundelay_program::output::first_names;
+use roundelay_client::api::v1::LockWaiter;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     iter,
     sync::{Mutex, MutexGuard, PoisonError},
 };
@@ -68,25 +67,6 @@ impl Drop for Entry<'_> {
         if machines.is_empty() {
             queues.machines.remove(self.lock);
         }
-    }
-}
-
-/// Says why a lock is blocked. `absent` are the machines that do not answer.
-pub(crate) fn obstacle(lock: &LockInfo, absent: &BTreeSet<String>, has_majority: bool) -> String {
-    // A detached hold does not depend on its machine.
-    let attached = lock.holders.iter().filter(|holder| !holder.detached);
-    let lost: BTreeSet<&String> =
-        attached.map(|it| &it.member).filter(|it| absent.contains(*it)).collect();
-
-    if !has_majority && lock.waiting > 0 {
-        "nobody gets it until the group has a majority again".into()
-    } else if lock.lease_ms.is_some() {
-        "a lost member may hold it until its lease ends".into()
-    } else if lost.is_empty() {
-        String::new()
-    } else {
-        let names = first_names(&Vec::from_iter(lost));
-        format!("no answer from {names}, so the lock ends unless it is renewed")
     }
 }
 

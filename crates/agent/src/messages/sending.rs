@@ -10,12 +10,12 @@ use super::{
 };
 use crate::group::{
     observer::{ANSWER_TIMEOUT, STATUS_AGE_MAX, UpstreamMember, relay_error},
-    route::{Hop, RETRY_DELAY, is_temporary},
+    route::{Hop, RETRY_DELAY},
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, future::Either, stream};
 use roundelay::{MessageId, Name, SendError};
-use roundelay_client::api::{invalid, unknown, v1};
+use roundelay_client::api::{Failure, invalid, unknown, v1};
 use std::{
     collections::VecDeque,
     future::ready,
@@ -100,10 +100,13 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             };
 
             match relayed {
-                Err(error) if is_temporary(&error) => {
+                Err(error) if Failure::of(&error) == Failure::RefusedForNow => {
                     self.messages.pause_after(&member, RETRY_DELAY).await;
                 }
-                Err(error) if self.loses_ids(&member) && error.code() == Code::Unknown => {
+                Err(error)
+                    if self.loses_ids(&member)
+                        && Failure::of(&error) == Failure::Unknown(Code::Unknown) =>
+                {
                     let reason =
                         format!("{} runs a version without ids: {}", member.name, error.message());
                     return Err(undecidable(&reason));
@@ -245,7 +248,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
         let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
             Ok(answers) => answers.into_inner(),
-            Err(error) if error.code() == Code::Unimplemented => {
+            Err(error) if Failure::of(&error) == Failure::Unsupported => {
                 return self.relay_singly(member, count, positions).await;
             }
             // The connection had ended before it read the batch.

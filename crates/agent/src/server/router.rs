@@ -13,7 +13,7 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
 use roundelay_client::api::{
-    ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, refused, v1::agent_server::AgentServer,
+    ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, refused, v1::agent_server::AgentServer,
 };
 use std::{
     convert::Infallible,
@@ -155,7 +155,10 @@ fn is_grpc(request: &Request<Body>) -> bool {
 /// and never reached the agent.
 fn with_outcome(answer: Response<Body>) -> Response<Body> {
     match Status::from_header_map(answer.headers()) {
-        Some(error) if error.code() != Code::Ok && !error.metadata().contains_key(OUTCOME) => {
+        Some(error)
+            if error.code() != Code::Ok
+                && matches!(Failure::of(&error), Failure::Disconnected | Failure::Unsupported) =>
+        {
             refused(error.code(), error.message()).into_http()
         }
         _ => answer,

@@ -4,7 +4,7 @@ use crate::{
     group::{
         GroupState, membership,
         observer::ANSWER_TIMEOUT,
-        route::{Effect, Route},
+        route::{GROUP_TIMEOUT, Policy, Route, require_upgrade},
     },
     health::{self, Facts, doctor::Doctor},
     locks::{
@@ -12,11 +12,11 @@ use crate::{
         call::{ClosedByAgent, LockCall, LockEvents},
         drain::{Drain, Purpose},
         grants::Grants,
-        holds::{GROUP_TIMEOUT, MemberHolds, check_in_use, name_of},
+        holds::{MemberHolds, check_in_use, with_validity},
         jobs,
         sessions::LockSessions,
+        stuck,
         table::LockTable,
-        waiters,
     },
     messages::{
         Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription, values,
@@ -29,7 +29,7 @@ use futures_util::{
 };
 use roundelay::{FailedLink, ForgetError, Name, Node};
 use roundelay_client::{
-    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
+    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1, versions},
     connection::Client,
 };
 use roundelay_program::{Shutdown, node::refusing_link};
@@ -89,7 +89,7 @@ impl Service {
         let sessions = &self.calls.sessions;
         check_in_use(&sessions.acquirer.holds_status().await)?;
 
-        let renewed = timeout(GROUP_TIMEOUT, sessions.renewer.members.renew(request));
+        let renewed = timeout(GROUP_TIMEOUT, sessions.acquirer.releaser.calls.renew(request));
         let cut_off = async {
             // The observer may find a member with a majority meanwhile.
             sleep(ANSWER_TIMEOUT).await;
@@ -104,7 +104,7 @@ impl Service {
 
         let renewed =
             renewed.map_err(|_| unavailable("no member of the group has answered in time"))?;
-        Ok(Response::new(renewed?.into_hold()))
+        Ok(Response::new(with_validity(renewed?)))
     }
 
     /// Reads the answers that the checks start from.
@@ -118,11 +118,26 @@ impl Service {
         let examined = self.calls.examiner.examine().await;
 
         let mut jobs = Ok(Vec::new());
+        let mut stuck = Vec::new();
         if status.quorum {
             let answer = self.jobs(Request::new(v1::JobsRequest::default())).await;
             jobs = answer.map(|it| it.into_inner().jobs).map_err(|error| error.message().into());
+            stuck = self.stuck_locks(&status).await;
         }
-        Facts { status, list, examined, jobs }
+        Facts { status, list, examined, jobs, stuck }
+    }
+
+    /// The locks that a process of this machine keeps or that nobody renews, each with the reason.
+    async fn stuck_locks(&self, status: &v1::StatusResponse) -> Vec<(String, String)> {
+        use v1::agent_server::Agent as _;
+
+        let mut stuck = self.calls.sessions.stuck_here().await;
+        if !versions::is_before_0_1_3(status) {
+            let request = v1::LocksRequest { unrenewed: true, ..Default::default() };
+            let locks = self.locks(Request::new(request)).await.map(|it| it.into_inner().locks);
+            stuck.extend(locks.into_iter().flatten().map(|lock| (lock.lock, lock.obstacle)));
+        }
+        stuck.into_iter().filter(|(_, reason)| !reason.is_empty()).collect()
     }
 
     async fn listed(&self) -> v1::MembersResponse {
@@ -130,7 +145,7 @@ impl Service {
         let own = |_| async { Ok(status.members().await) };
         let relayed = |mut member: Client, request| async move { member.members(request).await };
 
-        match self.route().call(Effect::Read, v1::MembersRequest {}, own, relayed).await {
+        match self.route().call(Policy::Read, v1::MembersRequest {}, own, relayed).await {
             Ok(listed) => listed.into_inner(),
             Err(_) => self.listed_without_member().await,
         }
@@ -170,14 +185,18 @@ impl Service {
             return Ok(table.own(&request).await);
         }
 
-        let mut answer = table.of_group(&request).await;
+        let mut answer = if request.unrenewed {
+            table.unrenewed().await
+        } else {
+            table.of_group(&request).await
+        };
         let mut absent: BTreeSet<String> = answer.silent.iter().cloned().collect();
         if answer.locks.iter().any(|lock| !lock.holders.is_empty()) {
             absent.extend(self.calls.status.roster.dead().await.iter().map(Name::to_string));
         }
 
         for lock in &mut answer.locks {
-            lock.obstacle = waiters::obstacle(lock, &absent, !group.is_cut_off());
+            lock.obstacle = stuck::in_group(lock, &absent, !group.is_cut_off());
         }
         Ok(answer)
     }
@@ -224,13 +243,10 @@ impl v1::agent_server::Agent for Service {
 
         // The session outlives a cancelled call, to release what it has acquired.
         let Self { calls, closed_by_agent } = self.clone();
-        let (call, _events) = LockCall::new(request, &calls.node, closed_by_agent)?;
+        let (mut call, _events) = LockCall::new(request, &calls.node, closed_by_agent)?;
+        call.is_detached = true;
         let (answer, answered) = oneshot::channel();
-        tokio::spawn(async move {
-            if let Err(Ok(Some(hold))) = answer.send(calls.sessions.detach(&call).await) {
-                calls.sessions.renewer.members.release(&name_of(&hold)).await;
-            }
-        });
+        tokio::spawn(async move { calls.sessions.detach(&call, answer).await });
 
         let hold = answered.await.map_err(|_| unknown("the agent has stopped"))??;
         hold.map(Response::new).ok_or_else(|| unavailable("the call has ended"))
@@ -253,7 +269,10 @@ impl v1::agent_server::Agent for Service {
             self.member().await?.release(request).await.map(|()| v1::ReleaseResponse {})
         };
         let relayed = |mut member: Client, request| async move { member.release(request).await };
-        self.route().call(Effect::ChangeOfHolds, request.into_inner(), own, relayed).await
+        self.route()
+            .call(Policy::Write, request.into_inner(), own, relayed)
+            .await
+            .map_err(require_upgrade)
     }
 
     async fn r#break(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
@@ -268,8 +287,19 @@ impl v1::agent_server::Agent for Service {
 
         let own =
             |request| async { breaking::break_lock(request, table, self.member().await?).await };
-        let relayed = |mut member: Client, request| async move { member.r#break(request).await };
-        self.route().call(Effect::ChangeOfHolds, request, own, relayed).await
+        let relayed = |mut member: Client, request: v1::BreakRequest| async move {
+            if request.holder.is_some() {
+                member.break_holder(request).await
+            } else {
+                member.r#break(request).await
+            }
+        };
+        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
+    }
+
+    async fn break_holder(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
+        request.get_ref().holder.ok_or_else(|| invalid("the request names no holder"))?;
+        self.r#break(request).await
     }
 
     async fn switch_holds(
@@ -281,7 +311,10 @@ impl v1::agent_server::Agent for Service {
         };
         let relayed =
             |mut member: Client, request| async move { member.switch_holds(request).await };
-        self.route().call(Effect::ChangeOfHolds, request.into_inner(), own, relayed).await
+        self.route()
+            .call(Policy::Write, request.into_inner(), own, relayed)
+            .await
+            .map_err(require_upgrade)
     }
 
     async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {
@@ -308,6 +341,14 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(v1::FinishJobResponse {}))
     }
 
+    async fn withdraw_run(
+        &self,
+        request: Request<v1::WithdrawRunRequest>,
+    ) -> Reply<v1::FinishJobResponse> {
+        self.member().await?.withdraw_run(request.into_inner()).await?;
+        Ok(Response::new(v1::FinishJobResponse {}))
+    }
+
     async fn locks(&self, request: Request<v1::LocksRequest>) -> Reply<v1::LocksResponse> {
         let request = request.into_inner();
         if request.own && self.calls.node.view().is_some() {
@@ -317,21 +358,36 @@ impl v1::agent_server::Agent for Service {
 
         let own = |request| self.locks_here(request);
         let relayed = |mut member: Client, request| async move { member.locks(request).await };
-        self.route().call(Effect::Read, request, own, relayed).await
+        let mut answer = self.route().call(Policy::Read, request, own, relayed).await?;
+
+        let mut stuck = self.calls.sessions.stuck_here().await;
+        for lock in &mut answer.get_mut().locks {
+            let Some(reason) = stuck.remove(&lock.lock) else { continue };
+            lock.obstacle = if lock.obstacle.is_empty() {
+                reason
+            } else {
+                format!("{}; {reason}", lock.obstacle)
+            };
+        }
+        Ok(answer)
     }
 
     async fn holders(&self, request: Request<v1::HoldersRequest>) -> Reply<v1::HoldersResponse> {
         let lock = &lock_name(&request.get_ref().lock).map_err(invalid)?;
 
-        let own = |_| async { self.calls.table.holders(lock).await.map_err(unavailable) };
+        let own = |_| async {
+            let listed = self.calls.table.holders(lock).await.map_err(unavailable)?;
+            let unlisted_ms = self.calls.table.unlisted_ms(lock).await.map_err(unavailable)?;
+            Ok(v1::HoldersResponse { unlisted_ms, ..listed })
+        };
         let relayed = |mut member: Client, request| async move { member.holders(request).await };
-        self.route().call(Effect::Read, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Read, request.into_inner(), own, relayed).await
     }
 
     async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {
         let own = |request| self.jobs_here(request);
         let relayed = |mut member: Client, request| async move { member.jobs(request).await };
-        self.route().call(Effect::Read, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Read, request.into_inner(), own, relayed).await
     }
 
     async fn forget_job(
@@ -344,7 +400,7 @@ impl v1::agent_server::Agent for Service {
             Ok(v1::ForgetJobResponse {})
         };
         let relayed = |mut member: Client, request| async move { member.forget_job(request).await };
-        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Write, request.into_inner(), own, relayed).await
     }
 
     async fn pause_job(
@@ -361,24 +417,30 @@ impl v1::agent_server::Agent for Service {
                 .await
                 .map(|()| v1::PauseJobResponse {})
         };
-        let relayed = |mut member: Client, request| async move {
-            member.pause_job(request).await.map_err(jobs::steering::explain_old_member)
-        };
-        self.route().call(Effect::Change, request, own, relayed).await
+        let relayed = |mut member: Client, request| async move { member.pause_job(request).await };
+        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
     }
 
     async fn report_leftover(
         &self,
         request: Request<v1::LeftoverRequest>,
     ) -> Reply<v1::LeftoverResponse> {
+        let v1::LeftoverRequest { lock, fence, process } = request.get_ref();
+        let lock = lock_name(lock).map_err(invalid)?;
+        if self.calls.grants.note_leftover(&lock, *fence, process.parse().map_err(invalid)?) {
+            return Ok(Response::new(v1::LeftoverResponse {}));
+        }
+
         let own = |request| async {
             let reported = jobs::steering::report_leftover(request, self.member().await?).await;
             reported.map(|()| v1::LeftoverResponse {})
         };
-        let relayed = |mut member: Client, request| async move {
-            member.report_leftover(request).await.map_err(jobs::steering::explain_old_member)
-        };
-        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+        let relayed =
+            |mut member: Client, request| async move { member.report_leftover(request).await };
+        self.route()
+            .call(Policy::Write, request.into_inner(), own, relayed)
+            .await
+            .map_err(require_upgrade)
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
@@ -533,7 +595,7 @@ impl v1::agent_server::Agent for Service {
             }
         };
         let relayed = |mut member: Client, request| async move { member.forget(request).await };
-        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Write, request.into_inner(), own, relayed).await
     }
 
     async fn forget_dead(
@@ -543,7 +605,7 @@ impl v1::agent_server::Agent for Service {
         let own = |_| membership::forget_dead(&self.calls.node, &self.calls.status.roster);
         let relayed =
             |mut member: Client, request| async move { member.forget_dead(request).await };
-        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Write, request.into_inner(), own, relayed).await
     }
 
     async fn resize(&self, request: Request<v1::ResizeRequest>) -> Reply<v1::ResizeResponse> {
@@ -552,7 +614,7 @@ impl v1::agent_server::Agent for Service {
             membership::resize(&self.calls.node, request.size).await
         };
         let relayed = |mut member: Client, request| async move { member.resize(request).await };
-        self.route().call(Effect::Change, request.into_inner(), own, relayed).await
+        self.route().call(Policy::Write, request.into_inner(), own, relayed).await
     }
 
     async fn join(&self, _: Request<v1::JoinRequest>) -> Reply<v1::JoinResponse> {

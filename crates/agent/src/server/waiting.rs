@@ -140,8 +140,13 @@ impl Waiting {
 
     async fn diagnose(&self) -> v1::Diagnosis {
         let examined = self.examine().await;
-        let facts =
-            Facts { status: self.status(), list: self.members(), examined, jobs: Ok(Vec::new()) };
+        let facts = Facts {
+            status: self.status(),
+            list: self.members(),
+            examined,
+            jobs: Ok(Vec::new()),
+            stuck: Vec::new(),
+        };
         health::diagnose(&facts, true).await
     }
 

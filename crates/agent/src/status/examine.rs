@@ -28,6 +28,7 @@ pub(crate) struct Examiner {
     pub(crate) group: Arc<GroupState>,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) keys: Keys,
+    pub(crate) lease_ms: Option<u64>,
 }
 
 impl Examiner {
@@ -50,7 +51,14 @@ impl Examiner {
         let disk =
             OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
         let certificate = self.read_certificate().await;
-        v1::ExamineResponse { disk, certificate, failed_links, last_members, blank }
+        v1::ExamineResponse {
+            disk,
+            certificate,
+            failed_links,
+            last_members,
+            blank,
+            lease_ms: self.lease_ms,
+        }
     }
 
     /// Tests the disk on another thread, because this one serves all clients.

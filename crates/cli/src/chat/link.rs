@@ -3,7 +3,7 @@
 
 use crate::{args::client::AgentTarget, commands::calls, report::MemberLine};
 use roundelay_client::{
-    api::{OUTCOME, v1},
+    api::{Failure, v1},
     connection::Agent,
 };
 use std::{convert::Infallible, time::Duration};
@@ -193,7 +193,7 @@ impl Session {
             let request = v1::SendRequest { payload: text.into(), ..<_>::default() };
             let sent = match calls.send(request).await {
                 Ok(answer) => Ok(answer.into_inner().position),
-                Err(status) if status.metadata().contains_key(OUTCOME) => {
+                Err(status) if Failure::of(&status) != Failure::Disconnected => {
                     Err(status.message().into())
                 }
                 Err(status) => return Err(self.agent.explain(&status)),

@@ -16,7 +16,7 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use roundelay::LockName;
 use roundelay_client::{
-    api::{OUTCOME, v1},
+    api::{Failure, v1},
     connection::Agent,
     link::{Patience, RESTART_MAX},
 };
@@ -61,7 +61,7 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
         let mut silent = BTreeSet::new();
         let draining = loop {
             let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
-            let request = v1::LocksRequest { own: false, after, lock: lock.clone() };
+            let request = v1::LocksRequest { after, lock: lock.clone(), ..<_>::default() };
             let page = ask(agent, calls.locks(request)).await?;
             locks.extend(page.locks.into_iter().map(LockLine::from));
             silent.extend(page.silent);
@@ -149,7 +149,7 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
 /// Makes the agent drain, and prints its progress until it has left.
 async fn follow_drain(agent: &Agent, limit: Duration, output: &Output) -> anyhow::Result<()> {
     let explain = |status: Status| {
-        if status.code() == Code::Aborted && status.metadata().contains_key(OUTCOME) {
+        if Failure::of(&status) == Failure::Refused(Code::Aborted) {
             return anyhow::anyhow!("the drain was cancelled, so the agent stays in its group");
         }
         agent.explain(&status)

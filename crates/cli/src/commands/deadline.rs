@@ -81,7 +81,8 @@ impl Deadline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::api::grace::{longest, stop_time};
+    use roundelay_agent_core::timing::longest_grace;
+    use roundelay_client::api::grace::stop_time;
 
     const NOW: Duration = Duration::from_hours(1);
     const LEASES: [u64; 7] = [1, 3, 5, 50, 60, 3600, 30 * 86_400];
@@ -105,7 +106,7 @@ mod tests {
     #[test]
     fn longest_grace_is_kept_in_full() {
         for lease in LEASES.map(Duration::from_secs) {
-            let grace = longest(lease);
+            let grace = longest_grace(lease);
             let margin = lease / MARGIN_DIVISOR;
             let new = || Deadline::new(NOW + lease, lease, Some(grace));
 

@@ -87,7 +87,7 @@ async fn facts(agent: &Agent) -> anyhow::Result<Facts> {
         Err(error) if error.is::<Unsupported>() => Ok(Vec::new()),
         Err(error) => Err(error_text(&error)),
     };
-    Ok(Facts { status, list, examined, jobs })
+    Ok(Facts { status, list, examined, jobs, stuck: Vec::new() })
 }
 
 async fn slow_call<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {

@@ -3,7 +3,7 @@
 use super::calls::{response, with_agent};
 use crate::args::client::Forget;
 use roundelay_client::{
-    api::{OUTCOME, v1},
+    api::{Failure, v1},
     connection::Agent,
 };
 use roundelay_program::output::first_names;
@@ -39,8 +39,10 @@ async fn forget(names: Vec<String>, agent: &Agent, output: &Output) -> anyhow::R
 }
 
 fn concerns_one_name(error: &Status) -> bool {
-    error.metadata().contains_key(OUTCOME)
-        && matches!(error.code(), Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition)
+    matches!(
+        Failure::of(error),
+        Failure::Refused(Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition)
+    )
 }
 
 async fn forget_dead(agent: &Agent, output: &Output) -> anyhow::Result<()> {

@@ -14,7 +14,7 @@ use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
 use roundelay_agent::health::obstacle;
 use roundelay_client::{
-    api::{OUTCOME, v1},
+    api::{Failure, v1, versions},
     connection::{Agent, NoAgent},
     link::RESTART_MAX,
 };
@@ -80,17 +80,17 @@ pub(super) async fn status_with_holds(
 pub(super) fn lacks_holds(status: &v1::StatusResponse, feature: &str) -> Option<String> {
     let node = &status.node;
     let reason = || format!("{node} runs a version that does not know {feature}; upgrade it first");
-    status.holds.is_none().then(reason)
+    versions::lacks_holds(status).then(reason)
 }
 
 /// Converts the error of a call about holds, with the exit codes of `roundelay lock`.
 pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
     let reason = status.message().to_owned();
-    match (status.metadata().get(OUTCOME), status.code()) {
-        (Some(_), Code::Unavailable) => NoAgent(reason).into(),
-        (Some(_), Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
-        (_, Code::Unimplemented) => Usage(format!(
-            "the agent at {}, or the member that it uses, runs a version without holds; upgrade it first",
+    match Failure::of(status) {
+        Failure::RefusedForNow => NoAgent(reason).into(),
+        Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
+        Failure::Unsupported => Usage(format!(
+            "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
             agent.address
         ))
         .into(),
@@ -149,8 +149,7 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
 
 /// Whether the agent has answered that a hold has ended or was broken.
 fn is_lost(status: &Status) -> bool {
-    status.metadata().contains_key(OUTCOME)
-        && matches!(status.code(), Code::NotFound | Code::Aborted)
+    matches!(Failure::of(status), Failure::Refused(Code::NotFound | Code::Aborted))
 }
 
 /// Turns holds off, and waits until none remains.

@@ -18,7 +18,6 @@ use super::{
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
 use held::HeldLock;
-use roundelay_client::api::is_break;
 use roundelay_program::{args::Format, log};
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
@@ -100,7 +99,7 @@ async fn run_locked(
                 (None, None) => "command was not run",
             };
             let reason = reason.unwrap_or_default();
-            let may_repeat = args.job.is_job() && !args.job.now && !is_break(&reason);
+            let may_repeat = args.job.is_job() && !args.job.now && !held.call.is_broken;
             let reason = reason + if may_repeat { "; it may run again elsewhere" } else { "" };
             if reporter.format == Format::Human {
                 reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));

@@ -15,9 +15,11 @@ use roundelay::jobs::JobError;
 use roundelay_agent::health::embargo;
 use roundelay_client::{
     api::{
-        OUTCOME,
-        jobs::{BAD_PERIOD, Withheld},
+        Failure,
+        jobs::Withheld,
+        random_id,
         v1::{self, lock_event::Kind},
+        versions,
     },
     boot,
     connection::{Agent, NoAgent},
@@ -29,15 +31,13 @@ use roundelay_program::{
     output::{OtherGroup, describe_holders, lasting},
 };
 use std::{
+    cell::Cell,
     env, mem,
     process::ExitCode,
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status, Streaming};
-
-/// The versions of agents that ignore `--grace`.
-const WITHOUT_GRACE: [&str; 2] = ["0.1.0", "0.1.1"];
 
 /// The environment variable that tells the command which lock it runs under.
 pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
@@ -79,6 +79,9 @@ pub(super) struct Request<'a> {
     /// The longest wait.
     limit: Option<Duration>,
     patience: Patience,
+    /// With these two, the agent finds what an earlier attempt has left in the group.
+    id: u64,
+    attempts: Cell<u32>,
 }
 
 impl<'a> Request<'a> {
@@ -93,7 +96,16 @@ impl<'a> Request<'a> {
         // A job also has a limit without `--timeout`, but waits that long for its agent only if it repeats itself.
         let is_patient = args.job.repeat || args.timeout.is_some_and(|timeout| !timeout.is_zero());
         let patience = if is_patient { Patience::within(limit) } else { Patience::Brief };
-        Ok(Self { args, reporter, called: boot::now(), job, limit, patience })
+        Ok(Self {
+            args,
+            reporter,
+            called: boot::now(),
+            job,
+            limit,
+            patience,
+            id: random_id(),
+            attempts: Cell::new(0),
+        })
     }
 
     pub(super) fn waited(&self) -> Duration {
@@ -108,7 +120,7 @@ impl<'a> Request<'a> {
     /// Requests a detached hold until the agent grants it, also across a restart of the agent.
     pub(super) async fn until_detached(&self) -> anyhow::Result<(Agent, v1::Hold)> {
         self.repeat(async |agent| {
-            let reply = agent.calls.clone().detach(self.message()).await;
+            let reply = agent.calls.clone().detach(self.next_attempt()).await;
             Ok(reply.map_err(|status| self.explain(agent, &status))?.into_inner())
         })
         .await
@@ -151,8 +163,7 @@ impl<'a> Request<'a> {
                 absent_since.filter(|_| error.is::<NoAgent>() || asked.elapsed() < CHECK_DELAY);
             let deadline = absent_since.and_then(|since| self.patience.after_loss(since));
             if self.wait_ms() == Some(0) || deadline.is_some_and(|it| it <= Instant::now()) {
-                let outcome = if self.args.detach { "" } else { "; the command was not run" };
-                let reason = format!("{error}{outcome}");
+                let reason = format!("{error}{}", self.outcome(&error));
                 return Err(NoAgent(self.failure(&reason)).into());
             }
             if absent_since.is_none() {
@@ -163,6 +174,17 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
+    fn outcome(&self, error: &anyhow::Error) -> &'static str {
+        match (self.args.detach, self.attempts.get() > 0 && error.is::<NoAgent>()) {
+            (false, _) => "; the command was not run",
+            (true, true) => {
+                "; if the group has stored the hold before that, `roundelay locks` shows its id"
+            }
+            (true, false) => "",
+        }
+    }
+
     /// Connects to the agent, and checks that it knows all flags. After a grant, a refusal would
     /// leave a job with a run that never happened.
     async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
@@ -170,7 +192,7 @@ impl<'a> Request<'a> {
         let agent = target.to_target().reach(self.patience).await?;
         let status = if *detach { status(&agent).await? } else { local_status(&agent).await? };
 
-        if grace.is_some() && WITHOUT_GRACE.contains(&status.version.as_str()) {
+        if grace.is_some() && versions::lacks_grace(&status) {
             return Err(self.too_old(&agent, "does not know --grace").await);
         }
 
@@ -186,10 +208,11 @@ impl<'a> Request<'a> {
     async fn attempt(&self, agent: &Agent) -> anyhow::Result<Grant> {
         let failed = |status| self.explain(agent, &status);
         let mut calls = agent.calls.clone();
-        let mut events = calls.lock(self.message()).await.map_err(failed)?.into_inner();
+        let request = self.next_attempt();
+        let mut events = calls.lock(request.clone()).await.map_err(failed)?.into_inner();
         let mut granted = None::<v1::Granted>;
         let mut due = None;
-        let mut resume = v1::LockRequest { wait_ms: None, ..self.message() };
+        let mut resume = v1::LockRequest { wait_ms: None, ..request };
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
                 Some(Kind::Granted(now)) if now.grace_ms < self.grace_ms() => {
@@ -223,7 +246,7 @@ impl<'a> Request<'a> {
         Err(stopped(agent))
     }
 
-    fn message(&self) -> v1::LockRequest {
+    fn next_attempt(&self) -> v1::LockRequest {
         let args = self.args;
         let job = self.job.as_ref().map(|job| job.message.clone());
         let must_wait = job.as_ref().is_some_and(|job| !job.now);
@@ -237,6 +260,8 @@ impl<'a> Request<'a> {
             job,
             grace_ms: self.grace_ms(),
             hold: true,
+            request_id: self.id,
+            attempt: self.attempts.replace(self.attempts.get() + 1),
             ttl_ms: args.ttl.map_or(0, |ttl| ttl.as_millis() as u64),
             note: args.note.as_ref().map(ToString::to_string).unwrap_or_default(),
             ..<_>::default()
@@ -272,20 +297,18 @@ impl<'a> Request<'a> {
             return NotRun::Withheld(withheld, reason.into()).into();
         }
 
-        match (status.metadata().get(OUTCOME), status.code()) {
-            (Some(_), Code::InvalidArgument) if reason == BAD_PERIOD => {
-                Usage(self.failure(OLD_JOBS)).into()
-            }
-            // Waiting would not help.
-            (Some(_), Code::FailedPrecondition) => Usage(self.failure(reason)).into(),
+        match Failure::of(status) {
+            _ if versions::lacks_schedules(status) => Usage(self.failure(OLD_JOBS)).into(),
+            Failure::Unsupported => agent.explain(status),
+            Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
-            (Some(_), Code::Unavailable) => Unavailable(reason.into()).into(),
-            (Some(_), Code::DeadlineExceeded) if self.is_reentrant() => {
+            Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(reason.into()).into(),
+            // Waiting would not help.
+            Failure::Refused(Code::FailedPrecondition) => Usage(self.failure(reason)).into(),
+            Failure::Refused(Code::DeadlineExceeded) if self.is_reentrant() => {
                 Refused(format!("{SELF_DEADLOCK}; lock only once")).into()
             }
-            (Some(_), _) => Refused(reason.into()).into(),
-            (None, Code::Unimplemented) => agent.explain(status),
-            (None, _) => stopped(agent),
+            Failure::Refused(_) => Refused(reason.into()).into(),
         }
     }
 

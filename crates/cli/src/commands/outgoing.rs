@@ -17,9 +17,9 @@ use bytes::Bytes;
 use delay::{Awaited, Delay};
 use roundelay::{Limits, Topic, values::VALUE_BYTES_MAX};
 use roundelay_client::{
-    api::{Reply, v1},
+    api::{Failure, Reply, v1},
     connection::ANSWER_TIMEOUT,
-    link::{Link, Patience, is_refusal},
+    link::{Link, Patience},
     series::Series,
 };
 use roundelay_program::{Usage, log, output::Output};
@@ -29,7 +29,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Where a message goes.
 enum Channel {
@@ -255,7 +255,7 @@ impl Sender {
         let answer = self.delay.wait(&link.agent, output, call).await;
         let answer = answer.inspect_err(|_| link.is_final = true)?;
 
-        let is_refused = |it: &Status| is_refusal(it) || it.code() == Code::Unimplemented;
+        let is_refused = |it: &Status| !Failure::of(it).is_uncertain();
         self.has_open_call.set(!answer.as_ref().is_err_and(is_refused));
         let answer = self.check(link, answer, 1)?;
         link.confirm();

@@ -8,7 +8,7 @@ use super::{
 use crate::{args::client::Unlock, report::UnlockReport};
 use anyhow::Context as _;
 use roundelay_client::{api::v1, connection::Agent};
-use roundelay_program::output::{HolderLine, Output, join_with_and};
+use roundelay_program::output::{HolderLine, Output, Printable as _, join_with_and};
 use rustix::process::getuid;
 use std::{
     env,
@@ -25,11 +25,11 @@ const STOP_POLL: Duration = Duration::from_millis(100);
 /// The longest name that the agent accepts for the user who breaks a lock.
 const USER_BYTES_MAX: usize = 100;
 
-pub(super) async fn run(Unlock { name, id, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
         status_with_holds(agent, "`roundelay unlock`").await?;
         let lock = name.to_string();
-        let Some(id) = id else { return break_lock(agent, lock, output).await };
+        let Some(id) = id else { return break_lock(agent, lock, fence, output).await };
 
         let hold = id.to_string();
         let request =
@@ -46,9 +46,20 @@ pub(super) async fn run(Unlock { name, id, call, .. }: Unlock) -> anyhow::Result
 }
 
 /// Tells the holders to stop, waits for their commands, and reports the state of the lock.
-async fn break_lock(agent: &Agent, lock: String, output: &Output) -> anyhow::Result<()> {
-    let request = v1::BreakRequest { lock: lock.clone(), by: user_name(), ..<_>::default() };
-    let reply = agent.calls.clone().r#break(request).await;
+async fn break_lock(
+    agent: &Agent,
+    lock: String,
+    fence: Option<u64>,
+    output: &Output,
+) -> anyhow::Result<()> {
+    let mut calls = agent.calls.clone();
+    let request =
+        v1::BreakRequest { lock: lock.clone(), by: user_name(), holder: fence, ..<_>::default() };
+    let reply = if fence.is_some() {
+        calls.break_holder(request).await
+    } else {
+        calls.r#break(request).await
+    };
     let v1::BreakResponse { broken, unreachable } = reply
         .map_err(|status| explain(agent, &status))
         .with_context(|| format!("cannot break the lock {lock}"))?
@@ -59,20 +70,42 @@ async fn break_lock(agent: &Agent, lock: String, output: &Output) -> anyhow::Res
     let machines = join_with_and(unreachable.iter().map(|holder| &holder.member));
     let is_complete = unreachable.is_empty();
     if holders.is_empty() && is_complete {
-        check_not_a_job(agent, &lock).await?;
+        return report_nothing_broken(agent, lock, fence, output).await;
     }
 
-    let report = UnlockReport::Broken { lock: lock.clone(), holders: holders.clone(), unreachable };
+    let report =
+        UnlockReport::Broken { lock: lock.clone(), fence, holders: holders.clone(), unreachable };
     output.report(report).await;
 
     anyhow::ensure!(
         is_complete,
-        "cannot stop the holder of {lock} on {machines}: it uses the library instead of an agent, or its member \
+        "cannot stop the holder that got {lock} from {machines}: it uses the library instead of an agent, or its member \
          does not answer; stop that program, or try again"
     );
-    if !holders.is_empty() {
-        let outcome = wait_for_commands(agent, lock, &holders).await;
-        output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
+    let outcome = wait_for_commands(agent, lock, &holders).await;
+    output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
+    Ok(())
+}
+
+/// Says that there is no such holder, once that is certain. Nobody can tell a command on a lost member to stop.
+async fn report_nothing_broken(
+    agent: &Agent,
+    lock: String,
+    fence: Option<u64>,
+    output: &Output,
+) -> anyhow::Result<()> {
+    check_not_a_job(agent, &lock).await?;
+
+    let state = wait_for_commands(agent, lock.clone(), &[]).await?;
+    if let UnlockReport::AfterBreak { unlisted_ms: Some(_), .. } = state {
+        anyhow::bail!("cannot break the lock {lock}: {}", state.describe());
+    }
+
+    output
+        .report(UnlockReport::Broken { lock, fence, holders: Vec::new(), unreachable: Vec::new() })
+        .await;
+    if let UnlockReport::AfterBreak { free: false, .. } = state {
+        output.report(state).await;
     }
     Ok(())
 }
@@ -95,7 +128,7 @@ async fn wait_for_commands(
     broken: &[HolderLine],
 ) -> anyhow::Result<UnlockReport> {
     let is_broken = |holder: &HolderLine| {
-        let is_same = |it: &HolderLine| it.fence == holder.fence && it.member == holder.member;
+        let is_same = |it: &HolderLine| it.fence == holder.fence;
         holder.broken_by.is_some() || broken.iter().any(is_same)
     };
     let mut calls = agent.calls.clone();
@@ -107,12 +140,21 @@ async fn wait_for_commands(
         let (remaining, next): (Vec<_>, Vec<_>) =
             lines(answer.holders).into_iter().partition(is_broken);
 
-        // The holder on a silent member is missing from the answer.
-        let is_running = remaining.iter().any(|holder| !holder.detached)
-            || broken.iter().any(|holder| !holder.detached && silent.contains(&holder.member));
-        if !is_running || started.elapsed() >= STOP_TIMEOUT {
-            let free = remaining.is_empty() && next.is_empty() && silent.is_empty();
-            return Ok(UnlockReport::AfterBreak { lock, free, remaining, next, silent });
+        // The answer lacks the ordinary locks of silent and of lost members.
+        let unlisted_ms = Some(answer.unlisted_ms).filter(|ms| *ms > 0);
+        let is_complete = silent.is_empty() && unlisted_ms.is_none();
+        let is_running = !broken.is_empty() && remaining.iter().any(|holder| !holder.detached);
+
+        if (is_complete && !is_running) || started.elapsed() >= STOP_TIMEOUT {
+            let free = is_complete && remaining.is_empty() && next.is_empty();
+            return Ok(UnlockReport::AfterBreak {
+                lock,
+                free,
+                remaining,
+                next,
+                silent,
+                unlisted_ms,
+            });
         }
         sleep(STOP_POLL).await;
     }

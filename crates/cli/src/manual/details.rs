@@ -8,8 +8,8 @@ second or dies of it, because other programs handle it themselves.
 
 Lost lock: COMMAND and all processes that it started receive SIGTERM, and later SIGKILL. The time between the two is 1.8 \
 seconds if the agent leaves, and about a sixth of the lease if it hangs or loses its majority. A short lease shortens the \
-first one. With --grace, it is always that time: SIGTERM comes early enough, and a leaving agent waits. So a longer time \
-lets a shorter outage stop COMMAND. The limit is half of the lease minus a second, or a quarter of a lease below 4s.
+first one. With --grace, it is always that time: SIGTERM comes early enough, and a leaving agent waits. A time that is too \
+long for the lease implies a --ttl of twice the sum of both: 70s for --grace 30s. With --ttl, the limit is half of that minus a second.
 
 If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if `roundelay lock` got SIGTERM \
 before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended.
@@ -30,7 +30,7 @@ means that all members have recorded the success, or that the job was not due or
 
 Holds: a moment after the grant, all members store the lock. COMMAND then survives a restart of its agent, and the \
 failure of any other machine. It is stopped if nobody has renewed the lock for almost --ttl. A --ttl above twice the lease, \
-and --detach, need a --data-dir on every member. --grace stays limited by the lease, and by a shorter --ttl.
+and --detach, need a --data-dir on every member.
 
 Detached holds: --detach prints only the id on stdout. With --output json, it and --renew print an object there instead:
   {\"event\":\"detached\",\"lock\":\"deploy\",\"hold\":\"…\",\"fence\":4,\"slot\":null,…}

@@ -38,7 +38,14 @@ pub(crate) enum UnlockReport {
     /// A detached hold has ended.
     Unlocked { lock: String, hold: String },
     /// The `holders` were asked to stop. The request has not reached the `unreachable` ones.
-    Broken { lock: String, holders: Vec<HolderLine>, unreachable: Vec<HolderLine> },
+    Broken {
+        lock: String,
+        /// The fencing token of the only holder that was meant.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        fence: Option<u64>,
+        holders: Vec<HolderLine>,
+        unreachable: Vec<HolderLine>,
+    },
     /// The state of a broken lock after the wait for its commands.
     AfterBreak {
         lock: String,
@@ -49,6 +56,9 @@ pub(crate) enum UnlockReport {
         next: Vec<HolderLine>,
         /// The members that did not answer.
         silent: Vec<String>,
+        /// For how long a command may still run that the group has lost sight of.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unlisted_ms: Option<u64>,
     },
 }
 
@@ -81,11 +91,19 @@ impl Printable for UnlockReport {
     fn describe(&self) -> String {
         match self {
             Self::Unlocked { lock, .. } => format!("released the lock {}", escape(lock)),
-            Self::Broken { lock, holders, unreachable } => {
+            Self::Broken { lock, fence: Some(fence), holders, unreachable }
+                if holders.is_empty() && unreachable.is_empty() =>
+            {
+                format!(
+                    "no holder of {} has the fence {fence}, so there is nothing to break",
+                    escape(lock)
+                )
+            }
+            Self::Broken { lock, holders, unreachable, .. } => {
                 describe_broken(&escape(lock), holders, unreachable)
             }
             Self::AfterBreak { lock, free: true, .. } => format!("{} is free", escape(lock)),
-            Self::AfterBreak { lock, remaining, next, silent, .. } => {
+            Self::AfterBreak { lock, remaining, next, silent, unlisted_ms, .. } => {
                 let mut lines: Vec<_> =
                     remaining.iter().map(|it| describe_wait(lock, it)).collect();
                 let lock = escape(lock);
@@ -96,6 +114,9 @@ impl Printable for UnlockReport {
                         names(silent)
                     ));
                 }
+                lines.extend(unlisted_ms.map(|ms| {
+                    format!("the members have just changed; a command on a lost one may hold {lock} for another {}", lasting(ms))
+                }));
                 lines.join("\n")
             }
         }
@@ -145,8 +166,9 @@ fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let state = if holder.detached {
         format!("the detached hold of {machine} cannot be renewed, and expires{when}")
     } else {
+        let place = if holder.machine_unknown { "that got it from" } else { "on" };
         format!(
-            "the command on {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
+            "the command {place} {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
         )
     };
 

@@ -44,7 +44,7 @@ pub(crate) enum LockReport {
     Withheld { lock: String, job: String, reason: &'static str, message: String },
     /// The job runs, and the run before it had another schedule.
     Mismatch { lock: String, job: String, message: String },
-    /// The command of a job has ended, but this process keeps the lock.
+    /// The command has ended, but this process keeps the lock.
     Leftover { lock: String, process: String },
 }
 
@@ -118,7 +118,7 @@ impl Printable for LockReport {
             )),
             Self::Leftover { lock, process } => escape(&format!(
                 "the command has ended, but {process} still holds the lock {lock}; end that process, or add --close \
-                 if it is no part of the job"
+                 if it does not need the lock"
             )),
         }
     }

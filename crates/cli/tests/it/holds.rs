@@ -4,6 +4,8 @@ mod breaking;
 mod detached;
 mod forgotten;
 mod restarts;
+mod starts;
+mod stuck;
 mod switching;
 
 use crate::harness::{Group, Process, retry};

@@ -12,9 +12,6 @@ use tonic::{Code, Status, metadata::MetadataValue};
 /// The metadata key under which an error says why a job does not run.
 const WITHHELD: &str = "roundelay-job";
 
-/// The error for a period out of range. Version 0.1.1 gives it for every call that has no `period_ms`.
-pub const BAD_PERIOD: &str = "a period must be between 1 second and 366 days";
-
 /// Why a call does not run its job, although that has not succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Withheld {
@@ -80,7 +77,7 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
     } else if job.schedule.is_empty() {
         let period_ms = job.period_ms.max(job.every_ms);
         if !PERIODS.contains(&Duration::from_millis(period_ms)) {
-            return Err(BAD_PERIOD.into());
+            return Err("a period must be between 1 second and 366 days".into());
         }
         let jump = Zone::new(&job.timezone).ok().and_then(|zone| zone.last_jump(time_ms));
         Request::new(name, Call { machine, time_ms, period_ms }, Timing::Period(jump))

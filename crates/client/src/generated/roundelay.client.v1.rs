@@ -29,7 +29,8 @@ pub struct LockRequest {
     #[prost(bool, tag = "7")]
     pub nested: bool,
     /// Time that the caller needs to stop its work, in milliseconds. A leaving agent waits that long for it. More than half
-    /// of the lease minus a second (a quarter of a lease below 4 s) fails with FAILED_PRECONDITION.
+    /// of the lease minus a second (a quarter of a lease below 4 s) needs "hold", and implies a ttl_ms of twice the sum of this
+    /// time and the lease. With ttl_ms, the limit applies to that. A longer time fails with FAILED_PRECONDITION.
     #[prost(uint64, tag = "8")]
     pub grace_ms: u64,
     /// Lets the lock become a hold, which belongs to the group and outlives every agent. The event "held" reports that.
@@ -62,6 +63,14 @@ pub struct LockRequest {
     pub first_fence: u64,
     #[prost(uint64, tag = "16")]
     pub held_ms: u64,
+    /// A random number that is the same in all attempts of one request, or 0. The first hold of an attempt gets the sum of
+    /// this number and "attempt" as its id.
+    #[prost(fixed64, tag = "17")]
+    pub request_id: u64,
+    /// The number of earlier attempts. It must grow with each call. The agent undoes what those attempts have stored, so
+    /// their work must not have started.
+    #[prost(uint32, tag = "18")]
+    pub attempt: u32,
 }
 /// A lock that belongs to the group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -99,11 +108,14 @@ pub struct HoldRequest {
     /// Id of the hold.
     #[prost(string, tag = "2")]
     pub hold: ::prost::alloc::string::String,
-    /// Only for EndHold, in place of the id: the fencing token and the machine of a hold whose take has not been answered.
+    /// Only for EndHold beside version 0.1.2, in place of the id: the fencing token and the machine of the hold.
     #[prost(uint64, tag = "3")]
     pub fence: u64,
     #[prost(string, tag = "4")]
     pub machine: ::prost::alloc::string::String,
+    /// Only for EndHold: the holds of the lock with so many ids after "hold" end, too.
+    #[prost(uint32, tag = "5")]
+    pub further: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseResponse {}
@@ -120,6 +132,9 @@ pub struct BreakRequest {
     /// Set by a member: stop only the clients that have got the lock from this agent, with these fencing tokens.
     #[prost(uint64, repeated, tag = "4")]
     pub fences: ::prost::alloc::vec::Vec<u64>,
+    /// For BreakHolder: the fencing token of the holder.
+    #[prost(uint64, optional, tag = "5")]
+    pub holder: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BreakResponse {
@@ -161,6 +176,9 @@ pub struct TakeHoldRequest {
     /// The fencing token that the client uses, or 0 for that of the grant.
     #[prost(uint64, tag = "5")]
     pub first_fence: u64,
+    /// The id for the hold. Version 0.1.2 neither sets nor reads it.
+    #[prost(fixed64, optional, tag = "6")]
+    pub id: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewHoldsRequest {
@@ -182,6 +200,17 @@ pub struct RenewHoldsResponse {
     /// Whether holds should return to ordinary locks.
     #[prost(bool, tag = "4")]
     pub must_return: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WithdrawRunRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// The call, with its machine and its time.
+    #[prost(message, optional, tag = "2")]
+    pub job: ::core::option::Option<Job>,
+    /// Fencing token of the run.
+    #[prost(uint64, tag = "3")]
+    pub fence: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishJobRequest {
@@ -366,7 +395,7 @@ pub struct PauseJobResponse {}
 pub struct LeftoverRequest {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
-    /// Fencing token of the run.
+    /// Fencing token of the command.
     #[prost(uint64, tag = "2")]
     pub fence: u64,
     /// Names the process for people: one line of at most 200 bytes.
@@ -399,6 +428,10 @@ pub struct HoldersResponse {
     /// Members that did not answer, or whose version cannot.
     #[prost(string, repeated, tag = "3")]
     pub silent: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For how many milliseconds clients of a lost member or of a forgotten group may still run. They are not listed.
+    /// Version 0.1.2 does not say.
+    #[prost(uint64, tag = "4")]
+    pub unlisted_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockEvent {
@@ -467,6 +500,9 @@ pub struct Granted {
     /// The grace_ms of the request. It is 0 if an agent on the way does not know that field.
     #[prost(uint64, tag = "6")]
     pub grace_ms: u64,
+    /// For an observer: this member misses another one, so the client should start only with a hold.
+    #[prost(bool, tag = "7")]
+    pub advises_hold: bool,
 }
 /// The lock has a new deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -485,6 +521,9 @@ pub struct Lost {
     /// Same clock as in Granted.
     #[prost(uint64, tag = "2")]
     pub deadline_ns: u64,
+    /// Whether somebody has broken the lock. Not set by version 0.1.2 and earlier.
+    #[prost(bool, optional, tag = "3")]
+    pub broken: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockRequest {
@@ -510,6 +549,9 @@ pub struct LocksRequest {
     /// Return only this lock.
     #[prost(string, optional, tag = "3")]
     pub lock: ::core::option::Option<::prost::alloc::string::String>,
+    /// Return only holds that are no longer renewed, and at most 100 locks. Version 0.1.2 ignores this.
+    #[prost(bool, tag = "4")]
+    pub unrenewed: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LocksResponse {
@@ -524,6 +566,12 @@ pub struct LocksResponse {
     /// Members that drain: they leave when their clients have released their locks.
     #[prost(string, repeated, tag = "4")]
     pub draining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only with "own" and "lock": the view of the member, and for how many milliseconds one that was lost before it may
+    /// still hold the lock. The view is 0 if the member does not say.
+    #[prost(uint64, tag = "5")]
+    pub view: u64,
+    #[prost(uint64, tag = "6")]
+    pub lost_lease_ms: u64,
 }
 /// State of a lock, according to the members that answered.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -604,6 +652,12 @@ pub struct LockHolder {
     /// Id of a hold that Release accepts: a detached or a broken one.
     #[prost(string, tag = "10")]
     pub hold: ::prost::alloc::string::String,
+    /// Whether the hold of a running client has missed several renewals.
+    #[prost(bool, tag = "11")]
+    pub unrenewed: bool,
+    /// Set if "member" has only granted the lock, and has not said on which machine its client runs.
+    #[prost(bool, tag = "12")]
+    pub machine_unknown: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}
@@ -797,6 +851,9 @@ pub struct StatusResponse {
     /// The addresses of --join, while the agent is in no group and no node has answered there.
     #[prost(string, repeated, tag = "35")]
     pub unanswered: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The lease of the group in milliseconds, or 0 if it is unknown.
+    #[prost(uint64, tag = "36")]
+    pub lease_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Features {
@@ -911,6 +968,9 @@ pub struct ExamineResponse {
     /// Whether the agent remembers no view in which it is a member. Force cannot work at such an agent.
     #[prost(bool, tag = "5")]
     pub blank: bool,
+    /// The --lease of the agent in milliseconds, if it has that setting.
+    #[prost(uint64, optional, tag = "6")]
+    pub lease_ms: ::core::option::Option<u64>,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1751,6 +1811,28 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like Break, for the holder that BreakRequest.holder names. Earlier versions would ignore that field in Break.
+        pub async fn break_holder(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BreakRequest>,
+        ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/BreakHolder",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "BreakHolder"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
         /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
         pub async fn switch_holds(
@@ -1897,7 +1979,7 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Records that the command of a run has ended, but that a process that it has started still keeps the lock.
+        /// Records that a command has ended, but that a process that it has started still keeps the lock.
         pub async fn report_leftover(
             &mut self,
             request: impl tonic::IntoRequest<super::LeftoverRequest>,
@@ -2565,6 +2647,31 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Withdraws the run of a job whose client has not started.
+        pub async fn withdraw_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WithdrawRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/WithdrawRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "WithdrawRun"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2627,6 +2734,11 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status>;
+        /// Like Break, for the holder that BreakRequest.holder names. Earlier versions would ignore that field in Break.
+        async fn break_holder(
+            &self,
+            request: tonic::Request<super::BreakRequest>,
+        ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status>;
         /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
         /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
         async fn switch_holds(
@@ -2668,7 +2780,7 @@ pub mod agent_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
-        /// Records that the command of a run has ended, but that a process that it has started still keeps the lock.
+        /// Records that a command has ended, but that a process that it has started still keeps the lock.
         async fn report_leftover(
             &self,
             request: tonic::Request<super::LeftoverRequest>,
@@ -2879,6 +2991,14 @@ pub mod agent_server {
         async fn finish_job(
             &self,
             request: tonic::Request<super::FinishJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        >;
+        /// Withdraws the run of a job whose client has not started.
+        async fn withdraw_run(
+            &self,
+            request: tonic::Request<super::WithdrawRunRequest>,
         ) -> std::result::Result<
             tonic::Response<super::FinishJobResponse>,
             tonic::Status,
@@ -3207,6 +3327,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BreakSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/BreakHolder" => {
+                    #[allow(non_camel_case_types)]
+                    struct BreakHolderSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
+                    for BreakHolderSvc<T> {
+                        type Response = super::BreakResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BreakRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::break_holder(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BreakHolderSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4642,6 +4805,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FinishJobSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/WithdrawRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct WithdrawRunSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::WithdrawRunRequest>
+                    for WithdrawRunSvc<T> {
+                        type Response = super::FinishJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WithdrawRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::withdraw_run(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WithdrawRunSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -102,17 +102,25 @@ pub struct HolderLine {
     /// The id of a hold that `roundelay unlock` accepts: a detached or a broken one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<String>,
+    /// Whether the hold of a command has missed several renewals.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unrenewed: bool,
+    /// Set if `member` has only granted the lock, and has not said where its client runs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub machine_unknown: bool,
 }
 
 impl HolderLine {
     /// The note and the state of the holder, as parts of a sentence.
     pub fn remarks(&self) -> Vec<String> {
         // The agent of a running command renews its hold, so that time would mislead.
-        let is_expiring = self.detached || self.broken_by.is_some();
+        let is_expiring = self.detached || self.unrenewed || self.broken_by.is_some();
         let remarks = [
+            self.machine_unknown.then(|| "perhaps for one of its observers".into()),
             self.note.as_ref().map(|note| format!("\"{note}\"")),
             self.broken_by.as_ref().map(|name| format!("broken by {name}")),
             self.detached.then(|| "detached".into()),
+            self.unrenewed.then(|| "no longer renewed".into()),
             self.expires_ms.filter(|_| is_expiring).map(|ms| format!("expires in {}", lasting(ms))),
             self.hold.as_ref().map(|id| format!("id {id}")),
         ];
@@ -146,6 +154,8 @@ impl From<v1::LockHolder> for HolderLine {
             detached: holder.detached,
             broken_by: unless_empty(holder.broken_by),
             hold: unless_empty(holder.hold),
+            unrenewed: holder.unrenewed,
+            machine_unknown: holder.machine_unknown,
         }
     }
 }

@@ -11,9 +11,9 @@ use crate::{
     work::acquire,
 };
 use core::time::Duration;
-use roundelay_agent_core::timing::renewal_pause;
+use roundelay_agent_core::timing::{SECOND_RELEASE_DELAY, renewal_pause};
 use roundelay_core::{
-    holds::{self, HoldId, Terms},
+    holds::{self, Hold, HoldId, Terms},
     id::{Name, NodeId},
     stack::Command,
     time::Time,
@@ -21,8 +21,10 @@ use roundelay_core::{
 };
 use std::collections::BTreeMap;
 
-/// A release is sent this often before the hold is left to its timers.
+/// A release is sent this often. Then the machine fails, and leaves the hold to its timers.
 const RELEASES_MAX: u32 = 3;
+/// The same for a healthy client, which outlasts every incident of a drill.
+const HEALTHY_RELEASES_MAX: u32 = 100;
 
 #[derive(Debug)]
 pub(super) struct Calls {
@@ -39,6 +41,8 @@ pub(super) struct Calls {
     relays: BTreeMap<Ticket, Relay>,
     /// The unanswered requests about holds, with their true send times.
     requests: BTreeMap<Ticket, (Request, Time)>,
+    /// The holds whose release no member has answered, and whether a second one follows.
+    releases: BTreeMap<HoldId, bool>,
     tickets: u64,
 }
 
@@ -79,6 +83,7 @@ impl Calls {
             member: (None, false),
             relays: BTreeMap::new(),
             requests: BTreeMap::new(),
+            releases: BTreeMap::new(),
             tickets: 0,
         }
     }
@@ -103,6 +108,7 @@ impl Calls {
     /// Forgets all requests, because the agent has ended.
     pub(super) fn clear(&mut self) {
         self.requests.clear();
+        self.releases.clear();
     }
 
     fn send(&mut self, node: NodeId, ticket: Ticket, command: Command, world: &mut World) {
@@ -125,7 +131,7 @@ impl Calls {
         replaces: Option<HoldId>,
         world: &mut World,
     ) -> Option<GuardCall> {
-        let usual = self.member.0.filter(|node| world.members.contains(node));
+        let usual = self.member.0.filter(|node| replaces.is_some() && world.members.contains(node));
         let node = usual
             .or_else(|| (!world.members.is_empty()).then(|| self.dice.pick(&world.members)))?;
         let ticket = self.next_ticket();
@@ -146,6 +152,7 @@ impl Calls {
             client_clock: self.usage.clock,
             delay,
             granted: None,
+            advises_hold: false,
         };
         self.relays.insert(ticket, relay);
         Some(GuardCall {
@@ -158,16 +165,19 @@ impl Calls {
         })
     }
 
-    pub(super) fn take(&mut self, guard: &mut GuardCall, world: &mut World) {
+    pub(super) fn take(&mut self, id: HoldId, guard: &mut GuardCall, world: &mut World) {
         let ticket = *guard.take.insert(self.next_ticket());
 
         let machine = Name::new(&format!("client{}", self.client + 1)).expect("a short name");
-        let mut terms = Box::new(Terms::new(machine, self.usage.ttl, 0));
+        let mut terms = Terms::new(machine, self.usage.ttl, 0);
         terms.is_detached = self.usage.habit == Habit::Detaches;
 
         let Claim { lock, access, slot, fence, .. } =
             guard.granted.clone().expect("a take needs a guard");
-        let take = holds::Command::Take { ticket, lock, fence, access, slot, terms };
+        let take = holds::Command::TakeAs {
+            ticket,
+            hold: Hold::new(id, lock, fence, access, slot, terms).into(),
+        };
         self.requests.insert(ticket, (Request::Take, world.now));
         self.send(guard.node, ticket, Command::Holds(take), world);
     }
@@ -216,11 +226,28 @@ impl Calls {
     }
 
     pub(super) fn release(&mut self, id: HoldId, world: &mut World) {
-        self.attempt_release(id, RELEASES_MAX, world);
+        let attempts =
+            if self.usage.habit == Habit::Healthy { HEALTHY_RELEASES_MAX } else { RELEASES_MAX };
+        self.releases.entry(id).or_default();
+        self.attempt_release(id, attempts, world);
+    }
+
+    pub(super) fn abandon(&mut self, id: HoldId, world: &mut World) {
+        if self.releases.insert(id, true).is_none() {
+            self.release(id, world);
+        }
+    }
+
+    /// Notes that the group does not have a hold.
+    pub(super) fn note_released(&mut self, id: HoldId, world: &mut World) {
+        if self.releases.remove(&id) == Some(true) {
+            world.plan(SECOND_RELEASE_DELAY, self.client, Input::ReleaseAgain(id));
+            world.busy_until = world.busy_until.max(world.now + SECOND_RELEASE_DELAY);
+        }
     }
 
     pub(super) fn repeat_release(&mut self, id: HoldId, attempts: u32, world: &mut World) {
-        if self.requests.values().any(|(request, _)| *request == Request::Release(id)) {
+        if self.releases.contains_key(&id) {
             self.attempt_release(id, attempts, world);
         }
     }

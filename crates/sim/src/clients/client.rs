@@ -12,7 +12,8 @@ use crate::{
 };
 use core::time::Duration;
 use roundelay_agent_core::{
-    session::{self, Effect, Loss, Renewed},
+    attempt::Attempt,
+    session::{self, Effect, Loss, NotTaken, Renewed, Take},
     timing::renewal_pause,
 };
 use roundelay_core::{
@@ -20,6 +21,11 @@ use roundelay_core::{
     time::Time,
     tokenring::Ticket,
 };
+
+/// A command gives up after so many attempts to start. A healthy one outlasts every incident of a drill.
+const ATTEMPTS_MAX: u32 = 3;
+const HEALTHY_ATTEMPTS_MAX: u32 = 200;
+const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 type Handled = Result<(), Fault>;
 
@@ -38,6 +44,7 @@ pub(super) struct Client {
     confirmed: Time,
 
     stage: Stage,
+    attempt: Attempt,
     /// The first grant, which the command knows.
     claim: Option<Claim>,
     /// The true time of the command's deadline.
@@ -59,6 +66,7 @@ impl Client {
         Self {
             number,
             calls: Calls::new(number, usage.clone(), dice.split()),
+            attempt: Attempt { request: dice.number(), number: 0 },
             usage,
             dice,
             session: None,
@@ -72,6 +80,10 @@ impl Client {
         }
     }
 
+    pub(super) fn is_waiting(&self) -> bool {
+        self.stage == Stage::Waiting
+    }
+
     pub(super) fn is_working(&self) -> bool {
         self.stage == Stage::Working
     }
@@ -83,12 +95,12 @@ impl Client {
 
     pub(super) fn handle(&mut self, input: Input, world: &mut World) -> Handled {
         match input {
-            Input::Begin if self.stage == Stage::Waiting => {
-                self.guard = self.calls.acquire(None, world);
+            Input::Begin if self.is_waiting() && self.guard.is_none() && self.session.is_none() => {
+                self.begin(world);
             }
             Input::AtRelay(ticket, input) => self.calls.at_relay(ticket, input, world),
-            Input::Deadline(ticket, claim, until) => {
-                self.on_guard_deadline(ticket, claim, until, world)?;
+            Input::Deadline { ticket, claim, until, advises_hold } => {
+                self.on_guard_deadline(ticket, claim, until, advises_hold, world)?;
             }
             Input::GuardEnded { ticket, is_connected } => {
                 self.on_guard_ended(ticket, is_connected, world)?;
@@ -101,13 +113,15 @@ impl Client {
             Input::Timer => self.step(session::Input::Timer, world)?,
             Input::Renew => self.renew(world),
             Input::RepeatRelease(id, left) => self.calls.repeat_release(id, left, world),
+            Input::ReleaseAgain(id) => self.calls.release(id, world),
             Input::CheckDeadline => self.check_deadline(world)?,
             Input::Finish if self.usage.habit == Habit::Dies => self.die(world),
             Input::Finish | Input::Stopped => self.end_command(world)?,
             Input::ViewEnds => self.on_view_ends(world)?,
             Input::Incident => self.cause_incident(world)?,
             Input::AgentReturns if self.session.is_none() => self.restart_agent(world),
-            Input::Begin | Input::AgentReturns => {}
+            Input::EarlyCrash if self.is_waiting() => self.end_agent(world),
+            Input::Begin | Input::EarlyCrash | Input::AgentReturns => {}
         }
         Ok(())
     }
@@ -129,6 +143,7 @@ impl Client {
         ticket: Ticket,
         claim: Claim,
         until: Time,
+        advises_hold: bool,
         world: &mut World,
     ) -> Handled {
         let Some(guard) = self.guard.as_mut().filter(|it| it.ticket == ticket && it.is_connected)
@@ -142,10 +157,18 @@ impl Client {
 
         if self.claim.is_none() {
             self.claim = Some(claim);
-            self.session = Some(ClockedSession::new(self.usage.take, self.usage.clock, world));
+            self.session = Some(ClockedSession::new(
+                self.usage.take,
+                self.attempt.hold(),
+                self.usage.clock,
+                world,
+            ));
             self.plan_incidents(world);
         }
-        self.step(session::Input::Granted { lease: world.lease.min(self.usage.ttl) }, world)
+        self.step(
+            session::Input::Granted { lease: world.lease.min(self.usage.ttl), advises_hold },
+            world,
+        )
     }
 
     fn on_guard_ended(&mut self, ticket: Ticket, is_connected: bool, world: &mut World) -> Handled {
@@ -160,11 +183,12 @@ impl Client {
 
         if guard.granted.is_none() {
             self.guard = None;
+            self.repeat_attempt(world);
             return self.step(session::Input::NotReturned, world);
         }
         self.step(session::Input::GuardLost("its member no longer renews it".into()), world)?;
         if loses_take {
-            self.step(session::Input::NotTaken(None), world)?;
+            self.step(session::Input::NotTaken(NotTaken::Uncertain), world)?;
         }
         Ok(())
     }
@@ -177,6 +201,12 @@ impl Client {
         world: &mut World,
     ) -> Handled {
         let Some((request, sent)) = self.calls.answered(ticket) else { return Ok(()) };
+
+        if let (Request::Release(id), Answer::Released | Answer::Refused(Refusal::Unknown)) =
+            (request, &answer)
+        {
+            self.calls.note_released(id, world);
+        }
 
         match (request, answer) {
             (Request::Take, answer) => self.on_take_answered(answer, sent, world)?,
@@ -210,9 +240,12 @@ impl Client {
                 session::Input::Taken { id: hold.id, ttl: hold.terms.ttl }
             }
             Answer::Refused(Refusal::Broken(by)) => {
-                session::Input::NotTaken(Some(Loss::Broken(by.to_string())))
+                session::Input::NotTaken(NotTaken::Broken(by.to_string()))
             }
-            _ => session::Input::NotTaken(None),
+            Answer::Refused(Refusal::Lost | Refusal::Outside | Refusal::TooLate) => {
+                session::Input::NotTaken(NotTaken::Uncertain)
+            }
+            _ => session::Input::NotTaken(NotTaken::Refused),
         };
         self.step(input, world)
     }
@@ -254,7 +287,8 @@ impl Client {
             Ok(true) if self.is_detached() => self.extend(renewed.sent + ttl, world)?,
             Ok(true) => {
                 world.counts.resumed += 1;
-                self.session = Some(ClockedSession::new(take, clock, world));
+                self.session =
+                    Some(ClockedSession::new(take, HoldId(self.dice.number()), clock, world));
                 self.step(session::Input::Resumed { id, ttl, sent: renewed.sent }, world)?;
             }
             Ok(false) => {}
@@ -278,7 +312,9 @@ impl Client {
     fn perform(&mut self, effect: Effect, world: &mut World) -> Handled {
         match effect {
             Effect::Start(deadline) => self.start_command(deadline, world)?,
-            Effect::Refuse(_) => self.stage = Stage::Stopped,
+            // Some commands have no time for another attempt.
+            Effect::Refuse(_) if self.dice.chance(300) => self.stage = Stage::Stopped,
+            Effect::Refuse(_) => {}
             Effect::Extend(deadline) => self.extend(deadline, world)?,
             Effect::Announce(hold) => self.known_hold = hold,
             Effect::Stop(loss, end) => {
@@ -288,8 +324,9 @@ impl Client {
                     self.release_guard(world);
                 }
             }
-            Effect::Take => {
-                self.calls.take(self.guard.as_mut().expect("a take needs a guard"), world);
+            Effect::Abandon(id) => self.calls.abandon(id, world),
+            Effect::Take(id) => {
+                self.calls.take(id, self.guard.as_mut().expect("a take needs a guard"), world);
             }
             Effect::Return(id) => {
                 self.guard = self.calls.acquire(Some(id), world);
@@ -310,6 +347,7 @@ impl Client {
                 self.session = None;
                 self.release_guard(world);
                 self.release_hold(world);
+                self.repeat_attempt(world);
             }
             Effect::Suspend if self.is_detached() => self.session = None,
             Effect::Suspend => self.interrupt_agent(world),
@@ -347,6 +385,37 @@ impl Client {
 
 // The command.
 impl Client {
+    fn begin(&mut self, world: &mut World) {
+        if let Some(ids) = self.attempt.abandoned() {
+            for offset in 0..=ids.further {
+                self.calls.abandon(HoldId(ids.first.0.wrapping_add(offset.into())), world);
+            }
+        }
+
+        self.guard = self.calls.acquire(None, world);
+        if self.guard.is_none() {
+            self.repeat_attempt(world);
+        }
+    }
+
+    /// Plans the next attempt, if the command has not started.
+    fn repeat_attempt(&mut self, world: &mut World) {
+        if !self.is_waiting() {
+            return;
+        }
+        self.claim = None;
+        self.known_hold = None;
+        self.attempt.number += 1;
+
+        let limit =
+            if self.usage.habit == Habit::Healthy { HEALTHY_ATTEMPTS_MAX } else { ATTEMPTS_MAX };
+        if self.attempt.number < limit {
+            self.wake(ATTEMPT_DELAY, Input::Begin, world);
+        } else {
+            self.stage = Stage::Stopped;
+        }
+    }
+
     fn start_command(&mut self, deadline: Time, world: &mut World) -> Handled {
         let Usage { work, ttl, clock, habit, .. } = self.usage;
 
@@ -362,11 +431,7 @@ impl Client {
             }
         }
 
-        self.extend(deadline, world)?;
-        if self.is_detached() {
-            self.step(session::Input::Disconnected, world)?;
-        }
-        Ok(())
+        Ok(self.extend(deadline, world)?)
     }
 
     fn extend(&mut self, deadline: Time, world: &mut World) -> Checked {
@@ -426,6 +491,12 @@ impl Client {
 // The failures of the agent.
 impl Client {
     fn plan_incidents(&mut self, world: &mut World) {
+        if self.usage.take == Take::Required && self.dice.chance(300) {
+            let latest = self.dice.pick(&[ms(5), ms(100), ms(1000)]);
+            let after = self.dice.up_to(latest);
+            self.wake(after, Input::EarlyCrash, world);
+        }
+
         while self.usage.habit == Habit::Releases && self.dice.chance(400) {
             let latest = self.dice.pick(&[ms(10), self.usage.work, self.usage.work]);
             let after = self.dice.up_to(latest);
@@ -488,7 +559,9 @@ impl Client {
         self.session = None;
         self.hold = None;
 
-        if self.known_hold.is_none() {
+        if self.is_waiting() {
+            self.repeat_attempt(world);
+        } else if self.known_hold.is_none() {
             self.stop_within(self.deadline.since(world.now), world);
         }
     }

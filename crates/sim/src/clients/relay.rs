@@ -11,6 +11,7 @@ use roundelay_agent_core::{
     timing::local_deadline,
 };
 use roundelay_core::{
+    holds::HoldId,
     id::NodeId,
     time::Time,
     tokenring::{LockName, Ticket},
@@ -26,6 +27,7 @@ pub(super) struct Relay {
     /// The delay of the connection to the observer, which keeps the order.
     pub(super) delay: Duration,
     pub(super) granted: Option<(ClockedSession, Claim)>,
+    pub(super) advises_hold: bool,
 }
 
 impl Relay {
@@ -33,9 +35,11 @@ impl Relay {
     pub(super) fn handle(&mut self, input: AtRelay, world: &mut World) -> bool {
         let ticket = self.ticket;
         let input = match input {
-            AtRelay::Granted(claim, clock) => {
-                self.granted = Some((ClockedSession::new(Take::Never, clock, world), claim));
-                session::Input::Granted { lease: world.lease }
+            AtRelay::Granted { claim, clock, advises_hold } => {
+                self.advises_hold = advises_hold;
+                self.granted =
+                    Some((ClockedSession::new(Take::Never, HoldId(0), clock, world), claim));
+                session::Input::Granted { lease: world.lease, advises_hold }
             }
             AtRelay::Lost if self.granted.is_some() => {
                 session::Input::GuardLost("the node has lost it".into())
@@ -80,8 +84,9 @@ impl Relay {
         let asked = self.client_clock.shows(world.now + self.delay);
         let member_now = session.clock.shows(world.now + 2 * self.delay);
 
-        let deadline = local_deadline(asked, member_now, deadline);
-        self.report(Input::Deadline(self.ticket, claim.clone(), deadline), world);
+        let Self { ticket, advises_hold, .. } = *self;
+        let until = local_deadline(asked, member_now, deadline);
+        self.report(Input::Deadline { ticket, claim: claim.clone(), until, advises_hold }, world);
     }
 
     /// Each report takes as long as a deadline with its conversion, so that none overtakes another.

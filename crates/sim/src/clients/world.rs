@@ -19,6 +19,8 @@ const COUNTER_BITS: u32 = 24;
 pub(super) const ROUNDING: Duration = Duration::from_nanos(20);
 /// The time that an agent gives a command to stop.
 const STOP_TIME: Duration = Duration::from_secs(2);
+/// No run lasts this long. A later timer would only make the clients look busy.
+const HORIZON: Duration = Duration::from_hours(12);
 
 pub(super) struct World {
     pub(super) now: Time,
@@ -49,7 +51,12 @@ pub(super) enum Input {
     /// Something happens at the member that was asked for the guard with this ticket.
     AtRelay(Ticket, AtRelay),
     /// That member reports a deadline, which is converted to the client's clock. The first report is the grant.
-    Deadline(Ticket, Claim, Time),
+    Deadline {
+        ticket: Ticket,
+        claim: Claim,
+        until: Time,
+        advises_hold: bool,
+    },
     /// That member has refused the guard or lost it, or its connection is gone.
     GuardEnded {
         ticket: Ticket,
@@ -68,6 +75,8 @@ pub(super) enum Input {
     Renew,
     /// Repeat the release of this hold, at most this often.
     RepeatRelease(HoldId, u32),
+    /// The second release of an abandoned hold is due.
+    ReleaseAgain(HoldId),
     /// The command looks at its deadline.
     CheckDeadline,
     /// The command has done its work.
@@ -79,12 +88,18 @@ pub(super) enum Input {
     /// The agent crashes, gets SIGTERM, or loses the connection to its member.
     Incident,
     AgentReturns,
+    /// The agent crashes and returns, unless the command has started.
+    EarlyCrash,
 }
 
 /// The inputs of a member's agent for one guard.
 pub(super) enum AtRelay {
     /// The node has granted the guard. The clock is that of its machine.
-    Granted(Claim, Clock),
+    Granted {
+        claim: Claim,
+        clock: Clock,
+        advises_hold: bool,
+    },
     /// The node has refused the guard, or lost it.
     Lost,
     NodeEnded,
@@ -111,7 +126,13 @@ pub(super) struct ClockedSession {
 impl World {
     /// Plans an input of a client, after a span of true time.
     pub(super) fn plan(&mut self, after: Duration, client: usize, input: Input) {
-        self.queue.push(self.now + after, Due::Client(client, input));
+        self.plan_at(self.now + after, Due::Client(client, input));
+    }
+
+    fn plan_at(&mut self, time: Time, due: Due) {
+        if time < self.now + HORIZON {
+            self.queue.push(time, due);
+        }
     }
 
     /// Returns the true time that passes until a clock shows `time`.
@@ -122,9 +143,14 @@ impl World {
 }
 
 impl ClockedSession {
-    pub(super) fn new(take: Take, clock: Clock, world: &World) -> Self {
-        let config =
-            Config { take, stop_time: STOP_TIME, has_grace: false, mutation: world.mutation };
+    pub(super) fn new(take: Take, first_id: HoldId, clock: Clock, world: &World) -> Self {
+        let config = Config {
+            take,
+            stop_time: STOP_TIME,
+            grace: Duration::ZERO,
+            first_id,
+            mutation: world.mutation,
+        };
         Self { session: Session::new(config, clock.shows(world.now)), clock, alarm: Time::ZERO }
     }
 
@@ -138,12 +164,13 @@ impl ClockedSession {
     ) -> Vec<Effect> {
         let effects =
             self.session.handle(input, Reading { now: self.clock.shows(world.now), guard_until });
+        self.session.check_invariants();
 
         if let Some(time) = self.session.next_timer() {
             let due = world.now + world.until(self.clock, time);
             if self.alarm <= world.now || due + ROUNDING < self.alarm {
                 self.alarm = due;
-                world.queue.push(due, timer);
+                world.plan_at(due, timer);
             }
         }
         effects

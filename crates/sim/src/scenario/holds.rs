@@ -78,7 +78,7 @@ impl Usage {
         let take_after = dice.pick(&[ms(0), HOLD_DELAY, span / 2]);
         let later = Take::After(take_after);
         let take = if habit == Habit::Detaches {
-            Take::Required
+            Take::Detached
         } else {
             dice.pick(&[later, later, Take::First, Take::Required])
         };

@@ -8,7 +8,8 @@ use roundelay_sim::{Scenario, attempt, scenario::Selection};
 const SEEDS: u64 = 1000;
 
 /// Each mutation that random runs detect quickly, with the property that it violates.
-const RANDOM: [(Mutation, &str); 6] = [
+const RANDOM: [(Mutation, &str); 7] = [
+    (Mutation::KeepsFullTimers, "hold_expires"),
     (Mutation::GrantsDespiteHold, "hold_exclusion"),
     (Mutation::RenewsClosed, "hold_exclusion"),
     (Mutation::NoClockMargin, "hold_exclusion"),
@@ -51,7 +52,7 @@ fn missing_rules_of_members_are_found() {
     }
 }
 
-/// L3, L4, L14 and H11, in the session that the agent runs.
+/// L3, L4, L14, L16, L17 and H11, in the session that the agent runs.
 #[test]
 fn missing_rules_of_holders_are_found() {
     for (mutation, property) in [
@@ -59,6 +60,8 @@ fn missing_rules_of_holders_are_found() {
         (session::Mutation::CountsFromAnswer, "hold_exclusion"),
         (session::Mutation::ReturnsAtOnce, "hold_exclusion"),
         (session::Mutation::ReleasesAtOnce, "hold_exclusion"),
+        (session::Mutation::AbandonsNothing, "holds_end"),
+        (session::Mutation::IgnoresMissingMember, "holder_goes_on"),
     ] {
         let omit = |scenario: &mut Scenario| scenario.settings.session_mutation = Some(mutation);
         assert!(is_violated(property, omit), "no run with {mutation:?} violates {property}");

@@ -326,7 +326,7 @@ impl Upstream {
     }
 
     /// Fails if this observer must not follow the group of a member.
-    async fn check_group(
+    pub(in crate::group) async fn check_group(
         &self,
         member: &v1::StatusResponse,
         target: &MemberTarget,

@@ -1,11 +1,7 @@
 //! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
 //! the precision of JavaScript are strings.
 
-use crate::{
-    group::missing_nodes,
-    locks::{holds::fence_of, table::waits_for_lease},
-    status::StatusSource,
-};
+use crate::{group::missing_nodes, locks::table::waits_for_lease, status::StatusSource};
 use bytes::Bytes;
 use roundelay::{
     NodeId, View,
@@ -270,7 +266,7 @@ impl State {
         }
 
         let lock = &mut self.locks[index];
-        lock.fence = Some(fence_of(hold).to_string());
+        lock.fence = Some(hold.holder_fence().to_string());
         lock.machine = Some(hold.terms.machine.to_string());
         lock.together = hold.access != tokenring::Access::Exclusive;
         lock.is_leased = false;

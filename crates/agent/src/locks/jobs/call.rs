@@ -1,6 +1,6 @@
 //! The call of a job: its validation, and the answers for a caller that does not run it.
 
-use super::{format_time, health::agree, jobs_command, list::to_api, timing_of};
+use super::{format_time, health::agree, jobs_command, run::to_api, timing_of};
 use crate::group::{
     observer::{ANSWER_TIMEOUT, Upstream},
     route::RETRY_DELAY,

@@ -1,6 +1,6 @@
 //! When a job runs next, when it is overdue, and what is wrong with it.
 
-use super::{format_time, jobs_command, timing_of};
+use super::{format_time, jobs_command, started_runs, timing_of};
 use roundelay::{
     calendar::Calendar,
     jobs::{Attempt, Job, Schedule, Timing},
@@ -87,7 +87,7 @@ impl<'a> Health<'a> {
 
     /// Reports the runs that have failed since the last success. A single one may still be made up for.
     fn failure(&self) -> Option<String> {
-        let ended = self.job.history().iter().rev().skip(self.is_running.into());
+        let ended = started_runs(self.job).rev().skip(self.is_running.into());
         let failed = ended.take_while(|attempt| !attempt.has_succeeded());
         let failed: Vec<&Attempt> = failed.filter(|attempt| !attempt.is_out_of_turn).collect();
         if self.job.paused().is_some() || self.is_running && failed.len() < 2 {

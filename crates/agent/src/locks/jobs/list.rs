@@ -2,15 +2,14 @@
 
 use super::{
     call,
-    health::{self, Health, next_due_ms, schedule_of},
+    health::{self, Health, schedule_of},
     now_ms,
+    run::to_api,
+    started_runs,
 };
 use crate::locks::{owner::note_text, table::LockTable};
 use futures_util::future::join_all;
-use roundelay::{
-    LockName,
-    jobs::{Attempt, Job, Run},
-};
+use roundelay::{LockName, jobs::Job};
 use roundelay_client::api::{
     invalid,
     jobs::job_name,
@@ -35,7 +34,7 @@ pub(crate) async fn answer(
     } else if request.name.is_empty() {
         answer.jobs = all(table).await;
     } else if let Some(job) = node.job(job_name(&request.name).map_err(invalid)?).await {
-        let history = job.history().iter().map(to_api).collect();
+        let history = started_runs(&job).map(to_api).collect();
         answer.jobs.push(v1::JobInfo { history, ..describe(&job, table).await });
     }
     Ok(answer)
@@ -87,28 +86,4 @@ async fn is_running(job: &Job, table: &LockTable) -> bool {
 
     let holders = table.holders(job.lock()).await.unwrap_or_default().holders;
     holders.iter().any(|holder| holder.fence == last.run.fence)
-}
-
-/// Converts a run for a client.
-pub(super) fn to_api(attempt: &Attempt) -> v1::Run {
-    let Run { fence, call, outcome, .. } = &attempt.run;
-    let schedule = attempt.schedule();
-
-    v1::Run {
-        machine: call.machine.to_string(),
-        called_ms: call.time_ms,
-        period_ms: call.period_ms,
-        fence: *fence,
-        duration_ms: outcome.map(|outcome| outcome.duration_ms),
-        exit_code: outcome.map(|outcome| outcome.exit_code),
-        next_due_ms: next_due_ms(attempt),
-        scheduled_ms: attempt.slot.as_ref().map(|slot| slot.time_ms),
-        attempt: attempt.slot.as_ref().map_or(0, |slot| slot.attempt),
-        schedule: note_text(schedule.map(|schedule| &schedule.expression)),
-        timezone: note_text(schedule.map(|schedule| &schedule.zone)),
-        out_of_turn: attempt.is_out_of_turn,
-        broken: attempt.is_broken,
-        leftover: note_text(attempt.leftover.as_ref()),
-        mismatch: String::new(),
-    }
 }

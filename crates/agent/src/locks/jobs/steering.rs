@@ -6,8 +6,8 @@ use roundelay::{
     Holder, LockName, Name,
     jobs::{JobError, Report},
 };
-use roundelay_client::api::{invalid, jobs::job_name, lock_name, refused, unknown, v1};
-use tonic::{Code, Status};
+use roundelay_client::api::{invalid, jobs::job_name, lock_name, unknown, v1};
+use tonic::Status;
 
 pub(crate) async fn pause(
     request: v1::PauseJobRequest,
@@ -49,17 +49,6 @@ pub(crate) async fn report_break(
         change(member, member.node.report_run(lock.clone(), holder.fence, Report::Broken)).await?;
     }
     Ok(())
-}
-
-/// Words the error of a member that does not know a call of this module.
-pub(crate) fn explain_old_member(error: Status) -> Status {
-    if error.code() != Code::Unimplemented {
-        return error;
-    }
-    refused(
-        Code::FailedPrecondition,
-        "a member runs a version that cannot do this; upgrade it first",
-    )
 }
 
 /// Waits until all members have a change.

@@ -76,7 +76,7 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) time_limit: Option<Duration>,
 
-    /// Time between SIGTERM and SIGKILL if COMMAND is stopped; at most half of the lease minus 1s
+    /// Time between SIGTERM and SIGKILL if COMMAND is stopped; a long one implies a longer --ttl
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) grace: Option<Duration>,
 
@@ -137,7 +137,7 @@ impl Lock {
 #[derive(Args)]
 #[command(override_usage = "\
 roundelay unlock [OPTIONS] <NAME> <ID>
-       roundelay unlock [OPTIONS] <NAME> --break")]
+       roundelay unlock [OPTIONS] <NAME> --break [--fence <N>]")]
 #[command(after_help = "\
 Examples:
   roundelay unlock deploy \"$id\"      release the lock of `lock --detach`
@@ -149,7 +149,7 @@ With --break, the command of the holder is stopped, and learns who broke its loc
 that command has ended, or its deadline has passed. A detached hold has no command to stop: it can no longer be \
 renewed, and blocks the lock until it expires or is released with its id.
 
-Exit codes: 0 released or broken, or --break found the lock free; 1 the lock has no hold with this id, or a holder \
+Exit codes: 0 released or broken, or --break found no such holder; 1 the lock has no hold with this id, or a holder \
 cannot be told to stop; 2 invalid usage; 3 no agent, or the agent cannot reach a majority.")]
 pub(crate) struct Unlock {
     /// Name of the lock
@@ -163,6 +163,10 @@ pub(crate) struct Unlock {
     /// Stop all holders of the lock, and wait up to 15 seconds for their commands to end
     #[arg(long = "break", conflicts_with = "id")]
     pub(crate) breaks: bool,
+
+    /// Stop only the holder with this fencing token, which `roundelay locks` shows, and not the next one
+    #[arg(long, value_name = "N", requires = "breaks", conflicts_with = "id")]
+    pub(crate) fence: Option<u64>,
 
     #[command(flatten)]
     pub(crate) call: Call,

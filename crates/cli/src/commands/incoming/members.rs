@@ -6,13 +6,12 @@ use crate::{
     report::{MemberLine, Role},
 };
 use roundelay_client::{
-    api::{OUTCOME, v1},
+    api::{Failure, v1},
     link::Link,
 };
 use roundelay_program::output::PeerState;
 use std::collections::BTreeMap;
 use tokio::{sync::mpsc, time::sleep};
-use tonic::Code;
 
 /// The last reported state of each node that has not left.
 type Known = BTreeMap<String, MemberLine>;
@@ -38,8 +37,7 @@ async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>>
     let mut calls = link.agent.calls.clone();
     let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
     if let Err(error) = &answer
-        && error.metadata().contains_key(OUTCOME)
-        && matches!(error.code(), Code::Unavailable | Code::Unknown)
+        && matches!(Failure::of(error), Failure::RefusedForNow | Failure::Unknown(_))
     {
         // An observer is looking for another member.
         return Ok(None);

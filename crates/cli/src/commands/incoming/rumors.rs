@@ -3,9 +3,12 @@
 use super::batch::{Batch, Item, Position, batch_max};
 use crate::{args::client::Subscribe, commands::doubt::NOT_CAUGHT_UP};
 use roundelay_client::{
-    api::v1::{
-        self,
-        listen_request::{Start, Topics},
+    api::{
+        Failure,
+        v1::{
+            self,
+            listen_request::{Start, Topics},
+        },
     },
     connection::NoAgent,
     link::Link,
@@ -13,7 +16,6 @@ use roundelay_client::{
 use roundelay_program::{Usage, output::Output};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
-use tonic::Code;
 
 /// Whether the subscription covers more than one topic.
 pub(super) fn has_many_topics(args: &Subscribe) -> bool {
@@ -57,7 +59,7 @@ pub(super) async fn read(
     link.repeat(async |link| {
         ensure_features(link, &request).await?;
         let answer = link.agent.calls.listen(request.clone()).await;
-        if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
+        if answer.as_ref().is_err_and(|error| Failure::of(error) == Failure::Unsupported) {
             let is_named = args.receive.name.is_some();
             return read_without_cursor(link, &request, is_named, &batches).await;
         }

@@ -14,10 +14,12 @@ use crate::{
 use futures_util::{FutureExt as _, future::BoxFuture};
 use roundelay_client::{
     api::{
-        OUTCOME, Reply,
+        Failure, Reply,
         v1::{self, lock_event::Kind},
+        versions,
     },
     connection::{Agent, NoAgent},
+    presence::Presence,
 };
 use std::{
     future::pending,
@@ -30,7 +32,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::sleep;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 /// The pause before each attempt to resume a hold.
 const RESUME_DELAY: Duration = Duration::from_millis(100);
@@ -49,7 +51,10 @@ pub(super) struct LockCall {
     may_resume: bool,
     /// Why the hold is not resumed yet.
     obstacle: Option<String>,
+    /// Whether somebody has broken the lock.
+    pub(super) is_broken: bool,
     shared: SharedConnection,
+    presence: Presence,
 }
 
 /// A change of the lock. Times are on the boot clock.
@@ -89,6 +94,7 @@ impl LockCall {
         events: Streaming<v1::LockEvent>,
     ) -> io::Result<Self> {
         Ok(Self {
+            presence: Presence::new(request.request_id)?,
             agent,
             target,
             request,
@@ -96,13 +102,14 @@ impl LockCall {
             ticket: Some(ticket),
             may_resume: true,
             obstacle: None,
+            is_broken: false,
             shared: SharedConnection::new()?,
         })
     }
 
-    /// The descriptors that keep this connection and all later ones open.
-    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 2] {
-        [self.agent.socket.as_fd(), self.shared.receiver.as_fd()]
+    /// The descriptors that keep this connection and all later ones open, and that a restarted agent looks for.
+    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 3] {
+        [self.agent.socket.as_fd(), self.shared.receiver.as_fd(), self.presence.as_fd()]
     }
 
     /// Waits until the agent is there. Returns the ticket that releases the lock, or the reason why
@@ -153,6 +160,7 @@ impl LockCall {
         // The front and the command's descendants share the socket, so dropping it would not close
         // the connection.
         let _ = self.agent.socket.shutdown(Shutdown::Both);
+        self.presence.end();
     }
 
     /// Waits for the next event. This is cancel safe, and never completes after the last call.
@@ -205,8 +213,11 @@ impl LockCall {
             Kind::Renewed(renewed) => {
                 Some(CallEvent::Renewed(Duration::from_nanos(renewed.deadline_ns)))
             }
-            Kind::Lost(v1::Lost { reason, deadline_ns }) => {
+            Kind::Lost(lost) => {
                 self.stop_resuming();
+                self.is_broken |= versions::is_break(&lost);
+
+                let v1::Lost { reason, deadline_ns, .. } = lost;
                 Some(CallEvent::Lost { reason, deadline: Some(Duration::from_nanos(deadline_ns)) })
             }
             Kind::Waiting(_) | Kind::Due(_) | Kind::Skipped(_) => None,
@@ -216,7 +227,7 @@ impl LockCall {
     /// The agent has ended the call, or the connection has failed.
     fn on_end(&mut self, error: Option<&Status>) -> Option<CallEvent> {
         let was_granted = self.ticket.take().is_some();
-        let refusal = error.filter(|status| !was_granted && !is_temporary(status));
+        let refusal = error.filter(|status| !was_granted && !Failure::of(status).is_temporary());
         if refusal.is_some() || !self.is_resumable() {
             self.may_resume = false;
             self.state = State::Closed;
@@ -224,7 +235,7 @@ impl LockCall {
             return Some(CallEvent::Lost { reason, deadline: None });
         }
 
-        let answer = error.filter(|status| status.metadata().contains_key(OUTCOME));
+        let answer = error.filter(|status| Failure::of(status) != Failure::Disconnected);
         self.obstacle = answer.filter(|_| !was_granted).map(|status| status.message().into());
         self.connect();
         was_granted.then_some(CallEvent::Interrupted)
@@ -237,7 +248,11 @@ impl LockCall {
             let agent = target.reach().await?;
             let status = local_status(&agent).await?;
             // An earlier version would take the request for a new one.
-            anyhow::ensure!(status.holds.is_some(), "{} runs a version without holds", status.node);
+            anyhow::ensure!(
+                !versions::lacks_holds(&status),
+                "{} runs a version without holds",
+                status.node
+            );
             Ok(agent)
         };
         self.state = State::Connecting(connecting.boxed());
@@ -279,11 +294,6 @@ impl SharedConnection {
         drop(receive(&self.receiver, &mut [0]));
         send(&self.sender, &[0], &[connection])
     }
-}
-
-/// Whether a call has failed only because the agent is away or not ready.
-pub(super) fn is_temporary(status: &Status) -> bool {
-    status.code() == Code::Unavailable || !status.metadata().contains_key(OUTCOME)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! A lock that the keeper holds: its deadline, the command that runs under it, and its release.
 
 use super::{
-    call::{CallEvent, LockCall, is_temporary},
+    call::{CallEvent, LockCall},
     leftover::Leftover,
     time_limit::TimeLimit,
 };
@@ -18,7 +18,12 @@ use crate::{
     report::LockReport,
 };
 use futures_util::FutureExt as _;
-use roundelay_client::{api::v1, boot, connection::Agent, link::RESTART_MAX};
+use roundelay_client::{
+    api::{Failure, v1},
+    boot,
+    connection::Agent,
+    link::RESTART_MAX,
+};
 use rustix::process::{Signal, setsid};
 use std::{
     io,
@@ -55,8 +60,7 @@ pub(super) struct HeldLock {
     /// The reason if the lock was lost. It never changes back (H7).
     pub(super) lost: Option<String>,
     pub(super) time_limit: TimeLimit,
-    /// None unless the command is a job.
-    leftover: Option<Leftover>,
+    leftover: Leftover,
     name: String,
     deadline: Deadline,
     /// Whether to release the lock when the command exits, even if its descendants still run.
@@ -79,7 +83,7 @@ impl HeldLock {
             granted,
             lost: None,
             time_limit: TimeLimit::start(args),
-            leftover: args.job.is_job().then(Leftover::default),
+            leftover: Leftover::default(),
             name: args.name.to_string(),
             deadline,
             ends_with_command: args.close,
@@ -119,11 +123,13 @@ impl HeldLock {
 
             let is_stopping = stop_until.is_some_and(|until| Instant::now() < until);
             self.check_deadline().await;
-            if ended.is_some()
-                && term_sent.is_none()
-                && let Some(leftover) = &mut self.leftover
-            {
-                leftover.check(&self.name, self.granted.fence, &self.call.agent, self.reporter);
+            if ended.is_some() && term_sent.is_none() {
+                self.leftover.check(
+                    &self.name,
+                    self.granted.fence,
+                    &self.call.agent,
+                    self.reporter,
+                );
             }
             let pause =
                 self.send_due_signals(child, ended.is_some() && is_stopping, &mut term_sent);
@@ -218,7 +224,7 @@ impl HeldLock {
             };
 
             let reason = agent.explain(&status).to_string();
-            let is_restart = is_temporary(&status)
+            let is_restart = Failure::of(&status).is_temporary()
                 && timeout(RELEASE_TIMEOUT, self.call.is_interrupted()).await == Ok(true);
             if !is_restart {
                 return Err(reason);
@@ -293,6 +299,8 @@ impl HeldLock {
             CallEvent::Lost { reason, deadline } => {
                 match deadline {
                     Some(deadline) => self.deadline.end_by(deadline),
+                    // The end of the call does not shorten a grace period that has begun.
+                    None if self.lost.is_some() => {}
                     None => self.deadline.end_within_lease(boot::now()),
                 }
                 self.lost.get_or_insert(reason);
@@ -300,6 +308,7 @@ impl HeldLock {
             CallEvent::Renewed(expires) if self.lost.is_none() => self.deadline.renew(expires),
             CallEvent::Resumed(expires) if self.lost.is_none() => {
                 self.deadline.renew(expires);
+                self.leftover.on_resumed();
                 let lock = self.name.clone();
                 self.reporter.report(&LockReport::Resumed { lock, fence: self.granted.fence });
             }

@@ -12,14 +12,14 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay_client::{
-    api::v1,
+    api::{Failure, v1},
     connection::{Agent, NoAgent},
-    link::{Link, Patience, is_refusal},
+    link::{Link, Patience},
 };
 use roundelay_program::output::Output;
 use std::{convert::Infallible, future::pending};
 use tokio::{sync::mpsc, time::sleep_until};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// The sequence numbers or positions of the messages in a stream.
 type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
@@ -97,7 +97,7 @@ impl Sender {
             return Err(link.agent.stopped().into());
         }
 
-        let is_refused = is_refusal(&status);
+        let is_refused = !Failure::of(&status).is_uncertain();
         let failed = self.check(link, Err(status), under_way);
         if is_refused || !link.is_final {
             self.backlog.take_back();
@@ -136,7 +136,7 @@ impl Sender {
         };
 
         match opened {
-            Err(error) if error.code() == Code::Unimplemented => Ok(None),
+            Err(error) if Failure::of(&error) == Failure::Unsupported => Ok(None),
             opened => opened.map(Some),
         }
     }

@@ -66,3 +66,30 @@ fn operator_releases_the_broken_hold_of_a_dead_machine() {
     group.ok(1, &format!("unlock deploy {id}"));
     group.ok(0, "lock deploy -- true");
 }
+
+#[test]
+fn second_break_of_one_holder_spares_the_next() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let (mut first, _) = start_held(&group, 0, "deploy", "--shared");
+    let line =
+        format!("unlock deploy --break --fence {}", holders(&group, 0, "deploy")[0]["fence"]);
+    let (mut next, _) = start_held(&group, 1, "deploy", "--shared --ttl 1h");
+
+    group.run(1, &line).prints(0, "broke the lock deploy, held by web1");
+    first.expect_exit(76);
+    group.run(1, &line).prints(0, "nothing to break").prints(0, "now held by web2");
+    next.release();
+}
+
+#[test]
+fn lock_of_a_lost_member_is_not_called_free() {
+    let mut group = Group::joined(3, "");
+    group.ok(0, "holds off");
+    let mut holder = group.spawn(2, "lock deploy -- sh -c trap '' TERM; echo $$; read line");
+    let command = holder.line();
+
+    group.kill(&[2]);
+    group.run(0, "unlock deploy --break").prints(0, "nobody holds the lock");
+    assert!(!is_alive(&command), "nobody holds the lock, but its command runs");
+}

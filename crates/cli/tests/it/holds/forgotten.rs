@@ -57,3 +57,18 @@ fn lone_agent_lists_nothing_while_its_group_may_find_it() {
         }
     });
 }
+
+#[test]
+fn lease_that_is_ignored_or_can_be_forgotten_is_reported() {
+    let mut group = Group::new(3);
+    group.join(0, "--lease 8s");
+    group[0].wait_stderr("give every agent --lease 8s");
+
+    let ignored = "--lease 5s has no effect, because the group keeps the lease of 8s";
+    group.join(1, "--lease 5s");
+    group[1].wait_stderr(ignored);
+    group.wait_output(1, "doctor", ignored);
+
+    group.join(2, "");
+    assert!(!group.run(2, "doctor").stdout.contains("--lease"));
+}

@@ -44,7 +44,8 @@ async fn pipe_gets_all_locks() {
         Client::new(calls[number % 2].clone(), &format!("lock{number}")).await.release().await;
     };
     stream::iter(0..LOCKS).for_each_concurrent(50, use_lock).await;
-    let first = v1::LocksRequest { after: Some(String::new()), own: true, lock: None };
+    let first =
+        v1::LocksRequest { unrenewed: false, after: Some(String::new()), own: true, lock: None };
     assert!(calls[0].clone().locks(first).await.unwrap().into_inner().more);
     wait_until("each lock once", || {
         let listed = group.run(2, "locks").stdout;

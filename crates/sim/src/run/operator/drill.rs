@@ -6,21 +6,30 @@
 use super::{Failure, Operator, PAUSE_MAX};
 use crate::{
     dice::ms,
-    goal::{Goal, HOLD_ANSWERED, HOLDS_RETURN, ONE_VIEW},
-    scenario::{HoldAction, HoldTask, Usage},
+    goal::{Goal, HOLD_ANSWERED, HOLD_EXPIRES, HOLDS_RETURN, ONE_VIEW},
+    network::{Partition, Rule, Shape},
+    scenario::{Habit, HoldAction, HoldTask, Usage},
     sim::Disk,
     system::SystemUnderTest,
 };
 use core::time::Duration;
+use roundelay_agent_core::session::Take;
 use roundelay_core::{
     holds,
     id::NodeId,
     stack::Command,
+    time::longest_elsewhere,
     tokenring::{Access, LockName},
 };
 
 /// The longest time that a quick restart takes.
 const RESTART_MAX: Duration = Duration::from_secs(2);
+/// After this time, even the slowest clock shows that a heartbeat is missing.
+const NOTICE_TIME: Duration = Duration::from_secs(2);
+/// The time to live of a hold that nobody renews. All members restart within it.
+const UNRENEWED_TTL: Duration = Duration::from_secs(15);
+/// A hold with this time to live outlasts the drill, unless it is released.
+const ENDLESS_TTL: Duration = Duration::from_hours(24);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Incident {
@@ -42,16 +51,32 @@ enum Incident {
     Restore,
     /// All members lose power, and one returns with an old copy of its disk.
     RestoreInPowerCut,
+    /// The members restart one after the other, again and again.
+    Updates,
+    /// The link between two members falls silent for a while.
+    LinkFailure,
 }
 
 impl Incident {
     /// Returns the incidents that a group of this size overcomes without a branch.
     fn possible(members: usize) -> &'static [Self] {
         use Incident::{
-            Crash, Force, Freeze, Leave, PowerCut, Restart, Restore, RestoreInPowerCut, Switch,
+            Crash, Force, Freeze, Leave, LinkFailure, PowerCut, Restart, Restore,
+            RestoreInPowerCut, Switch, Updates,
         };
-        const ALL: &[Incident] =
-            &[Switch, Restart, PowerCut, Leave, Force, Crash, Freeze, Restore, RestoreInPowerCut];
+        const ALL: &[Incident] = &[
+            Switch,
+            Restart,
+            PowerCut,
+            Leave,
+            Force,
+            Crash,
+            Freeze,
+            Restore,
+            RestoreInPowerCut,
+            Updates,
+            LinkFailure,
+        ];
 
         match members {
             1 => &ALL[..3],
@@ -120,12 +145,19 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
         );
         let longest = self.dice.pick(&[Duration::ZERO, ms(3000), ms(3000)]);
         self.pass(Duration::ZERO, longest)?;
+        if incident.spares_holders() && incident != Incident::Switch {
+            self.begin_long_holds()?;
+        }
+
         self.cause(incident, node, backup, healthy)?;
         self.expect(
             ONE_VIEW,
             &format!("the group is not whole after {incident:?}"),
             Self::is_whole,
         )?;
+        self.expect(HOLD_ANSWERED, "a client waits for a lock that no other one uses", |this| {
+            !this.clients.has_healthy_waiter()
+        })?;
 
         // A renewal that the incident has lost would show within one time to live.
         self.advance(holds::default_ttl(self.scenario.lease()))?;
@@ -146,6 +178,8 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
             Incident::PowerCut => return self.cut_power(None),
             Incident::RestoreInPowerCut => return self.cut_power(Some((node, backup))),
             Incident::Force => return self.lose_all_but(node),
+            Incident::Updates => return self.restart_in_turn(),
+            Incident::LinkFailure => return self.cut_link(node),
             Incident::Freeze => {
                 let span = self.dice.span(ms(1000), PAUSE_MAX);
                 self.sim.pause_at(self.sim.now(), node, span);
@@ -186,6 +220,82 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
         self.expect(HOLDS_RETURN, "holds are on again, but a client gets none", |this| {
             this.clients.count_healthy().1 == healthy
         })
+    }
+
+    /// Lets the next incident meet some takes. No hold may stay that its client does not know (L16).
+    fn begin_long_holds(&mut self) -> Result<(), Failure> {
+        for name in ["long1", "long2"] {
+            let usage =
+                Usage { ttl: ENDLESS_TTL, take: Take::Required, ..self.healthy_client(name) };
+            self.add_task(Duration::ZERO, HoldAction::Use(usage));
+        }
+
+        let longest = self.dice.pick(&[ms(10), ms(50), ms(300)]);
+        self.pass(Duration::ZERO, longest)
+    }
+
+    /// A hold that nobody renews must end on time, although no member runs for that long (L10).
+    fn restart_in_turn(&mut self) -> Result<(), Failure> {
+        let usage = Usage {
+            ttl: UNRENEWED_TTL,
+            take: Take::First,
+            work: Duration::ZERO,
+            habit: Habit::Dies,
+            ..self.healthy_client("unrenewed")
+        };
+        let lock = usage.lock.clone();
+        let count_tables = |this: &Self| {
+            let tables = this.sim.running().filter_map(|(_, machine)| machine.node().holds());
+            tables
+                .filter(|holds| holds.of_lock(&lock).any(|hold| hold.state == holds::State::Held))
+                .count()
+        };
+
+        self.add_task(Duration::ZERO, HoldAction::Use(usage));
+        self.expect(HOLD_ANSWERED, "a client gets no hold", |this| {
+            count_tables(this) == this.nodes.len()
+        })?;
+
+        // The timers have a margin for the fastest clock, and may run on the slowest.
+        let end = self.sim.now() + longest_elsewhere(longest_elsewhere(UNRENEWED_TTL)) + ms(1000);
+        for node in self.nodes.clone().into_iter().cycle() {
+            self.restart(node, None);
+            self.expect(ONE_VIEW, "the group is not whole after a restart", Self::is_whole)?;
+            self.advance(RESTART_MAX)?;
+            if self.sim.now() >= end {
+                break;
+            }
+        }
+
+        if count_tables(self) > 0 {
+            return Err(Failure::Unreached(vec![
+                HOLD_EXPIRES.unmet("restarts keep a hold that nobody renews".into()),
+            ]));
+        }
+        Ok(())
+    }
+
+    /// The group goes on without one end of the link. Clients that start before that must not be stopped (L17).
+    fn cut_link(&mut self, node: NodeId) -> Result<(), Failure> {
+        let others = self.neighbors(node);
+        let other = self.dice.pick(&others);
+        let shape = Shape::Islands(vec![others, self.neighbors(other)]);
+        let since = self.sim.now();
+        let until = since + PAUSE_MAX;
+        self.sim.network.add([Rule::partition(Partition { shape, since, until })]);
+
+        for name in ["late1", "late2", "late3"] {
+            let usage = self.healthy_client(name);
+            let at = self.dice.span(NOTICE_TIME, 2 * NOTICE_TIME);
+            self.add_task(at, HoldAction::Use(usage));
+        }
+        self.advance(PAUSE_MAX)
+    }
+
+    /// Draws a healthy client that wants this lock exclusively.
+    fn healthy_client(&mut self, lock: &str) -> Usage {
+        let lock = LockName::new(lock).expect("a short name");
+        Usage::healthy(&mut self.dice, (lock, Access::Exclusive), self.scenario.lease())
     }
 
     fn cut_power(&mut self, mut backup: Option<(NodeId, Disk)>) -> Result<(), Failure> {

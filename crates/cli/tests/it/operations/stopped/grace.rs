@@ -41,7 +41,7 @@ fn leaving_member_waits_for_the_client_of_an_observer() {
     group.join(0, "--lease 1m --data-dir $NAME");
     group.ok(0, "holds off");
     group.observe(1);
-    group.run(1, "lock nightly --grace 30s -- true").reports(2, "use at most 29s");
+    group.run(1, "lock nightly --grace 30s -- true").reports(2, "above 29s needs a hold");
 
     let holder = slow_to_end(&group, 1, "--grace 20s", 3.0);
     group[0].stop();
@@ -73,12 +73,23 @@ fn command_is_killed_after_the_grace_period() {
     holder.expect_exit(76);
 }
 
+/// The command needs longer than the lease, and the default time to live would not allow its grace period.
+#[test]
+fn long_grace_period_implies_a_time_to_live() {
+    let mut group = Group::joined(1, "--lease 2s");
+    group.observe(1);
+    let holder = slow_to_end(&group, 1, "--grace 6s", 3.0);
+    group.kill(&[1]);
+
+    assert_eq!(group.ok(0, "lock nightly -- cat cleaned"), "yes\n");
+    expect_cleanup(&group, holder);
+}
+
 #[test]
 fn long_grace_period_is_refused_without_waiting() {
     let group = Group::joined(1, "");
     let _holder = group.hold(0, "nightly");
-    let remedy = "use at most 1.5s, or a group that was created with --lease 62s or more";
-    group.run(0, "lock nightly --grace 30s -- true").reports(2, remedy);
+    group.run(0, "lock nightly --grace 30s --ttl 20s -- true").reports(2, "use at most 9s");
     group.run(0, "lock nightly --grace 0 -- true").reports(2, "longer than 0");
 }
 

@@ -1,0 +1,82 @@
+//! Asks several members, so that the holder of a hold depends on none of them.
+
+use super::{GROUP_TIMEOUT, Policy, Route};
+use crate::group::observer::no_member;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use roundelay_client::{api::Failure, boot, connection::Client};
+use std::{pin::pin, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+
+/// The pause after a failed attempt grows by this much each time.
+const RETRY_STEP: Duration = Duration::from_millis(50);
+
+/// The member of one attempt.
+pub(crate) enum Callee {
+    Own,
+    Other(Client),
+}
+
+/// An answer, with the send time of its request on the boot clock. A deadline counts from that time (L4).
+pub(crate) struct Timed<T> {
+    pub(crate) asked: Duration,
+    pub(crate) answer: T,
+}
+
+impl Route {
+    /// Makes an idempotent call at one member after the other, until one gives a definite answer. Each has `patience`
+    /// as a head start. Earlier attempts stay open, because all members wait while one of them is silent.
+    pub(crate) async fn call_any<T, F>(
+        &self,
+        patience: Duration,
+        call: impl Fn(Callee) -> F,
+    ) -> Result<Timed<T>, Status>
+    where
+        F: Future<Output = Result<T, Status>>,
+    {
+        let call = &call;
+        let attempt = |turn| async move {
+            let callee = self.callee(turn).await.ok_or_else(no_member)?;
+            let asked = boot::now();
+            Ok::<_, Status>(Timed { asked, answer: call(callee).await? })
+        };
+
+        let mut attempts = FuturesUnordered::new();
+        let mut turn: u32 = 0;
+        loop {
+            attempts.push(timeout(GROUP_TIMEOUT, attempt(turn)));
+            turn = turn.saturating_add(1);
+
+            let mut next = pin!(sleep(patience));
+            loop {
+                let answer = tokio::select! {
+                    () = &mut next => break,
+                    Some(answer) = attempts.next() => answer,
+                };
+                match answer {
+                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Err(error)) if !Policy::Idempotent.repeats(Failure::of(&error)) => {
+                        return Err(error);
+                    }
+                    _ => {
+                        let retry = next.deadline().min(Instant::now() + RETRY_STEP * turn);
+                        next.as_mut().reset(retry);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the member for an attempt: first the usual one, then the others in turn.
+    async fn callee(&self, turn: u32) -> Option<Callee> {
+        let mut others = if turn == 0 { Vec::new() } else { self.upstream.other_members().await };
+
+        match (turn as usize % (others.len() + 1)).checked_sub(1) {
+            Some(index) => {
+                Some(Callee::Other(self.dial(others.swap_remove(index)).await.ok()?.calls))
+            }
+            None if self.node.observes() => Some(Callee::Other(self.upstream.current()?.calls)),
+            None => Some(Callee::Own),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Decides whether a call that has failed at one member goes to another one.
+
+use roundelay_client::api::Failure;
+use tonic::Code;
+
+/// The kinds of calls to a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Policy {
+    /// The call changes nothing, or its effect ends with its connection.
+    Read,
+    /// The call must take effect at most once.
+    Write,
+    /// The call is about one hold or run, and may take effect many times.
+    Idempotent,
+}
+
+impl Policy {
+    /// Whether another member should get the call after this failure.
+    pub(crate) fn repeats(self, failure: Failure) -> bool {
+        match self {
+            Self::Read => failure.is_temporary(),
+            Self::Write => failure == Failure::RefusedForNow,
+            // Only these refusals are about the hold, so that every member would give them.
+            Self::Idempotent => !matches!(
+                failure,
+                Failure::Refused(Code::NotFound | Code::Aborted | Code::InvalidArgument)
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_policy_meets_each_failure() {
+        let policies = [Policy::Read, Policy::Write, Policy::Idempotent];
+
+        for (failure, repeats) in [
+            (Failure::RefusedForNow, [true, true, true]),
+            (Failure::Disconnected, [true, false, true]),
+            (Failure::Unknown(Code::Unavailable), [true, false, true]),
+            (Failure::Unknown(Code::Unknown), [false, false, true]),
+            (Failure::Unsupported, [false, false, true]),
+            (Failure::Refused(Code::FailedPrecondition), [false, false, true]),
+            (Failure::Refused(Code::NotFound), [false, false, false]),
+        ] {
+            assert_eq!(policies.map(|policy| policy.repeats(failure)), repeats, "{failure:?}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The calls that the agent of a holder makes at any member. They wait until one answers, so they need a time limit.
+
+use super::holds::MemberHolds;
+use crate::group::route::{Callee, Route, Timed};
+use roundelay_agent_core::attempt::HoldIds;
+use roundelay_client::api::{Failure, unavailable, v1};
+use std::{sync::Arc, time::Duration};
+use tonic::Status;
+
+/// How long a call waits for one member before it asks another one, too.
+pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(crate) struct HoldCalls(pub(crate) Arc<MemberHolds>);
+
+impl HoldCalls {
+    pub(crate) async fn renew(&self, request: &v1::HoldRequest) -> Result<Timed<v1::Hold>, Status> {
+        let renew = |callee| async move {
+            match callee {
+                Callee::Own => self.own()?.renew(request.clone()).await,
+                Callee::Other(mut calls) => Ok(calls.renew(request.clone()).await?.into_inner()),
+            }
+        };
+        self.route().call_any(PATIENCE, renew).await
+    }
+
+    /// Renews the holds that `list` returns for each attempt. The answer includes that list.
+    pub(super) async fn renew_all(
+        &self,
+        patience: Duration,
+        list: impl Fn() -> Vec<u64>,
+    ) -> Result<Timed<(Vec<u64>, v1::RenewHoldsResponse)>, Status> {
+        let renew = |callee| {
+            let ids = list();
+            let request = v1::RenewHoldsRequest { holds: ids.clone() };
+            async move {
+                let answer = match callee {
+                    Callee::Own => self.own()?.renew_all(request).await?,
+                    Callee::Other(mut calls) => calls.renew_holds(request).await?.into_inner(),
+                };
+                Ok((ids, answer))
+            }
+        };
+        self.route().call_any(patience, renew).await
+    }
+
+    /// Returns when the group has none of these holds.
+    pub(super) async fn end(&self, lock: &str, HoldIds { first, further }: HoldIds) {
+        self.end_named(&v1::HoldRequest {
+            lock: lock.into(),
+            hold: first.to_string(),
+            further,
+            ..Default::default()
+        })
+        .await;
+    }
+
+    /// Like [`Self::end`], for any form of the request.
+    pub(super) async fn end_named(&self, request: &v1::HoldRequest) {
+        let end = |callee| async move {
+            let request = request.clone();
+            match callee {
+                Callee::Own => self.own()?.end(request).await,
+                Callee::Other(mut calls) => match calls.end_hold(request).await {
+                    // A group with such a member has no holds (L12).
+                    Err(error) if Failure::of(&error) == Failure::Unsupported => Ok(()),
+                    ended => ended.map(drop),
+                },
+            }
+        };
+        // An error means that they have ended already.
+        drop(self.route().call_any(PATIENCE, end).await);
+    }
+
+    pub(super) async fn finish_job(&self, request: &v1::FinishJobRequest) -> Result<(), Status> {
+        let finish = |callee| async move {
+            match callee {
+                Callee::Own => self.own()?.finish_job(request.clone()).await,
+                Callee::Other(mut calls) => calls.finish_job(request.clone()).await.map(drop),
+            }
+        };
+        self.route().call_any(PATIENCE, finish).await.map(drop)
+    }
+
+    pub(super) async fn withdraw_run(
+        &self,
+        request: &v1::WithdrawRunRequest,
+    ) -> Result<(), Status> {
+        let withdraw = |callee| async move {
+            match callee {
+                Callee::Own => self.own()?.withdraw_run(request.clone()).await,
+                Callee::Other(mut calls) => calls.withdraw_run(request.clone()).await.map(drop),
+            }
+        };
+        self.route().call_any(PATIENCE, withdraw).await.map(drop)
+    }
+
+    fn route(&self) -> &Route {
+        &self.0.group.route
+    }
+
+    /// The own member, unless it would keep the call waiting.
+    fn own(&self) -> Result<&MemberHolds, Status> {
+        if self.0.is_ready() {
+            Ok(&self.0)
+        } else {
+            Err(unavailable("the agent is not in its group"))
+        }
+    }
+}

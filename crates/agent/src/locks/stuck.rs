@@ -1,0 +1,64 @@
+//! Says why a lock does not become free by itself, or only late.
+
+use super::{grants::Grants, orphans::Orphans};
+use crate::os;
+use roundelay::Name;
+use roundelay_client::api::v1::{LockHolder, LockInfo};
+use roundelay_program::output::first_names;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::task::spawn_blocking;
+
+/// Says why a lock is blocked, as far as any member can know. `absent` are the machines that do not answer.
+pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority: bool) -> String {
+    // A detached hold does not depend on its machine.
+    let is_lost = |holder: &LockHolder| !holder.detached && absent.contains(&holder.member);
+
+    if !has_majority && lock.waiting > 0 {
+        "nobody gets it until the group has a majority again".into()
+    } else if lock.lease_ms.is_some() {
+        "a lost member may hold it until its lease ends".into()
+    } else if let Some(names) = machines(lock, is_lost) {
+        format!("no answer from {names}, so the lock ends unless it is renewed")
+    } else if let Some(names) = machines(lock, |holder| holder.unrenewed) {
+        format!("nothing on {names} renews the lock, so it is free when it expires")
+    } else {
+        String::new()
+    }
+}
+
+/// Names the processes of this machine that keep a lock, by lock.
+pub(super) async fn on_this_machine(
+    name: &Name,
+    grants: &Grants,
+    orphans: &Orphans,
+) -> BTreeMap<String, String> {
+    let mut reasons = BTreeMap::new();
+
+    for (lock, process) in grants.leftovers() {
+        let text = format!(
+            "its command has ended, but {process} on {name} still holds the lock. End that process, and add \
+             --close if it does not need the lock"
+        );
+        reasons.insert(lock.to_string(), text);
+    }
+
+    for (lock, fence) in orphans.unsupervised() {
+        let variables = [format!("ROUNDELAY_LOCK={lock}"), format!("ROUNDELAY_FENCE={fence}")];
+        let process = spawn_blocking(move || os::process_with(&variables)).await.ok().flatten();
+        let process = process.unwrap_or_else(|| format!("a process with ROUNDELAY_FENCE={fence}"));
+
+        let text = format!(
+            "its `roundelay lock` is gone, but {process} on {name} still holds the lock. Nothing stops that \
+             process if the lock is lost or broken"
+        );
+        reasons.insert(lock, text);
+    }
+    reasons
+}
+
+/// Names the machines of some holders, if there are any.
+fn machines(lock: &LockInfo, is_wanted: impl Fn(&LockHolder) -> bool) -> Option<String> {
+    let names: BTreeSet<&String> =
+        lock.holders.iter().filter(|it| is_wanted(it)).map(|it| &it.member).collect();
+    (!names.is_empty()).then(|| first_names(&Vec::from_iter(names)))
+}

@@ -1,0 +1,58 @@
+//! A lock that does not become free says why.
+
+use super::{holders, start_again, start_held};
+use crate::harness::{Group, is_alive, secs, signal, wait_until};
+use std::fs;
+
+#[test]
+fn process_that_keeps_a_lock_is_named() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let mut call = group.spawn(1, "lock deploy -- sh -c sleep 100 & echo $!");
+    let daemon = call.line();
+    let named = format!("sleep (process {daemon})");
+
+    call.wait_stderr(&named);
+    group.wait_output(1, "locks", &named);
+    group.wait_output(1, "doctor", &named);
+    group.run(1, "lock deploy --try -- true").reports(75, "held by web2").reports(75, &named);
+
+    signal(&daemon, "TERM");
+    call.expect_exit(0);
+    assert!(!group.ok(1, "doctor").contains("deploy"));
+}
+
+#[test]
+fn holder_that_no_longer_renews_is_shown() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let _holder = start_held(&group, 1, "backup", "--ttl 1h");
+    assert!(holders(&group, 0, "backup")[0]["unrenewed"].is_null());
+
+    group[1].stop();
+    group.wait_output(0, "locks", "no longer renewed, expires in");
+    group.wait_output(0, "doctor", "lock backup");
+    group.run(0, "lock backup --try -- true").reports(75, "no longer renewed");
+}
+
+#[test]
+fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
+    let mut group = Group::joined(3, "");
+    let (mut holder, command) = start_held(&group, 2, "backup", "");
+    let file = group.dir.join("web3/local-holds.json");
+    wait_until("the record", || fs::read_to_string(&file).is_ok_and(|it| it.contains("backup")));
+
+    holder.signal("STOP");
+    signal(&holder.child(), "KILL");
+    holder.kill();
+    group.kill(&[2]);
+    start_again(&mut group, 2);
+
+    // The hold would have expired within this time.
+    group.spawn(0, "lock backup --timeout 15s -- true").expect_exit_within(75, secs(60));
+    assert!(is_alive(&command));
+    group.wait_output(2, "locks", &format!("sh (process {command})"));
+
+    holder.say("");
+    group.ok(0, "lock backup -- true");
+}

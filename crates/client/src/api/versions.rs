@@ -1,0 +1,36 @@
+//! Recognizes the answers of earlier versions. No other code may depend on the text of an error.
+
+use super::{Failure, v1};
+use tonic::{Code, Status};
+
+/// Whether an agent would ignore `grace_ms`.
+pub fn lacks_grace(agent: &v1::StatusResponse) -> bool {
+    ["0.1.0", "0.1.1"].contains(&agent.version.as_str())
+}
+
+/// Whether an agent would ignore all fields about holds.
+pub fn lacks_holds(agent: &v1::StatusResponse) -> bool {
+    agent.holds.is_none()
+}
+
+/// Returns whether the group of a member can store holds. A version without holds does not say, and cannot.
+pub fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
+    let old = || v1::HoldsStatus { old_member: member.node.clone(), ..Default::default() };
+    member.holds.clone().unwrap_or_else(old)
+}
+
+/// Whether a member, or that of an observer, would ignore the id of a take and the question for unrenewed holds.
+pub fn is_before_0_1_3(agent: &v1::StatusResponse) -> bool {
+    agent.lease_ms == 0
+}
+
+/// Whether a valid job was refused by version 0.1.1, which finds no period in a call without `period_ms`.
+pub fn lacks_schedules(error: &Status) -> bool {
+    Failure::of(error) == Failure::Refused(Code::InvalidArgument)
+        && error.message() == "a period must be between 1 second and 366 days"
+}
+
+/// Whether somebody has broken a lock. Version 0.1.2 says so only in its text.
+pub fn is_break(lost: &v1::Lost) -> bool {
+    lost.broken.unwrap_or_else(|| lost.reason.contains("was broken by "))
+}
