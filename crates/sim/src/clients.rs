@@ -30,7 +30,7 @@ use roundelay_core::{
     protocol::{self, Effect},
     stack::{Command, Event, Message, Stack},
     time::Time,
-    tokenring::{self, Ticket},
+    tokenring::{self, LockName, Ticket},
 };
 use std::collections::BTreeMap;
 use world::{AtRelay, Due, Fault, Input, TICKET_BIT, World, client_of};
@@ -129,6 +129,10 @@ impl<'a> Clients<'a> {
     /// Returns whether a healthy client still waits for its lock.
     pub(crate) fn has_healthy_waiter(&self) -> bool {
         self.all.iter().any(|client| client.usage.habit == Habit::Healthy && client.is_waiting())
+    }
+
+    pub(crate) fn has_waiter_for(&self, lock: &LockName) -> bool {
+        self.all.iter().any(|client| client.usage.lock == *lock && client.is_waiting())
     }
 
     pub(crate) fn counts(&mut self) -> &mut Counts {

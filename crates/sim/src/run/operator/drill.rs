@@ -251,9 +251,10 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
                 .count()
         };
 
+        // Until the client has its answer, a restart makes it take a new hold with a new timer.
         self.add_task(Duration::ZERO, HoldAction::Use(usage));
         self.expect(HOLD_ANSWERED, "a client gets no hold", |this| {
-            count_tables(this) == this.nodes.len()
+            count_tables(this) == this.nodes.len() && !this.clients.has_waiter_for(&lock)
         })?;
 
         // The timers have a margin for the fastest clock, and may run on the slowest.
