@@ -19,7 +19,7 @@ mod hold_calls;
 pub(crate) mod hold_file;
 pub(crate) mod holds;
 pub(crate) mod jobs;
-mod orphans;
+pub(crate) mod orphans;
 mod owner;
 mod pages;
 mod relayed;

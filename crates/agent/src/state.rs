@@ -6,7 +6,7 @@ use crate::{
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
         acquire::Acquirer, drain::Drain, grants::Grants, hold_file::HoldFile, holds::MemberHolds,
-        sessions::LockSessions, table::LockTable,
+        orphans::Orphans, sessions::LockSessions, table::LockTable,
     },
     messages::{
         Messages,
@@ -62,7 +62,8 @@ impl AgentState {
         let group = Arc::new(GroupState::new(node.clone(), &options, log.clone()));
 
         let grants = Arc::new(Grants::new());
-        let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
+        let orphans = Arc::<Orphans>::default();
+        let drain = Arc::new(Drain::new(grants.clone(), orphans.clone(), shutdown.clone()));
         let table = Arc::new(LockTable {
             node: node.clone(),
             group: group.clone(),
@@ -108,7 +109,7 @@ impl AgentState {
         let calls = Calls {
             node: node.clone(),
             group: group.clone(),
-            sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
+            sessions: LockSessions::new(acquirer, grants.clone(), orphans, drain.clone()),
             examiner,
             doctor: <_>::default(),
             left: Shutdown::new(),

@@ -1,6 +1,6 @@
 //! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
 
-use super::grants::Grants;
+use super::{grants::Grants, orphans::Orphans};
 use crate::systemd;
 use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
 use roundelay_client::api::v1;
@@ -10,6 +10,7 @@ use roundelay_program::{
 };
 use sd_notify::NotifyState;
 use std::{
+    collections::BTreeSet,
     pin::pin,
     sync::{
         Arc,
@@ -34,6 +35,7 @@ const LEAVE_TIME: Duration = Duration::from_secs(10);
 /// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
     grants: Arc<Grants>,
+    orphans: Arc<Orphans>,
     shutdown: Shutdown,
     plan: watch::Sender<Option<Plan>>,
     /// Whether the agent exits for good, so that no later instance continues its holds.
@@ -56,9 +58,10 @@ pub(crate) enum Purpose {
 }
 
 impl Drain {
-    pub(crate) fn new(grants: Arc<Grants>, shutdown: Shutdown) -> Self {
+    pub(crate) fn new(grants: Arc<Grants>, orphans: Arc<Orphans>, shutdown: Shutdown) -> Self {
         Self {
             grants,
+            orphans,
             shutdown,
             plan: watch::Sender::new(None),
             ends_commands: AtomicBool::new(false),
@@ -112,7 +115,12 @@ impl Drain {
         let left = deadline.saturating_duration_since(Instant::now());
 
         let names = self.grants.names(purpose == Purpose::Restart);
-        let locks = names.iter().take(NAMES_MAX).map(ToString::to_string).collect();
+        let mut names: BTreeSet<_> = names.iter().map(ToString::to_string).collect();
+        if purpose == Purpose::Leave {
+            names.extend(self.orphans.locks());
+        }
+
+        let locks = names.into_iter().take(NAMES_MAX).collect();
         Some(v1::Draining { locks, left_ms: left.as_millis() as u64 })
     }
 
@@ -174,7 +182,7 @@ impl Drain {
             tokio::select! {
                 biased;
                 _ = plans.changed() => continue,
-                () = self.grants.all_released() => {}
+                () = self.commands_ended() => {}
                 () = self.grants.ordinary_released(), if purpose == Purpose::Restart => {}
                 () = sleep_until(deadline) => {}
             }
@@ -184,6 +192,13 @@ impl Drain {
                 Purpose::Leave => self.leave(),
             };
         }
+    }
+
+    /// Waits until no command of this machine holds a lock.
+    async fn commands_ended(&self) {
+        // An orphan may become a grant, but a grant never becomes an orphan.
+        self.orphans.none_left().await;
+        self.grants.all_released().await;
     }
 
     /// Reports one drain until it is cancelled. Returns whether the agent has received SIGTERM meanwhile.

@@ -133,6 +133,7 @@ impl HoldFile {
 }
 
 fn read(path: &Path) -> Content {
+    file::make_private(path);
     let read = fs::read(path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
 
     read.unwrap_or_else(|error| {

@@ -22,7 +22,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// A `roundelay lock` that still runs has resumed its hold after so many renewals.
 const RENEWALS_TO_RESUME: u32 = 4;
 
-pub(super) struct Orphans(watch::Sender<BTreeMap<HoldId, Orphan>>);
+#[derive(Default)]
+pub(crate) struct Orphans(watch::Sender<BTreeMap<HoldId, Orphan>>);
 
 struct Orphan {
     lock: String,
@@ -33,7 +34,7 @@ struct Orphan {
 
 impl Orphans {
     /// Finds the commands that still run, and continues the releases of the previous instance.
-    pub(super) fn find(releaser: &Releaser) -> Self {
+    pub(super) fn find(&self, releaser: &Releaser) {
         let mut orphans = BTreeMap::new();
 
         for (id, Record { lock, state }) in releaser.file.all() {
@@ -46,7 +47,7 @@ impl Orphans {
                 State::Releasing | State::Abandoned { .. } => releaser.abandon(&lock, id.into()),
             }
         }
-        Self(watch::Sender::new(orphans))
+        self.0.send_replace(orphans);
     }
 
     /// Leaves a hold to the session that has resumed it.
@@ -59,6 +60,15 @@ impl Orphans {
         let orphans = self.0.borrow();
         let overdue = orphans.values().filter(|orphan| orphan.renewals >= RENEWALS_TO_RESUME);
         overdue.map(|orphan| (orphan.lock.clone(), orphan.fence)).collect()
+    }
+
+    pub(super) fn locks(&self) -> Vec<String> {
+        self.0.borrow().values().map(|orphan| orphan.lock.clone()).collect()
+    }
+
+    /// Waits until each hold has ended or has a session again.
+    pub(super) async fn none_left(&self) {
+        let _ = self.0.subscribe().wait_for(BTreeMap::is_empty).await;
     }
 
     /// Renews the holds until none is left.

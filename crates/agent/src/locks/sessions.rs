@@ -54,7 +54,7 @@ const DRAINING: &str =
 pub(crate) struct LockSessions {
     pub(crate) acquirer: Acquirer,
     renewer: Arc<Renewer>,
-    orphans: Orphans,
+    orphans: Arc<Orphans>,
     grants: Arc<Grants>,
     drain: Arc<Drain>,
     leaving: Shutdown,
@@ -65,10 +65,17 @@ pub(crate) struct LockSessions {
 }
 
 impl LockSessions {
-    pub(crate) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
+    pub(crate) fn new(
+        acquirer: Acquirer,
+        grants: Arc<Grants>,
+        orphans: Arc<Orphans>,
+        drain: Arc<Drain>,
+    ) -> Self {
+        orphans.find(&acquirer.releaser);
+
         Self {
             renewer: Arc::new(Renewer::new(acquirer.releaser.calls.clone())),
-            orphans: Orphans::find(&acquirer.releaser),
+            orphans,
             acquirer,
             grants,
             drain,

@@ -444,6 +444,11 @@ fn isolated_machine_is_reported() {
     if ended.code == Some(76) {
         ended = attempt();
     }
+    // While its lease lasts, the agent only knows that some members do not answer.
+    if ended.stderr.contains("not all members have stored the lock") {
+        ended.reports(3, "");
+        ended = attempt();
+    }
     // The text says "cannot" or "could not".
     ended.reports(3, "not reach a majority");
     (1..3).for_each(|index| group[index].signal("CONT"));

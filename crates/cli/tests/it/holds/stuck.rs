@@ -53,6 +53,9 @@ fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
     assert!(is_alive(&command));
     group.wait_output(2, "locks", &format!("sh (process {command})"));
 
+    let mut leave = group.spawn(2, "leave --drain 1h");
+    leave.wait_text("for the commands that hold backup");
     holder.say("");
+    leave.finish().prints(0, "has left");
     group.ok(0, "lock backup -- true");
 }
