@@ -11,7 +11,7 @@ use super::{guarded, reporter::Reporter};
 use crate::{args::client::Lock, exit, os};
 use anyhow::Context as _;
 use futures_util::{
-    StreamExt as _,
+    FutureExt as _, StreamExt as _,
     future::join,
     stream::{BoxStream, SelectAll, poll_fn},
 };
@@ -47,6 +47,7 @@ use tokio::{
     io::Interest,
     net::UnixStream,
     signal::unix::{Signal as Listener, SignalKind, signal},
+    task::yield_now,
     time::timeout,
 };
 
@@ -183,13 +184,21 @@ async fn serve_keeper(
                 if connection.is_none() {
                     exit::by_signal(signal);
                 }
-                let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
-                // An error means that the keeper has just exited.
-                let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | from_terminal]);
+                forward(signal, link);
                 continue;
             }
             received = link.async_io(Interest::READABLE, || receive(link, &mut bytes)) => received,
         };
+
+        // A signal may have ended the command before the runtime has reported it here. It still belongs to the command,
+        // so it has to be handled before the keeper's message about that end.
+        if connection.is_some() {
+            yield_now().await;
+            while let Some(Some(signal)) = signals.next().now_or_never() {
+                forward(signal, link);
+            }
+        }
+
         // The read fails if the keeper has exited without reading the last signals.
         let (length, files) = received.unwrap_or_default();
         if length == 0 {
@@ -208,6 +217,13 @@ async fn serve_keeper(
             connection = None;
         }
     }
+}
+
+/// Tells the keeper of a signal.
+fn forward(signal: Signal, link: &UnixStream) {
+    let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
+    // An error means that the keeper has just exited.
+    let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | from_terminal]);
 }
 
 /// Whether the terminal sent this signal to the whole foreground group, and so also to the command.
