@@ -140,7 +140,7 @@ async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, St
     }
 }
 
-/// Breaks the holds among these holders, and describes them. A client that has got the lock since then goes on.
+/// Breaks the holds among these holders, and describes them. Later holders of the lock are not affected.
 async fn break_holds(
     lock: &LockName,
     by: &Note,

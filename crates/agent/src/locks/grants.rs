@@ -12,6 +12,7 @@ use roundelay::{Access, Guard, LockName, holds::Note};
 use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
@@ -231,7 +232,7 @@ impl Grants {
         let mut broken = Vec::new();
 
         self.all.send_modify(|all| {
-            let clients = all.clients.range_mut((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+            let clients = all.clients.range_mut(keys_of(lock));
             for (_, held) in clients.filter(|(_, held)| fences.contains(&held.group_fence)) {
                 held.is_broken = true;
                 // A full queue has a release or a break already.
@@ -245,10 +246,10 @@ impl Grants {
     /// Describes the clients of a lock, by the fencing tokens that the group knows.
     pub(super) fn clients_of(&self, lock: &LockName) -> BTreeMap<u64, v1::LockHolder> {
         let all = self.all.borrow();
-        let clients = all.clients.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+        let clients = all.clients.range(keys_of(lock));
         let clients = clients.map(|(_, held)| (held.group_fence, held.describe()));
 
-        let beginning = all.beginning.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+        let beginning = all.beginning.range(keys_of(lock));
         let beginning =
             beginning.map(|((_, fence), owner)| (*fence, owner.describe(*fence, Duration::ZERO)));
         clients.chain(beginning).collect()
@@ -257,7 +258,7 @@ impl Grants {
     /// Notes a process that keeps the lock of a client. Returns false for a job, whose record has that instead.
     pub(crate) fn note_leftover(&self, lock: &LockName, fence: u64, process: Note) -> bool {
         self.all.send_if_modified(|all| {
-            let mut clients = all.clients.range((lock.clone(), 0)..=(lock.clone(), u64::MAX));
+            let mut clients = all.clients.range(keys_of(lock));
             let found =
                 clients.find(|(_, held)| held.fence == fence && !held.is_job && !held.is_relayed);
             let Some(((_, ticket), _)) = found else { return false };
@@ -325,6 +326,11 @@ impl Held {
         let group_fence = (self.group_fence != self.fence).then_some(self.group_fence);
         v1::LockHolder { group_fence, ..self.owner.describe(self.fence, self.since.elapsed()) }
     }
+}
+
+/// The keys of one lock in a map whose keys are a lock and a number.
+fn keys_of(lock: &LockName) -> RangeInclusive<(LockName, u64)> {
+    (lock.clone(), 0)..=(lock.clone(), u64::MAX)
 }
 
 /// The number of a permit, if the lock has several.

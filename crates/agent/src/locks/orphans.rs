@@ -19,7 +19,7 @@ use tokio::{
 
 /// The pause between renewals, which is short enough for any time to live.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A `roundelay lock` that still runs has resumed its hold after so many renewals.
+/// After this many renewals without a client, the `roundelay lock` of a command counts as gone.
 const RENEWALS_TO_RESUME: u32 = 4;
 
 #[derive(Default)]

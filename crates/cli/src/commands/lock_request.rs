@@ -168,7 +168,7 @@ impl<'a> Request<'a> {
             }
             if absent_since.is_none() {
                 absent_since = Some(Instant::now());
-                self.print_waiting(&format!(": {error}; trying again when it is back"));
+                self.print_waiting(&format!(": {error}; trying again"));
             }
             sleep(RETRY_DELAY).await;
         }

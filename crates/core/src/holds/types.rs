@@ -165,7 +165,7 @@ pub enum Command {
         ticket: Ticket,
         /// The name of the lock.
         lock: LockName,
-        /// Who breaks the lock. The holders learn this.
+        /// The person who breaks the lock. The holders learn this.
         by: Note,
     },
     /// Turn holds on or off for the whole group, answered by [`Answer::Switched`].
@@ -201,7 +201,7 @@ pub enum Command {
         ticket: Ticket,
         /// The name of the lock.
         lock: LockName,
-        /// Who breaks the lock.
+        /// The person who breaks the lock.
         by: Note,
         /// The [fencing tokens](Hold::holder_fence) of the holders.
         fences: Vec<u64>,

@@ -22,7 +22,7 @@ use roundelay_core::{
     tokenring::Ticket,
 };
 
-/// A command gives up after so many attempts to start. A healthy one outlasts every incident of a drill.
+/// How often a command tries to start. The second limit is high enough for any incident of a drill.
 const ATTEMPTS_MAX: u32 = 3;
 const HEALTHY_ATTEMPTS_MAX: u32 = 200;
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);

@@ -18,7 +18,7 @@ pub(super) struct Leftover {
     /// When the command was first seen to have ended.
     since: Option<Instant>,
     is_printed: bool,
-    /// Whether the current instance of the agent was told.
+    /// Whether the agent has received the report since its last restart.
     is_reported: bool,
 }
 

@@ -74,7 +74,7 @@ fn request_waits_across_a_restart() {
     group.wait_output(0, "locks", "1 waiting");
 
     group[1].stop();
-    waiter.wait_stderr("trying again when it is back");
+    waiter.wait_stderr("trying again");
     group.observe(1);
     holder.release();
 

@@ -59,7 +59,7 @@ fn waiting_survives_agent_restart() {
     group.start(0, "--data-dir $NAME").wait_for("view");
     assert!(patient.is_running());
     holder.release();
-    let ended = patient.finish().prints(0, "mine").reports(0, "trying again when it is back");
+    let ended = patient.finish().prints(0, "mine").reports(0, "trying again");
     assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
     group.stop();
 }
