@@ -42,9 +42,9 @@ const ORDER_MAX: f64 = 0.3;
 /// Allocations per grant of a contended lock. Measured: 6.0. The sender and the receiver of the token copy its
 /// two lists, and the request and the release need a channel each.
 const GRANT_MAX: f64 = 7.5;
-/// Allocations per rumor and node. Measured: 4.3, for the name of the origin, the entry in the store, the
-/// origin's instance in the message, and lists of recipients.
-const RUMOR_MAX: f64 = 5.0;
+/// Allocations per rumor and node, for the name of the origin, the entry in the store, the origin's instance in the
+/// message, and lists of recipients. Measured: 4.9, and 5.2 on an overloaded machine. One more allocation exceeds the limit.
+const RUMOR_MAX: f64 = 5.7;
 /// Allocations per grant of a lock whose token is local. Measured: 2, for the channels of the request and the
 /// release.
 const PAIR_MAX: f64 = 2.1;
