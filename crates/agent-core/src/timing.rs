@@ -12,6 +12,9 @@ pub const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(1250);
 /// An abandoned hold is released again after this time, because the first release may have overtaken its take.
 pub const SECOND_RELEASE_DELAY: Duration = Duration::from_secs(3);
 
+/// The pause before a failed renewal or release is repeated grows by this much each time.
+pub const RETRY_STEP: Duration = Duration::from_millis(50);
+
 const RENEWALS_PER_TTL: u32 = 8;
 /// A hold counts as no longer renewed when it has missed this many renewals.
 const MISSED_RENEWALS_MAX: u32 = 3;

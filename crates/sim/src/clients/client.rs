@@ -14,7 +14,7 @@ use core::time::Duration;
 use roundelay_agent_core::{
     attempt::Attempt,
     session::{self, Effect, Loss, NotTaken, Renewed, Take},
-    timing::renewal_pause,
+    timing::{RETRY_STEP, renewal_pause},
 };
 use roundelay_core::{
     holds::{Answer, HoldId, Refusal, Renewal},
@@ -42,6 +42,8 @@ pub(super) struct Client {
     hold: Option<HoldId>,
     /// The true send time of the hold's take, or of its last successful renewal.
     confirmed: Time,
+    /// Counts the refused renewals since the last answered one.
+    refusals: u32,
 
     stage: Stage,
     attempt: Attempt,
@@ -73,6 +75,7 @@ impl Client {
             guard: None,
             hold: None,
             confirmed: Time::ZERO,
+            refusals: 0,
             stage: Stage::Waiting,
             claim: None,
             deadline: Time::ZERO,
@@ -112,6 +115,11 @@ impl Client {
             Input::MemberLeaves(ticket) => self.on_member_leaves(ticket, world)?,
             Input::Timer => self.step(session::Input::Timer, world)?,
             Input::Renew => self.renew(world),
+            Input::RepeatRenewal(id, refusals) => {
+                if self.is_working() && self.hold == Some(id) && self.refusals == refusals {
+                    self.calls.renew(id, world);
+                }
+            }
             Input::RepeatRelease(id, left) => self.calls.repeat_release(id, left, world),
             Input::ReleaseAgain(id) => self.calls.release(id, world),
             Input::CheckDeadline => self.check_deadline(world)?,
@@ -210,7 +218,16 @@ impl Client {
 
         match (request, answer) {
             (Request::Take, answer) => self.on_take_answered(answer, sent, world)?,
+            (Request::Renew(id), Answer::Refused(_)) if !self.is_detached() => {
+                self.refusals += 1;
+                self.wake(
+                    RETRY_STEP * self.refusals,
+                    Input::RepeatRenewal(id, self.refusals),
+                    world,
+                );
+            }
             (Request::Renew(id), Answer::Renewed(results)) => {
+                self.refusals = 0;
                 if let Renewal::Extended(_) = results[0] {
                     world.ledger.check_renewal(id, sent)?;
                 }

@@ -73,6 +73,8 @@ pub(super) enum Input {
     MemberLeaves(Ticket),
     Timer,
     Renew,
+    /// Repeat the renewal of this hold, if the refusal with this number is still the last answer.
+    RepeatRenewal(HoldId, u32),
     /// Repeat the release of this hold, at most this often.
     RepeatRelease(HoldId, u32),
     /// The second release of an abandoned hold is due.

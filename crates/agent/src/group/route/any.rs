@@ -3,13 +3,11 @@
 use super::{GROUP_TIMEOUT, Policy, Route};
 use crate::group::observer::no_member;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use roundelay_agent_core::timing::RETRY_STEP;
 use roundelay_client::{api::Failure, boot, connection::Client};
 use std::{pin::pin, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
-
-/// The pause after a failed attempt grows by this much each time.
-const RETRY_STEP: Duration = Duration::from_millis(50);
 
 /// The member of one attempt.
 pub(crate) enum Callee {
