@@ -12,7 +12,7 @@
 //!
 //! Each layer uses only those below it:
 //!
-//! 1. `machine` routes the inputs, and `installing` changes the role of the node.
+//! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
 //!    above the next. `outside` has the steps of a node that is not a member.
 //! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners`, `validity` and `invariants` have no
@@ -21,6 +21,7 @@
 mod acceptor;
 mod attachment;
 mod connectivity;
+mod former;
 mod installing;
 mod invariants;
 mod joiners;

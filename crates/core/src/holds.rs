@@ -40,4 +40,4 @@ pub(crate) use machine::Notice;
 pub use mutation::Mutation;
 pub use table::TABLE_BYTES_MAX;
 pub use types::{Answer, Body, Change, Command, Event, Message, Refusal, Renewal, Timer};
-pub(crate) use views::{after_table, has_valid_table};
+pub(crate) use views::{after_table, has_valid_table, stored_table};

@@ -52,6 +52,7 @@ mod views;
 mod window;
 
 pub use state::Multicast;
+pub(crate) use types::lead_max;
 pub use types::{
     Body, Command, Config, Cut, DELIVERY_OVERHEAD, Delivery, Event, HeadWait, Holder, Line,
     LogEntry, Message, Pace, PendingSend, Refusal, Report, SNAPSHOT_BYTES_MAX, Status, Ticket,

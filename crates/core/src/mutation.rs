@@ -115,3 +115,23 @@ mutations! {
     /// Failure detector: a late message over a closed link makes its sender up.
     UpWithoutLink,
 }
+
+/// A rule about stops and restarts that can be left out. [`Mutation`] is released, and cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum RestartMutation {
+    /// V5: a loss needs the reports of all members.
+    LossWaitsForAll,
+    /// V5: a quorum announces a loss that an absent member could prevent.
+    LossWaitsForNobody,
+    /// V5: after a loss, positions continue directly above the reported ceilings.
+    LossWithoutMargin,
+    /// R10: a member leaves without waiting for its successor.
+    LeavesBeforeSuccessor,
+    /// R11: members that stop together leave their view.
+    LeavesOneByOne,
+    /// R11: a member stops although the others have not delivered the same messages.
+    StopsAtOwnEnd,
+    /// V14: a former member continues in the next epoch that it knows of.
+    SkipsNoEpoch,
+}

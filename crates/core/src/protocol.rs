@@ -16,7 +16,7 @@
 
 use crate::{
     id::NodeId,
-    mutation::Mutation,
+    mutation::{Mutation, RestartMutation},
     time::Time,
     view::{Record, Saved, order::LogEntry},
 };
@@ -132,13 +132,21 @@ pub struct Context<'a, P: Protocol + ?Sized> {
     rng: &'a mut Rng,
     effects: &'a mut Vec<EffectOf<P>>,
     mutation: Option<Mutation>,
+    restart_mutation: Option<RestartMutation>,
     is_checking: bool,
 }
 
 impl<'a, P: Protocol + ?Sized> Context<'a, P> {
     /// A context for one input at time `now`. Effects are added to `effects`.
     pub fn new(now: Time, rng: &'a mut Rng, effects: &'a mut Vec<EffectOf<P>>) -> Self {
-        Self { now, rng, effects, mutation: None, is_checking: cfg!(debug_assertions) }
+        Self {
+            now,
+            rng,
+            effects,
+            mutation: None,
+            restart_mutation: None,
+            is_checking: cfg!(debug_assertions),
+        }
     }
 
     /// Lets each state machine check its own invariants after this input, and panic if one is
@@ -173,6 +181,16 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
     #[inline]
     pub fn has(&self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
+    }
+
+    /// Like [`Self::with_mutation`], for a rule about stops and restarts.
+    #[must_use]
+    pub fn with_restart_mutation(self, restart_mutation: Option<RestartMutation>) -> Self {
+        Self { restart_mutation, ..self }
+    }
+
+    pub(crate) fn omits(&self, mutation: RestartMutation) -> bool {
+        self.restart_mutation == Some(mutation)
     }
 
     /// The time of this input.
@@ -287,7 +305,7 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         &'b mut self,
         effects: &'b mut Vec<EffectOf<C>>,
     ) -> Context<'b, C> {
-        let Self { now, mutation, is_checking, .. } = *self;
-        Context { now, rng: self.rng, effects, mutation, is_checking }
+        let Self { now, mutation, restart_mutation, is_checking, .. } = *self;
+        Context { now, rng: self.rng, effects, mutation, restart_mutation, is_checking }
     }
 }

@@ -1,4 +1,4 @@
-//! Roles: a group keeps a few voting members by itself, and all other nodes observe (rules R1 to R9).
+//! Roles: a group keeps a few voting members by itself, and all other nodes observe (rules R1 to R11).
 //!
 //! Each decided view has a [`Plan`], which spreads to all nodes. An observer that finds a free place in it draws lots,
 //! and the few winners ask to join. A member that the plan no longer needs retires, and keeps running as an observer.
@@ -9,14 +9,18 @@
 //! | part | job |
 //! | --- | --- |
 //! | `machine` | decides the role of this node |
+//! | `departure` | decides when and how a member goes |
 //! | `lottery` | decides when an observer volunteers |
 //! | `spreading` | keeps the newest plan, and passes it on |
 //! | `fleet` | answers questions about all nodes from the member table of gossip |
 //! | `places` | admits joiners, and stores size and zones in the value of a view |
+//! | `leavers` | lists the members that are about to stop |
 //! | `plan` | says who is missing or surplus in a view |
 //! | `storage` | marks the instances of automatic nodes |
 
+mod departure;
 mod fleet;
+mod leavers;
 mod lottery;
 mod machine;
 mod places;
@@ -26,6 +30,8 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use departure::HAND_OVER_TIMEOUT;
+pub(crate) use departure::{Exit, Progress};
 pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
@@ -33,8 +39,8 @@ pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
 pub(crate) use storage::knows_roles;
 pub use storage::{Storage, automatic, storage_of};
 
-use crate::id::Name;
-use alloc::sync::Arc;
+use crate::id::{InstanceId, Name};
+use alloc::{sync::Arc, vec::Vec};
 
 /// A message about roles.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -45,6 +51,15 @@ pub enum Message {
     Plan(Arc<Plan>),
     /// The zone of the sender, which is a member or asks to join.
     Zone(Name),
+    /// These members are about to stop, so their places are open (R10).
+    Leaving(Vec<InstanceId>),
+    /// The sender sends no more ordered messages, and stops once all members say the same (R11).
+    Stopping {
+        /// Its view.
+        view: u64,
+        /// The last position that it has delivered.
+        position: u64,
+    },
 }
 
 /// The timers of roles.
@@ -76,6 +91,13 @@ pub enum Command {
         /// The first group in its history.
         origin: u64,
     },
+    /// Announce that this node is about to leave, answered by [`Event::HandedOver`]. It serves its clients meanwhile.
+    /// A leave does this by itself.
+    HandOver,
+    /// Whether other nodes can connect to this one. If not, it lets other observers volunteer first (R4).
+    AcceptsConnections(bool),
+    /// The first listed node also waits for these nodes before it creates the group (R9).
+    Expect(Vec<Name>),
 }
 
 /// An event of roles.
@@ -90,4 +112,6 @@ pub enum Event {
         /// Whether the node observes from now on.
         observes: bool,
     },
+    /// This node can leave now: another one has its place, or none is expected any more (R10).
+    HandedOver,
 }

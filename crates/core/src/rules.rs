@@ -16,7 +16,8 @@ use crate::id::{InstanceId, mix64};
 /// * 5: a group has a size, and automatic nodes observe while it is full.
 /// * 6: nodes keep values, and pass on the stamps of rumors and the ids of ordered messages.
 /// * 7: jobs have schedules, histories and pauses.
-/// * 8: a newcomer takes over the remaining times of holds.
+/// * 8: a newcomer takes over the remaining times of holds. A quorum announces a loss that no absent member could
+///   prevent. Members announce their departure.
 pub const CURRENT: u8 = 8;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -43,6 +44,12 @@ pub const SCHEDULES: u8 = 7;
 
 /// The first rules under which members tell a newcomer the remaining times of [`holds`](crate::holds).
 pub const HOLD_TIMERS: u8 = 8;
+
+/// The first rules under which a view can end with a loss although some members have not reported (V5).
+pub const EARLY_LOSS: u8 = 8;
+
+/// The first rules under which a member hands its place over before it leaves, or stops with all others (R10, R11).
+pub const DEPARTURES: u8 = 8;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

@@ -8,6 +8,7 @@
 //! protocols to it, so its enums are `#[non_exhaustive]`.
 
 mod group;
+mod recovery;
 mod rivals;
 mod role;
 mod simulated;
@@ -16,6 +17,7 @@ pub(crate) mod tests;
 mod types;
 mod values;
 
+pub use recovery::LastView;
 pub use types::{Command, Config, Event, GroupConfig, Message, Status, Timer};
 
 use crate::{
@@ -269,10 +271,11 @@ impl Stack {
     }
 
     /// Returns whether a node that is leaving has to stay, because ordered messages are arriving slowly at some member
-    /// (V10), or observers have yet to take over the group (R8).
+    /// (V10), or other nodes have yet to take over or to stop with it (R8, R10, R11).
     pub fn has_slow_transfers(&self) -> bool {
         self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
             || self.is_handing_over()
+            || self.role.as_ref().is_some_and(|role| role.roles.machine.awaits_others())
     }
 
     /// Returns whether gossip accepts another rumor.
@@ -493,6 +496,7 @@ impl Stack {
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
+            (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {
@@ -549,10 +553,14 @@ impl Stack {
         }
 
         self.leaving = true;
-        self.await_successors(cx);
         match &mut self.group {
-            Some(group) => group.on_leave(cx),
+            Some(group) => group.on_leave(self.role.is_some(), cx),
             None => self.finish_leave(cx),
+        }
+
+        if let Some(role) = &mut self.role {
+            role.roles.machine.begin_departure(cx.now());
+            self.continue_departure(cx);
         }
     }
 

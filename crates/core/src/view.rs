@@ -118,7 +118,7 @@ pub struct Record {
     /// Larger positions are assigned only after a record with a higher ceiling is saved (V5). 0
     /// means that the member has neither sent nor acknowledged a message.
     pub ceiling: u64,
-    /// The last member's state of the total order when it stopped cleanly. No message can have
+    /// The state of the total order of a member that stopped cleanly in its view. No message can have
     /// followed, so its restart loses nothing (V5).
     pub stopped: Option<Report>,
 }

@@ -147,7 +147,7 @@ impl Driver {
         Self { peers, requests, executor, clock, alarm, first_source: 0, shared }
     }
 
-    async fn run(mut self, sockets: Sockets, role_settings: Option<roles::Command>) {
+    async fn run(mut self, sockets: Sockets, role_settings: Vec<roles::Command>) {
         self.executor.start(role_settings);
         let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
 

@@ -126,8 +126,33 @@ impl Node {
     ///
     /// A precondition is not met, or a member has not agreed. The group is unchanged.
     pub async fn force(&self, dead: impl IntoIterator<Item = Name>) -> Result<View, ForceError> {
-        let dead = dead.into_iter().collect();
-        let answer = self.ask(|reply| Request::Force { dead, reply }).await;
+        self.force_with(stack::Command::Force(dead.into_iter().collect())).await
+    }
+
+    /// Like [`Node::force`], but the fencing tokens also exceed `fence_above`, and a former member can do it, too.
+    ///
+    /// A former member names all members of the [last view](Node::last_view), and continues alone with the data that it
+    /// had when it left. It cannot know the last fencing token. It skips 2⁵⁶ of them, which is no guarantee.
+    ///
+    /// # Errors
+    ///
+    /// A precondition is not met, or a member has not agreed. The group is unchanged.
+    pub async fn recover(
+        &self,
+        dead: impl IntoIterator<Item = Name>,
+        fence_above: u64,
+    ) -> Result<View, ForceError> {
+        self.force_with(stack::Command::Recover { dead: dead.into_iter().collect(), fence_above })
+            .await
+    }
+
+    /// Returns the newest view that this node has heard of, and the age of its own data.
+    pub async fn last_view(&self) -> Option<stack::LastView> {
+        self.inspect(stack::Stack::last_view).await
+    }
+
+    async fn force_with(&self, command: stack::Command) -> Result<View, ForceError> {
+        let answer = self.ask(|reply| Request::Force { command: command.into(), reply }).await;
 
         let outcome = answer.map_err(|Stopped| ForceError::Stopped)?;
         outcome.map_err(ForceError::Refused)
@@ -226,7 +251,7 @@ impl Node {
 
     /// Returns whether ordered messages are arriving slowly at some member. Nodes can join and leave only afterwards.
     ///
-    /// This is also true while the last members of a [fleet](crate::roles) wait for observers to take over.
+    /// This is also true while a member [hands over](Node::hand_over) its place, or stops together with all others.
     pub async fn has_slow_transfers(&self) -> bool {
         self.inspect(stack::Stack::has_slow_transfers).await
     }

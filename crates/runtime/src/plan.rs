@@ -74,6 +74,7 @@ pub(crate) struct GroupOptions {
     pub(crate) open: bool,
     pub(crate) automatic: bool,
     pub(crate) expected: usize,
+    pub(crate) expected_names: Vec<Name>,
     pub(crate) join_delay: Duration,
     pub(crate) avoided: Option<u64>,
 }
@@ -126,12 +127,16 @@ impl Plan {
     }
 
     /// Returns the settings for the role of this node, unless they are the defaults.
-    pub(crate) fn role_settings(&self) -> Option<roles::Command> {
-        let group = self.group.as_ref()?;
+    pub(crate) fn role_settings(&self) -> Vec<roles::Command> {
+        let Some(group) = &self.group else { return Vec::new() };
         let zone = group.zone.clone();
         let expected = group.options.expected;
 
-        (zone.is_some() || expected > 0).then_some(roles::Command::Configure { zone, expected })
+        let names = &group.options.expected_names;
+        let expect = (!names.is_empty()).then(|| roles::Command::Expect(names.clone()));
+        let configure = (zone.is_some() || expected > 0)
+            .then_some(roles::Command::Configure { zone, expected });
+        expect.into_iter().chain(configure).collect()
     }
 
     /// Returns the configuration of the core. Other nodes dial this one at `address`. `known` lists

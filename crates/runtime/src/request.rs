@@ -41,7 +41,7 @@ pub(crate) enum Request {
     /// Lets other members create the group without absent members.
     AllowAbsent,
     /// Recovers the group without a quorum.
-    Force { dead: Vec<Name>, reply: Reply<View, change::ForceError> },
+    Force { command: Box<roundelay_core::stack::Command>, reply: Reply<View, change::ForceError> },
     /// Changes the size of the group, or chooses the group to observe.
     Roles(roles::Command),
     /// Acquires a lock. The ticket identifies the request, and later its guard.

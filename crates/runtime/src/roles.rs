@@ -17,7 +17,9 @@
 //! # }
 //! ```
 
-pub use roundelay_core::roles::{Plan, SIZE_DEFAULT, SIZE_MIN, Storage, Voter, storage_of};
+pub use roundelay_core::roles::{
+    HAND_OVER_TIMEOUT, Plan, SIZE_DEFAULT, SIZE_MIN, Storage, Voter, storage_of,
+};
 
 use crate::{node::Node, request::Request};
 use roundelay_core::{Name, roles::Command, rules, view::MEMBERS_MAX};
@@ -100,6 +102,25 @@ impl Node {
             _ = self.wait_plan(|plan| plan.size == Some(size)) => Ok(()),
             _ = stopped.wait_for(|stopped| *stopped) => Err(ResizeError::Stopped),
             () = self.shared().sleep(RESIZE_TIMEOUT) => Err(ResizeError::TimedOut),
+        }
+    }
+
+    /// Announces that this node is about to [leave](Node::leave), and waits until an observer has its place, for at most
+    /// [`HAND_OVER_TIMEOUT`]. This cannot be taken back.
+    ///
+    /// A leave does the same, but ends the guards first. With this call, the node serves its application meanwhile.
+    pub async fn hand_over(&self) {
+        if self.plan().is_none() {
+            return;
+        }
+        self.requests().send_now(Request::Roles(Command::HandOver));
+
+        let mut is_handed_over = self.shared().is_handed_over.subscribe();
+        let mut stopped = self.shared().stopped.subscribe();
+        tokio::select! {
+            _ = is_handed_over.wait_for(|is_set| *is_set) => {}
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+            () = self.shared().sleep(HAND_OVER_TIMEOUT) => {}
         }
     }
 

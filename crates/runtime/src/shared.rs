@@ -57,6 +57,8 @@ pub(crate) struct Shared {
     pub(crate) installed: watch::Sender<Option<View>>,
     /// Whether this node refuses locks and ordered messages, because the members are other nodes.
     pub(crate) observes: watch::Sender<bool>,
+    /// Whether the node has handed over its place, or has given that up.
+    pub(crate) is_handed_over: watch::Sender<bool>,
     /// The newest plan of the group.
     pub(crate) plan: watch::Sender<Option<Arc<roles::Plan>>>,
     /// The first group in the history of the current one, or 0.
@@ -116,6 +118,7 @@ impl Shared {
             driver,
             lease: Lease::new(clock),
             installed: watch::Sender::new(None),
+            is_handed_over: watch::Sender::new(false),
             observes: watch::Sender::new(plan.group.is_none()),
             plan: watch::Sender::new(None),
             origin: AtomicU64::new(0),

@@ -98,7 +98,7 @@ pub enum StorageError {
     /// The record or the holds are damaged.
     #[error(
         "{} is damaged ({reason}); move the data directory away and restart, and this node joins its group as a \
-         new member. Do not restore an older copy, because it lacks what the node has agreed to since",
+         new member, if other members run. Do not restore an older copy, because it lacks what the node has agreed to since",
         path.display()
     )]
     Damaged {
@@ -213,6 +213,7 @@ impl Storage {
 
         let path = dir.join(FILE);
         if !path.try_exists().map_err(failed("read", &path))? {
+            check_unused(dir)?;
             create_record(dir, node)?;
         }
 
@@ -367,8 +368,10 @@ pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
         fs::remove_file(&observed).map_err(failed("remove", &observed))?;
     }
 
-    fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))?;
-    sync(dir)
+    // An empty record tells the remaining files from those of a directory that has lost its record.
+    let _lock = storage.lock.clone();
+    drop(storage);
+    create_record(dir, node)
 }
 
 /// Moves the group of a node that is not running, with its messages, values and job records, to a new subdirectory of its
@@ -395,6 +398,23 @@ pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
     }
 
     Ok(aside)
+}
+
+/// Refuses a directory without a record if it has other files of a member. The node would break the promises of that
+/// member, erase its log, and perhaps create a second group.
+fn check_unused(dir: &Path) -> Result<()> {
+    let entries = fs::read_dir(dir).map_err(failed("read", dir))?;
+    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+
+    // An operator may write the list of members, and a node without a group has values.
+    let needs_record = |name: &String| {
+        [OBSERVED, addresses::FILE, jobs::FILE, members::NAMES].contains(&name.as_str())
+            || log::first_entry(name).is_some()
+    };
+    let Some(name) = names.filter(needs_record).max() else { return Ok(()) };
+
+    let reason = format!("it is missing, although {name} shows that this directory was in use");
+    Err(StorageError::Damaged { path: dir.join(FILE), reason })
 }
 
 /// Creates the record file of a new node. The file is renamed once it is complete.

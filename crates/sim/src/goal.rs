@@ -79,6 +79,10 @@ pub(crate) const BALANCED: Goal = goal("zones_balanced", "docs/protocols/roles.m
 pub(crate) const PLAN_KNOWN: Goal = goal("plan_known", "docs/protocols/roles.md: plans");
 pub(crate) const RESIZED: Goal = goal("resized", "docs/protocols/roles.md: size");
 pub(crate) const STABLE: Goal = goal("views_stable", "docs/protocols/roles.md: promotion");
+pub(crate) const CONTINUES: Goal = goal("majority_continues", "docs/protocols/views.md: V5");
+pub(crate) const REDUNDANT: Goal = goal("place_handed_over", "docs/protocols/roles.md: R10");
+pub(crate) const STOPS_TOGETHER: Goal =
+    goal("members_stop_together", "docs/protocols/roles.md: R11");
 pub(crate) const SURVIVES: Goal = goal("records_survive", "docs/protocols/jobs.md: records");
 
 /// Tracks what the applications still wait for. It observes a run like an invariant, and
@@ -92,6 +96,8 @@ pub(crate) struct Goals {
     newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
+    /// The last view that began with a loss, or 0.
+    pub(crate) last_loss: u64,
     /// The last position before each view.
     bases: BTreeMap<u64, u64>,
     /// Requested bootstraps without an answer.
@@ -122,8 +128,13 @@ pub(crate) struct Goals {
 
 impl Goals {
     /// The last position that an instance has delivered, or 0.
-    fn delivered(&self, who: Instance) -> u64 {
+    pub(crate) fn delivered(&self, who: Instance) -> u64 {
         self.delivered.get(&who).copied().unwrap_or(0)
+    }
+
+    /// Returns the decided views from this number on.
+    pub(crate) fn views_since(&self, number: u64) -> impl Iterator<Item = &View> {
+        self.decided.range(number..).map(|(_, view)| view)
     }
 }
 

@@ -20,6 +20,7 @@ mod arrivals;
 mod bounded_turns;
 mod causal_order;
 mod circulation;
+mod common_end;
 mod consent;
 mod durability;
 mod exclusion;
@@ -331,6 +332,7 @@ table! {
     active_majority: active_majority::ActiveMajority,
     admission: admission::Admission,
     retirement: retirement::Retirement,
+    common_end: common_end::CommonEnd,
     recovery: recovery::Recovery,
     one_token: one_token::OneToken,
     exclusion: exclusion::Exclusion,

@@ -28,7 +28,7 @@ use roundelay_agent_core::session;
 use roundelay_core::{
     holds,
     id::NodeId,
-    mutation::Mutation,
+    mutation::{Mutation, RestartMutation},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     time::Time,
     trace::TraceHasher,
@@ -51,6 +51,8 @@ pub struct Settings {
     pub mutation: Option<Mutation>,
     /// The rule of holds that all nodes leave out.
     pub hold_mutation: Option<holds::Mutation>,
+    /// The rule about stops and restarts that all nodes leave out.
+    pub restart_mutation: Option<RestartMutation>,
     /// The rule that the lock sessions of all agents leave out.
     pub session_mutation: Option<session::Mutation>,
 }
@@ -64,6 +66,7 @@ impl Default for Settings {
             save_max: Duration::from_millis(5),
             mutation: None,
             hold_mutation: None,
+            restart_mutation: None,
             session_mutation: None,
         }
     }
@@ -449,7 +452,10 @@ impl<P: Protocol> Simulator<P> {
         let clock = Reading { shows: now, slow_ppm: slot.clock.slow_ppm };
         let cx = Context::new(now, &mut slot.rng, &mut effects).with_checks();
         #[expect(clippy::disallowed_methods, reason = "simulated nodes can leave out a rule")]
-        slot.machine.handle(input.clone(), &mut cx.with_mutation(self.settings.mutation));
+        let mut cx = cx
+            .with_mutation(self.settings.mutation)
+            .with_restart_mutation(self.settings.restart_mutation);
+        slot.machine.handle(input.clone(), &mut cx);
         let ended = self.perform_effects(node, &mut effects);
         (self.now.as_nanos(), node, &effects).hash(&mut self.hash);
         match &input {

@@ -80,7 +80,7 @@ impl Wording<'_> {
             stack::Command::Roles(command) => roles::command(command),
             stack::Command::Holders(question) => format!("ask who holds {}", question.lock),
             stack::Command::Leave => "leave".into(),
-            stack::Command::Force(dead) => {
+            stack::Command::Force(dead) | stack::Command::Recover { dead, .. } => {
                 format!("continue without a quorum, without {}", names(dead))
             }
             stack::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }) => {

@@ -6,6 +6,7 @@
 
 mod effects;
 mod holds;
+mod restarts;
 mod table;
 
 use roundelay_core::mutation::Mutation;

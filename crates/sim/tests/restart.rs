@@ -113,9 +113,12 @@ fn rolling_restart(seed: u64) -> Option<Scenario> {
         (node.start, node.plan.leaves_when_cut) = (Time::ZERO, None);
     }
     for (turn, leaver) in (0..).zip(&mut scenario.nodes) {
-        let leave = LEAVE + Duration::from_millis(200 + seed % 400) * turn;
+        // A member of an open group first waits whether the others stop, too (R11).
+        let is_open = leaver.config.group.as_ref().is_some_and(|group| group.founding.open);
+        let wait = Duration::from_millis(1250) * u32::from(is_open);
+        let leave = LEAVE + (wait + Duration::from_millis(200 + seed % 400)) * turn;
         leaver.plan.from_start.push((leave, Task::Leave));
-        let (node, at) = (leaver.id(), Time::ZERO + leave + Duration::from_millis(50));
+        let (node, at) = (leaver.id(), Time::ZERO + leave + wait + Duration::from_millis(50));
         let outage = Outage { node, at, crash_point: None, span: Duration::ZERO, keeps_disk: true };
         scenario.fault_plan.outages.push(outage);
     }

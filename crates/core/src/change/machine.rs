@@ -65,7 +65,7 @@ impl ViewChange {
             Command::Exceed(view) => self.in_view(|member, node| member.on_renew(view, node, cx)),
             Command::Ready => self.on_ready(cx),
             Command::Leave => self.on_leave(cx),
-            Command::Force(names) => self.on_force(&names, cx),
+            Command::Force(names) => self.force(&names, 0, cx),
         }
     }
 
@@ -120,11 +120,13 @@ impl ViewChange {
         }
     }
 
-    fn on_force(&mut self, names: &[Name], cx: &mut Cx<'_>) {
+    /// Starts a recovery without a quorum, whose view gets at least the number `least` (V9).
+    pub(crate) fn force(&mut self, names: &[Name], least: u64, cx: &mut Cx<'_>) {
         match &mut self.role {
-            Role::Member(member) => member.on_force(names, &mut self.node, cx),
+            Role::Member(member) => member.on_force(names, least, &mut self.node, cx),
             _ => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
         }
+        self.install_successor(cx);
     }
 
     fn on_trust(&mut self, peer: NodeId, cx: &mut Cx<'_>) {

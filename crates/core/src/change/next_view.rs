@@ -4,8 +4,9 @@ use super::{joiners::Joiner, state::Cx, types::Report};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
-    multicast::Cut,
-    roles::Places,
+    multicast::{Cut, lead_max},
+    mutation::RestartMutation,
+    roles::{Places, Storage, storage_of},
     rules,
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
@@ -62,10 +63,10 @@ pub(super) struct NextView<'a> {
 impl NextView<'_> {
     /// Computes the next value, or `None` while too little is known (V5).
     pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
-        let value = if self.has_enough_memory() {
+        let value = if self.has_enough_memory(0) {
             self.value(self.view(&self.survivors()), cx)
-        } else if self.reports.iter().all(Option::is_some) {
-            self.value_with_loss(cx)
+        } else if self.accepts_loss(cx) {
+            self.value_with_loss(self.view_after_loss(), cx)
         } else {
             return None;
         };
@@ -75,19 +76,73 @@ impl NextView<'_> {
 
     /// The value of a recovery without a quorum: exactly the members that reported continue as
     /// another group (V9). What the others delivered is unknown, so this is a loss.
-    pub(super) fn force(&self, recovery: Recovery, cx: &Cx<'_>) -> Value {
-        self.with_history(Value { lineage: Some(recovery), ..self.value_with_loss(cx) }, cx)
+    pub(super) fn force(&self, recovery: Recovery, skipped_positions: u64, cx: &Cx<'_>) -> Value {
+        let mut value = self.value_with_loss(self.view_after_loss(), cx);
+        value.order.position += skipped_positions;
+        self.with_history(Value { lineage: Some(recovery), ..value }, cx)
+    }
+
+    /// The value with which a former member continues alone after this position (V14).
+    pub(super) fn force_alone(
+        &self,
+        me: Member,
+        position: u64,
+        recovery: Recovery,
+        cx: &Cx<'_>,
+    ) -> Value {
+        let view = View {
+            number: self.number,
+            members: [me].into(),
+            ring: [0].into(),
+            ..self.installed.view
+        };
+
+        let mut value = self.value_with_loss(view, cx);
+        value.order.position = position;
+        self.with_history(Value { lineage: Some(recovery), ..value }, cx)
+    }
+
+    /// Whether the view ends with a loss, instead of waiting for absent members that may remember (V5).
+    fn accepts_loss(&self, cx: &Cx<'_>) -> bool {
+        let absent = self.reports.iter().filter(|report| report.is_none()).count();
+        if !self.all_know(rules::EARLY_LOSS) || cx.omits(RestartMutation::LossWaitsForAll) {
+            return absent == 0;
+        }
+
+        let is_certain = !self.has_enough_memory(absent);
+        is_certain
+            || self.is_restart_without_logs()
+            || cx.omits(RestartMutation::LossWaitsForNobody)
+    }
+
+    /// Whether a majority has restarted and nobody else reports, in a group that does not promise durable messages.
+    /// Some of them may remember, because they have a log or have saved their report. That must not cause a wait.
+    fn is_restart_without_logs(&self) -> bool {
+        let view = &self.installed.view;
+        let lacks_log =
+            |member: &Member| storage_of(member.life).is_some_and(|it| it < Storage::Durable);
+
+        self.reports.iter().flatten().count() >= view.majority()
+            && (0..view.len()).all(|p| self.report(p).is_none())
+            && view.members.iter().any(lacks_log)
     }
 
     /// Whether the reports cover every message that may have been delivered (V5). Any ⌊n/2⌋+1
     /// members that may have acknowledged a message must include one that reported with its memory
-    /// intact. Mute members have acknowledged nothing.
-    fn has_enough_memory(&self) -> bool {
+    /// intact. Mute members have acknowledged nothing. `further` is added to the number of intact members.
+    fn has_enough_memory(&self, further: usize) -> bool {
         let n = self.installed.view.len();
         let mute = (0..n).filter(|p| self.is_mute(*p)).count();
         let intact = (0..n).filter(|p| self.is_intact(*p)).count();
 
-        intact >= n.div_ceil(2).saturating_sub(mute).max(1)
+        intact + further >= n.div_ceil(2).saturating_sub(mute).max(1)
+    }
+
+    /// Whether the listed instances know these rules, and so do the later ones that have reported.
+    fn all_know(&self, wanted: u8) -> bool {
+        let listed = self.installed.view.members.iter().map(|member| member.life);
+        let reported = self.reports.iter().flatten().filter_map(|report| report.life);
+        rules::known_to_all(listed.chain(reported)) >= wanted
     }
 
     /// Computes the value that begins with this view.
@@ -125,8 +180,8 @@ impl NextView<'_> {
 
     /// The value after a loss (V5). Members that lost their memory may have delivered the remaining
     /// messages at other positions. So these are dropped, and no position is assigned twice.
-    fn value_with_loss(&self, cx: &Cx<'_>) -> Value {
-        let mut value = self.value(self.view_after_loss(), cx);
+    fn value_with_loss(&self, view: View, cx: &Cx<'_>) -> Value {
+        let mut value = self.value(view, cx);
         value.loss = true;
 
         let order = &mut value.order;
@@ -136,6 +191,13 @@ impl NextView<'_> {
 
         let ceilings = self.reports.iter().flatten().map(|report| report.ceiling);
         order.position = ceilings.fold(order.position, u64::max);
+
+        // A member that is only cut off may have delivered more than any of these, and may have raised its own ceiling.
+        // Each reported ceiling is at least the position of its member, so the largest possible lead covers that.
+        let needs_margin = self.reports.contains(&None) && self.all_know(rules::EARLY_LOSS);
+        if needs_margin && !cx.omits(RestartMutation::LossWithoutMargin) {
+            order.position += lead_max(self.reports.len());
+        }
         value
     }
 

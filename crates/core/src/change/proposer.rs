@@ -3,6 +3,7 @@
 use super::{
     next_view::{NextView, number_towards},
     paxos::{Phase, Promise, Proposer, Purpose},
+    recovery::POSITIONS_SKIPPED,
     state::{Cx, Forcing, Local, MemberState},
     types::{Body, Event, ForceError, Timer},
     validity::{follows, is_valid_report},
@@ -50,8 +51,8 @@ impl MemberState {
     /// Chooses a value once a quorum has promised, and the others have promised or timed out.
     pub(super) fn check_promises(&mut self, node: &Local, cx: &mut Cx<'_>) {
         let Some(proposer) = &self.paxos.proposer else { return };
-        if let Some(Forcing { dead, .. }) = self.ending.forcing {
-            match self.force(proposer, dead, node, cx) {
+        if let Some(forcing) = self.ending.forcing {
+            match self.force(proposer, forcing, node, cx) {
                 Ok(value) => self.ending.successor = value.map(Into::into),
                 Err(error) => self.refuse_force(error, node, cx),
             }
@@ -104,7 +105,7 @@ impl MemberState {
     fn force(
         &self,
         proposer: &Proposer,
-        dead: u64,
+        Forcing { dead, least, .. }: Forcing,
         node: &Local,
         cx: &mut Cx<'_>,
     ) -> Result<Option<Value>, ForceError> {
@@ -122,11 +123,12 @@ impl MemberState {
             return Err(ForceError::Majority);
         }
 
-        let Some(number) = self.next_epoch() else { return Ok(None) };
+        let Some(number) = self.next_epoch(least) else { return Ok(None) };
         let group_id = cx.random() | 1; // The id 0 means that there is no group.
         let recovery =
             Recovery { cluster: group_id, former: self.group_id, after: self.view().number };
-        Ok(Some(self.next_view(proposer, number, node).force(recovery, cx)))
+        let skipped = if self.has_agreed_to_go() { POSITIONS_SKIPPED } else { 0 };
+        Ok(Some(self.next_view(proposer, number, node).force(recovery, skipped, cx)))
     }
 
     /// Refuses the recovery. The ballot continues as an ordinary one, in case there is a quorum.

@@ -15,9 +15,24 @@ use crate::{
 };
 use alloc::vec::Vec;
 
+/// The views after that of a former member may have used any number of positions. This gap makes it unlikely that one
+/// is used again (V14).
+pub(super) const POSITIONS_SKIPPED: u64 = 1 << 32;
+
+/// Returns the first view of an epoch that follows the view `known`, and is at least `least`.
+pub(super) fn first_view_after(known: u64, least: u64) -> Option<u64> {
+    let number = known.checked_add(1)?.max(least).checked_next_multiple_of(EPOCH_VIEWS)?;
+    (number <= VIEWS_MAX).then_some(number)
+}
+
 impl MemberState {
     /// The positions of the members declared dead, unless there is a reason to refuse.
-    pub(super) fn declared_dead(&self, names: &[Name], node: &Local) -> Result<u64, ForceError> {
+    pub(super) fn declared_dead(
+        &self,
+        names: &[Name],
+        least: u64,
+        node: &Local,
+    ) -> Result<u64, ForceError> {
         if self.ending.forcing.is_some() {
             return Err(ForceError::UnderWay);
         }
@@ -31,7 +46,7 @@ impl MemberState {
         if node.quorum && !self.is_wedged() {
             return Err(ForceError::Majority);
         }
-        if self.next_epoch().is_none() {
+        if self.next_epoch(least).is_none() {
             return Err(ForceError::UsedUp);
         }
         self.check_dead(dead, 0, node)?;
@@ -61,10 +76,17 @@ impl MemberState {
         self.check_none_heard(promised & dead, self.me)
     }
 
-    /// The first view number of the next recovery epoch, if there is one.
-    pub(super) fn next_epoch(&self) -> Option<u64> {
+    /// The first view number of the next recovery epoch that is at least `least`, if there is one.
+    pub(super) fn next_epoch(&self, least: u64) -> Option<u64> {
         let known = self.view().number.max(self.ending.highest_view);
-        (known / EPOCH_VIEWS + 1).checked_mul(EPOCH_VIEWS).filter(|number| *number <= VIEWS_MAX)
+        let unknown = if self.has_agreed_to_go() { EPOCH_VIEWS } else { 0 };
+        first_view_after(known.saturating_add(unknown), least)
+    }
+
+    /// Whether this member has accepted a view without it, so that it is probably a former member (V14).
+    pub(super) fn has_agreed_to_go(&self) -> bool {
+        let accepted = self.paxos.accepted.as_ref();
+        accepted.is_some_and(|(_, value)| value.view.position(self.id(self.me)).is_none())
     }
 
     pub(super) fn names(&self, members: u64) -> Vec<Name> {

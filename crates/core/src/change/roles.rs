@@ -2,14 +2,15 @@
 
 use super::{
     joiners::Joiner,
-    state::{Cx, Local, MemberState, Role, ViewChange},
-    types::Body,
+    state::{Cx, Local, MemberState, Outside, Role, ViewChange},
+    types::{Body, JoinRefusal},
 };
 use crate::{
     id::NodeId,
+    multicast,
     roles::{Places, Plan},
     time::Time,
-    view::positions::each,
+    view::{MEMBERS_MAX, positions::each},
 };
 use alloc::vec::Vec;
 
@@ -58,10 +59,30 @@ impl ViewChange {
         self.install_successor(cx);
     }
 
+    /// Stops without leaving the view (R11). To the others this is a crash, except that the next instance can still give
+    /// the report of the frozen total order.
+    pub(crate) fn stop_in_view(&mut self, order: Option<multicast::Report>, cx: &mut Cx<'_>) {
+        let Role::Member(member) = &mut self.role else { return };
+        member.stopped = order;
+        member.save(&mut self.node, cx);
+
+        self.role = Role::Outside(Outside::default());
+        self.node.finish_leaving(cx);
+    }
+
+    /// Whether this node asks for a place, but has no link with one of the members (V4).
+    pub(crate) fn lacks_link(&self) -> bool {
+        matches!(
+            self.role,
+            Role::Outside(Outside { refusal: Some(JoinRefusal::Unheard { .. }), .. })
+        )
+    }
+
     /// Stops asking for a place. The next catch-up resumes that.
     pub(crate) fn stop_joining(&mut self) {
         if let Role::Outside(outside) = &mut self.role {
             outside.ready = false;
+            outside.refusal = None;
             // A node observes only after it has got the plan of a later view.
             outside.is_released = true;
         }
@@ -89,7 +110,9 @@ impl MemberState {
         let staying = each(keep & !self.ending.leavers).map(|p| &self.view().members[p]);
         let asking = joiners.iter().map(|joiner| (&joiner.name, joiner.instance));
 
-        let admitted = node.places.admit(&plan, staying, asking);
+        // Members that wait for their successors are still in the next view.
+        let room = MEMBERS_MAX - (keep & !self.ending.leavers).count_ones() as usize;
+        let admitted = node.places.admit(&plan, staying, asking).take(room);
         admitted.filter_map(|id| self.joiners.asking.get(&id)).collect()
     }
 }

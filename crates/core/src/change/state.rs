@@ -110,7 +110,7 @@ pub(super) struct MemberState {
     pub(super) ceiling: u64,
     /// Whether no message was ever sent or acknowledged here, according to the record.
     pub(super) silent: bool,
-    /// The state of the total order when this node stopped as the last member (V5).
+    /// The state of the total order when this node stopped in this view (V5, R11).
     pub(super) stopped: Option<multicast::Report>,
     /// The time until which the others wait for this member to catch up (V4).
     pub(super) catch_up_until: Time,
@@ -158,6 +158,8 @@ pub(super) struct Ending {
 pub(super) struct Forcing {
     /// The members that were declared dead.
     pub(super) dead: u64,
+    /// The smallest view number that the operator accepts.
+    pub(super) least: u64,
     /// The recovery is refused if the other members have not answered by this time.
     pub(super) deadline: Time,
 }

@@ -83,6 +83,10 @@ impl MemberState {
     /// itself: its record may be an old copy (V6). It stays passive if its group was replaced (V9,
     /// V12).
     fn may_start(&self, keep: u64, node: &Local, cx: &Cx<'_>) -> bool {
+        if cx.now() < node.places.keeps_view_until && self.ending.leavers == 0 {
+            return false;
+        }
+
         let is_replaced = node.replaced || node.superseded == Some(self.group_id);
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
 
@@ -262,11 +266,17 @@ impl MemberState {
         }
     }
 
-    pub(super) fn on_force(&mut self, names: &[Name], node: &mut Local, cx: &mut Cx<'_>) {
-        match self.declared_dead(names, node) {
+    pub(super) fn on_force(
+        &mut self,
+        names: &[Name],
+        least: u64,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        match self.declared_dead(names, least, node) {
             Ok(dead) => {
                 let deadline = cx.now() + node.config.patience * FORCE_TRIES;
-                self.ending.forcing = Some(Forcing { dead, deadline });
+                self.ending.forcing = Some(Forcing { dead, least, deadline });
                 self.start_ballot(node, cx);
             }
             Err(error) => cx.emit(Event::ForceRefused(error)),

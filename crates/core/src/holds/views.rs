@@ -48,6 +48,12 @@ pub(crate) fn after_table(value: &Value) -> &[u8] {
     super::encoding::skip_table(table_of(value)).unwrap_or_default()
 }
 
+/// Returns the table of a value, without the data that follows it.
+pub(crate) fn stored_table(value: &Value) -> &[u8] {
+    let all = table_of(value);
+    &all[..all.len() - after_table(value).len()]
+}
+
 /// Returns whether the table of a value can be read.
 pub(crate) fn has_valid_table(value: &Value) -> bool {
     Table::decode(table_of(value)).is_some()
@@ -138,6 +144,11 @@ impl Holds {
         let is_asked =
             |position: usize| only.is_none_or(|id| members.view.members[position].id == id);
         members.send(select(positions, is_asked), Body::AskTable, cx);
+    }
+
+    /// Returns whether the node has a data directory.
+    pub(crate) fn has_disk(&self) -> bool {
+        self.disk.is_some()
     }
 
     pub(super) fn on_load(&mut self, saved: Saved) {

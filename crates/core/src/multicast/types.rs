@@ -16,6 +16,14 @@ pub const SNAPSHOT_BYTES_MAX: usize = 64 << 20;
 /// The most messages of one sender that some member has not received yet.
 pub(super) const UNSTABLE_MESSAGES_MAX: usize = 65_536;
 
+/// Returns by how many positions one member can be ahead of another in a view of this size.
+///
+/// A member acknowledges at most one window beyond what it has delivered of a sender. That sender sends at most one window
+/// beyond what all members have acknowledged. So at most two windows of each sender exist that a member has not delivered.
+pub(crate) fn lead_max(members: usize) -> u64 {
+    2 * (UNSTABLE_MESSAGES_MAX * members) as u64
+}
+
 /// Settings of the multicast.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -412,6 +412,21 @@ impl Membership {
 }
 
 impl Multicast {
+    /// Returns the delivered position, unless this member is catching up or its log is not yet on disk.
+    pub(crate) fn settled_position(&self) -> Option<u64> {
+        (!self.is_behind() && self.order().is_synced()).then(|| self.position())
+    }
+
+    /// Logs how far this member has delivered, before it leaves its view. Only the cut would tell that otherwise, and a
+    /// former member that recovers the group has none (V14).
+    pub(crate) fn log_position(&mut self, cx: &mut Cx<'_>) {
+        let Some(member) = self.membership.as_mut().filter(|it| !it.role.is_mute) else { return };
+        let Order { journal: Some(journal), position, .. } = &mut member.order else { return };
+
+        // An empty gap says that, and all versions can read it.
+        cx.append(journal.miss(*position + 1, *position));
+    }
+
     /// Sends the requested messages of this view or the previous one, as many as fit into one part.
     /// Returns false if the request is invalid.
     pub(super) fn on_fetch(

@@ -1,8 +1,9 @@
 //! Answers questions about all nodes from the member table of gossip. The answers may be out of date.
 
 use super::{
+    leavers::Leavers,
     plan::{Plan, Voter},
-    storage::{knows_roles, storage_of},
+    storage::{knows_departures, knows_roles, storage_of},
 };
 use crate::{
     gossip::{Gossip, Member, MemberState},
@@ -38,6 +39,37 @@ impl<'a> Fleet<'a> {
     /// Whether an observer could be promoted.
     pub(super) fn has_candidate(self, plan: &Plan) -> bool {
         self.unlisted(plan).any(|member| plan.accepts(member.life))
+    }
+
+    /// Whether an observer could take the group over from its last member.
+    pub(super) fn has_last_resort(self, plan: &Plan) -> bool {
+        self.unlisted(plan).any(|member| plan.accepts_at_last(member.life))
+    }
+
+    /// The nodes that would take the place of a member that is about to stop.
+    pub(super) fn successors(
+        self,
+        plan: &Plan,
+        leavers: &Leavers,
+    ) -> impl Iterator<Item = &'a Member> {
+        self.unlisted(plan).filter(|it| {
+            plan.accepts(it.life) && knows_departures(it.life) && !leavers.contains(it.life)
+        })
+    }
+
+    /// The nodes outside the plan that could become members.
+    pub(super) fn outsiders(self, plan: &Plan, leavers: &Leavers) -> impl Iterator<Item = NodeId> {
+        self.0
+            .members()
+            .filter(|it| it.is_announced() && (is_automatic(it) || it.in_group))
+            .filter(|it| plan.voter(&it.name).is_none() && !leavers.contains(it.life))
+            .map(|it| it.name.id())
+    }
+
+    pub(super) fn is_running(self, name: &Name) -> bool {
+        self.0
+            .member(name.id())
+            .is_some_and(|it| it.is_announced() && it.state == MemberState::Alive)
     }
 
     /// The number of automatic nodes that ask to join.

@@ -4,6 +4,7 @@
 //! So few volunteer among thousands, and a single suitable one is found within a few seconds.
 
 use super::{
+    departure::STOP_WINDOW,
     fleet::Fleet,
     machine::Cx,
     plan::{Plan, SIZE_MIN, Voter},
@@ -20,6 +21,10 @@ const STEADY: Duration = Duration::from_secs(30);
 const YOUNG_DELAY: Duration = Duration::from_secs(2);
 /// How long an observer leaves a free place to those in zones with fewer members.
 const CROWDED_DELAY: Duration = Duration::from_secs(1);
+/// How long an observer behind a firewall leaves a free place to all others. Two such members could not connect.
+const FIREWALL_DELAY: Duration = Duration::from_secs(4);
+/// How long the place of the last member is left to observers that have its storage and accept connections.
+const LAST_RESORT_DELAY: Duration = Duration::from_secs(1);
 /// How long a full view lasts before an observer offers to replace a member.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(10);
 
@@ -34,6 +39,17 @@ pub(super) struct Opening {
     places: usize,
     /// How long better candidates have to come first.
     delay: Duration,
+    /// The observer does not draw while this many others volunteer.
+    volunteers_max: usize,
+}
+
+/// An observer that may want a place.
+#[derive(Clone, Copy)]
+pub(super) struct Candidate<'a> {
+    pub(super) voter: &'a Voter,
+    /// How long its instance has run.
+    pub(super) age: Duration,
+    pub(super) is_firewalled: bool,
 }
 
 /// The draws of one observer.
@@ -48,26 +64,40 @@ pub(super) struct Lottery {
 }
 
 impl Opening {
-    /// Returns the opening in this plan for an observer that has run for this time.
-    pub(super) fn of(plan: &Plan, observer: &Voter, age: Duration) -> Option<Self> {
-        let is_young = age < STEADY;
-        if plan.vacancies() == 0 {
-            let replaces = !is_young && plan.gains_from(observer);
-            return replaces.then_some(Self { places: 1, delay: REPLACEMENT_DELAY });
-        }
-        if !plan.accepts(observer.instance) {
-            return None;
+    /// Returns the opening for an observer. `staying` is the plan without the members that are about to stop.
+    pub(super) fn of(plan: &Plan, staying: &Plan, candidate: Candidate<'_>) -> Option<Self> {
+        let delay = if staying.vacancies() == 0 {
+            let replaces = candidate.age >= STEADY && plan.gains_from(candidate.voter);
+            replaces
+                .then_some(REPLACEMENT_DELAY + FIREWALL_DELAY * u32::from(candidate.is_firewalled))
+        } else {
+            candidate.delay(plan, staying)
+        }?;
+
+        // One more than the places, so that a volunteer that cannot reach all members blocks nobody.
+        let places = staying.vacancies().max(1);
+        Some(Self { places, delay, volunteers_max: places + usize::from(!candidate.is_firewalled) })
+    }
+}
+
+impl Candidate<'_> {
+    /// Returns how long this observer leaves a free place to better ones, or None if it cannot have the place.
+    fn delay(self, plan: &Plan, staying: &Plan) -> Option<Duration> {
+        let has_storage = plan.accepts(self.voter.instance);
+        if plan.voters.len() <= 1 {
+            // The last member may be about to leave.
+            let delay = LAST_RESORT_DELAY * u32::from(!has_storage || self.is_firewalled);
+            return (has_storage || staying.voters.is_empty()).then_some(delay);
         }
 
-        let delay = if plan.voters.len() <= 1 {
-            // The last member may be about to leave.
-            Duration::ZERO
-        } else {
-            let is_crowded =
-                plan.voters.len() >= SIZE_MIN && plan.is_crowded(observer.zone.as_ref());
-            YOUNG_DELAY * u32::from(is_young) + CROWDED_DELAY * u32::from(is_crowded)
-        };
-        Some(Self { places: plan.vacancies(), delay })
+        // A place that a member still has may not be needed, because the whole fleet stops (R11).
+        let window = STOP_WINDOW * u32::from(plan.vacancies() == 0);
+        let base = if self.age < STEADY { YOUNG_DELAY } else { window };
+
+        let is_crowded =
+            plan.voters.len() >= SIZE_MIN && staying.is_crowded(self.voter.zone.as_ref());
+        let delay = base + CROWDED_DELAY * u32::from(is_crowded);
+        has_storage.then_some(if self.is_firewalled { FIREWALL_DELAY } else { delay })
     }
 }
 
@@ -85,8 +115,7 @@ impl Lottery {
             return false;
         }
 
-        // One more than the places, so that a volunteer that cannot reach all members blocks nobody.
-        let needed = (opening.places + 1).saturating_sub(fleet.volunteers(plan));
+        let needed = opening.volunteers_max.saturating_sub(fleet.volunteers(plan));
         if needed == 0 {
             self.doublings = 0;
             return false;

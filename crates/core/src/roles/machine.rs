@@ -5,8 +5,9 @@
 
 use super::{
     Command, Event, Message, Timer,
+    departure::{Departure, Exit, Progress, Situation},
     fleet::Fleet,
-    lottery::{Lottery, Opening, ROUND},
+    lottery::{Candidate, Lottery, Opening, ROUND},
     places::Places,
     plan::{Plan, SIZE_MIN, Voter},
     spreading::Spreading,
@@ -36,12 +37,18 @@ const WAITING_BEATS: u32 = 5;
 
 /// The role of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Roles {
     me: Voter,
     /// The nodes that create the group together, if this node is one of several.
     founders: Vec<Name>,
     /// The number of nodes that the first founder waits for, or 0 (R9).
     expected: usize,
+    /// The names of those nodes, if they are known.
+    expected_names: Vec<Name>,
+    /// Whether other nodes cannot connect to this one.
+    is_firewalled: bool,
+    departure: Departure,
     phase: Phase,
     observes: bool,
     spreading: Spreading,
@@ -89,6 +96,8 @@ pub(crate) enum Standing {
     Outside {
         /// The origin of the group that the node has been in, if there is one. It cannot join another.
         origin: Option<u64>,
+        /// Whether the members refuse the node because it has no link with one of them.
+        lacks_link: bool,
     },
 }
 
@@ -112,6 +121,9 @@ impl Roles {
             me: Voter::new(name, instance, None),
             founders: if listed.len() > 1 { listed.to_vec() } else { Vec::new() },
             expected: 0,
+            expected_names: Vec::new(),
+            is_firewalled: false,
+            departure: Departure::default(),
             phase: if observes { Phase::Observing(Lottery::default()) } else { Phase::Starting },
             observes,
             spreading: Spreading::default(),
@@ -148,7 +160,7 @@ impl Roles {
 
     /// Returns whether a change of the member table can change the role.
     pub(crate) fn depends_on_table(&self) -> bool {
-        matches!(self.phase, Phase::Starting | Phase::Provisional)
+        matches!(self.phase, Phase::Starting | Phase::Provisional) || self.is_departing()
     }
 
     pub(crate) fn places(&self) -> &Places {
@@ -164,15 +176,15 @@ impl Roles {
         Fleet(gossip).remains_of(plan).is_none().then_some(plan.group_id)
     }
 
-    /// Returns whether an observer could take the place of this node.
+    /// Returns whether an observer could take the group over from this node.
     pub(crate) fn has_successor(&self, gossip: &Gossip) -> bool {
-        self.plan().is_some_and(|plan| Fleet(gossip).has_candidate(plan))
+        self.plan().is_some_and(|plan| Fleet(gossip).has_last_resort(plan))
     }
 
     /// Returns whether this peer is an observer that could take the place of this node.
     pub(crate) fn is_candidate(&self, peer: NodeId, gossip: &Gossip) -> bool {
         let member = gossip.member(peer).filter(|member| member.state == MemberState::Alive);
-        self.plan().zip(member).is_some_and(|(plan, member)| plan.accepts(member.life))
+        self.plan().zip(member).is_some_and(|(plan, member)| plan.accepts_at_last(member.life))
     }
 
     /// Returns whether an observer is on its way into the view.
@@ -200,9 +212,63 @@ impl Roles {
             return self.spreading.consider(&plan, Fleet(gossip), cx);
         }
 
-        let is_needed = plan.without_surplus().voter(&self.me.name).is_some();
-        self.enter(if is_needed { Phase::Member } else { Phase::Retiring }, cx);
+        self.take_place(&plan, cx);
         self.spreading.announce(plan, Fleet(gossip), cx);
+    }
+
+    /// Decides whether this member is surplus. One that is about to stop keeps serving its clients.
+    fn take_place(&mut self, plan: &Plan, cx: &mut Cx<'_>) {
+        let is_needed = if self.is_departing() {
+            self.phase != Phase::Retiring
+        } else {
+            self.spreading.leavers.staying(plan).without_surplus().voter(&self.me.name).is_some()
+        };
+        self.enter(if is_needed { Phase::Member } else { Phase::Retiring }, cx);
+    }
+
+    pub(crate) fn begin_departure(&mut self, now: Time) {
+        self.departure.begin(now);
+    }
+
+    /// Returns whether the application has announced that this node leaves.
+    pub(crate) fn is_departing(&self) -> bool {
+        self.departure.has_begun()
+    }
+
+    /// Returns whether this member waits for its successor, or for the members that stop with it.
+    pub(crate) fn awaits_others(&self) -> bool {
+        self.departure.awaits_others()
+    }
+
+    /// Continues the departure. Returns how this node goes, or None while it waits. Only a member has `progress`.
+    pub(crate) fn depart(
+        &mut self,
+        progress: Option<Progress>,
+        gossip: &Gossip,
+        cx: &mut Cx<'_>,
+    ) -> Option<Exit> {
+        let plan = self.plan().filter(|plan| plan.knows_departures()).cloned();
+        let Some((progress, plan)) = progress.zip(plan) else {
+            return self.departure.decide(None, cx);
+        };
+
+        if self.spreading.leavers.add(self.me.instance) {
+            self.spreading.announce_leavers(cx);
+        }
+
+        let situation = Situation {
+            me: self.me.name.id(),
+            progress,
+            plan: &plan,
+            spreading: &self.spreading,
+            fleet: Fleet(gossip),
+        };
+        let exit = self.departure.decide(Some(situation), cx);
+        self.places.keeps_view_until = self.departure.keeps_view_until;
+        if exit.is_none() {
+            self.set_round(cx);
+        }
+        exit
     }
 
     /// Repeats the plan with a heartbeat, and returns a step that is due. `is_waiting` says whether a peer is up,
@@ -227,7 +293,8 @@ impl Roles {
                 // Zones matter only if there is a choice of members.
                 let keeps_zones = self.plan().is_some_and(|plan| plan.keeps_zones());
                 let is_due = keeps_zones && self.unlisted_zone().is_some();
-                (is_due && self.has_successor(gossip)).then_some(Action::Renew)
+                (is_due && self.plan().is_some_and(|plan| fleet.has_candidate(plan)))
+                    .then_some(Action::Renew)
             }
             Standing::Outside { .. } => {
                 self.may_create(fleet, is_waiting).then_some(Action::Create)
@@ -252,6 +319,7 @@ impl Roles {
             }
             self.spreading.correct(from, &plan, cx);
         }
+        self.places.leavers.clone_from(&self.spreading.leavers);
         self.places.last_size = self.plan().and_then(|plan| plan.size);
         self.places.sized_in = self.plan().map_or(0, |it| it.view.saturating_sub(it.size_age));
 
@@ -270,10 +338,10 @@ impl Roles {
                 }
                 None
             }
-            Standing::Outside { origin } => {
+            Standing::Outside { origin, lacks_link } => {
                 self.places.wanted_size = None;
                 if self.me.is_automatic() {
-                    self.as_outsider(origin, fleet, cx);
+                    self.as_outsider(origin, lacks_link, fleet, cx);
                 }
                 None
             }
@@ -295,7 +363,13 @@ impl Roles {
     }
 
     /// Decides whether an automatic node outside of the view asks for a place, or observes (R4).
-    fn as_outsider(&mut self, origin: Option<u64>, fleet: Fleet<'_>, cx: &mut Cx<'_>) {
+    fn as_outsider(
+        &mut self,
+        origin: Option<u64>,
+        lacks_link: bool,
+        fleet: Fleet<'_>,
+        cx: &mut Cx<'_>,
+    ) {
         let now = cx.now();
         match self.phase {
             Phase::Member => self.enter(Phase::Joining(now), cx),
@@ -328,9 +402,10 @@ impl Roles {
                 fleet.fits(&plan) && (is_accepted || !self.observes)
             }
             Phase::Joining(since) => {
-                let has_opening = Opening::of(&plan, &self.me, now.since(self.started)).is_some();
+                let has_opening = self.opening(&plan, now).is_some();
                 let has_chance = has_opening || (plan.vacancies() > 0 && !self.observes);
-                fleet.fits(&plan) || (has_chance && now.since(since) < JOIN_TIMEOUT)
+                let is_blocked = self.is_firewalled && lacks_link;
+                fleet.fits(&plan) || (has_chance && !is_blocked && now.since(since) < JOIN_TIMEOUT)
             }
             _ if origin.is_some_and(|origin| origin != plan.origin) => false,
             _ => self.volunteers(&plan, fleet, cx),
@@ -353,10 +428,21 @@ impl Roles {
         voter.is_some_and(|voter| voter.instance == self.me.instance || self.has_record)
     }
 
+    fn opening(&self, plan: &Plan, now: Time) -> Option<Opening> {
+        let candidate = Candidate {
+            voter: &self.me,
+            age: now.since(self.started),
+            is_firewalled: self.is_firewalled,
+        };
+        Opening::of(plan, &self.spreading.leavers.staying(plan), candidate)
+            .filter(|_| !self.is_departing())
+    }
+
     /// Lets an observer draw lots, once per round. Returns whether it volunteers.
     fn volunteers(&mut self, plan: &Plan, fleet: Fleet<'_>, cx: &mut Cx<'_>) -> bool {
+        let opening = self.opening(plan, cx.now());
         let Phase::Observing(lottery) = &mut self.phase else { return false };
-        let Some(opening) = Opening::of(plan, &self.me, cx.now().since(self.started)) else {
+        let Some(opening) = opening else {
             *lottery = Lottery::default();
             return false;
         };
@@ -370,6 +456,10 @@ impl Roles {
     fn may_create(&mut self, fleet: Fleet<'_>, is_waiting: impl Fn(NodeId) -> bool) -> bool {
         let is_first = self.expected > 0 && self.founders.first() == Some(&self.me.name);
         if !is_first || self.plan().is_some() || fleet.len() < self.expected {
+            return false;
+        }
+
+        if !self.expected_names.iter().all(|name| fleet.is_running(name)) {
             return false;
         }
 
@@ -408,6 +498,26 @@ impl Roles {
         }
     }
 
+    fn on_round(&mut self, cx: &mut Cx<'_>) {
+        self.is_round_set = false;
+
+        if self.is_departing() {
+            self.spreading.announce_leavers(cx);
+            self.departure.repeat(self.me.name.id());
+        }
+    }
+
+    /// A surplus member may be needed in place of one that is about to stop.
+    fn on_leavers(&mut self, instances: &[InstanceId], cx: &mut Cx<'_>) {
+        let is_news = self.spreading.on_leavers(instances, cx);
+        if is_news
+            && self.phase == Phase::Retiring
+            && let Some(plan) = self.plan().cloned()
+        {
+            self.take_place(&plan, cx);
+        }
+    }
+
     fn on_command(&mut self, command: Command, now: Time) {
         match command {
             Command::Configure { zone, expected } => {
@@ -422,6 +532,12 @@ impl Roles {
             // Members of version 0.1.0 report no origin.
             Command::Resize(_) | Command::Observe { origin: 0 } => {}
             Command::Observe { origin } => self.spreading.choose(origin),
+            Command::HandOver => {
+                self.begin_departure(now);
+                self.departure.owes_answer = true;
+            }
+            Command::AcceptsConnections(accepts) => self.is_firewalled = !accepts,
+            Command::Expect(names) => self.expected_names = names,
         }
     }
 }
@@ -446,7 +562,13 @@ impl Protocol for Roles {
                     self.places.zones.insert(from, zone);
                 }
             }
-            Input::Timer(Timer::Round) => self.is_round_set = false,
+            Input::Message { message: Message::Leaving(instances), .. } => {
+                self.on_leavers(&instances, cx);
+            }
+            Input::Message { from, message: Message::Stopping { view, position } } => {
+                self.departure.on_end(from, view, position);
+            }
+            Input::Timer(Timer::Round) => self.on_round(cx),
             Input::Command(command) => self.on_command(command, cx.now()),
             Input::LinkUp(peer) => self.spreading.on_link_up(peer, cx),
             Input::LinkDown(peer) => {

@@ -4,6 +4,7 @@
 //! member. A zone has its length in one byte, and an empty one stands for none. Later versions may append data.
 
 use super::{
+    leavers::Leavers,
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
     storage::{knows_roles, storage_of},
 };
@@ -11,6 +12,7 @@ use crate::{
     branch::Branch,
     holds,
     id::{InstanceId, Name, NodeId},
+    time::Time,
     view::{MEMBERS_MAX, Member, Value, View},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -29,6 +31,10 @@ pub(crate) struct Places {
     pub(super) wanted_size: Option<usize>,
     /// The zones of this node and of its peers.
     pub(super) zones: BTreeMap<NodeId, Name>,
+    /// The members whose places are open.
+    pub(super) leavers: Leavers,
+    /// No ballot starts before this time, because the members stop together (R11).
+    pub(crate) keeps_view_until: Time,
     /// Whether the rules of this node precede roles. Like those versions, it then drops the size.
     ignores_size: bool,
 }
@@ -65,7 +71,8 @@ impl Places {
         joiners: impl Iterator<Item = (&'a Name, InstanceId)>,
     ) -> impl Iterator<Item = NodeId> {
         let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
-        self.next(current, staying).admit(joiners).into_iter().map(|voter| voter.name.id())
+        let staying = self.leavers.staying(&self.next(current, staying));
+        staying.admit(joiners).into_iter().map(|voter| voter.name.id())
     }
 
     /// Returns the stored form of the plan of the next view. It is empty if the group has no size.

@@ -1,6 +1,6 @@
 //! The plan of a view: its members, and which ones are missing or surplus. All nodes draw the same conclusions from it.
 
-use super::storage::{Storage, knows_roles, storage_of};
+use super::storage::{Storage, knows_departures, knows_roles, storage_of};
 use crate::{
     id::{InstanceId, Name},
     view::MEMBERS_MAX,
@@ -171,6 +171,22 @@ impl Plan {
     /// Returns whether every proposer stores the zones. Otherwise, each replacement could call for another one.
     pub(super) fn keeps_zones(&self) -> bool {
         self.size.is_some() && self.voters.iter().all(Voter::knows_roles)
+    }
+
+    /// Returns whether all members can hand over their places and stop together (R10, R11).
+    pub(super) fn knows_departures(&self) -> bool {
+        self.voters.iter().all(|voter| knows_departures(voter.instance))
+    }
+
+    /// Returns whether no member is known to lack a data directory.
+    pub(super) fn survives_restart(&self) -> bool {
+        self.voters.iter().all(|voter| storage_of(voter.instance) != Some(Storage::Memory))
+    }
+
+    /// Returns whether this instance can take the group over from its last member, if need be with less storage (R8).
+    pub(super) fn accepts_at_last(&self, instance: InstanceId) -> bool {
+        let is_able = storage_of(instance).is_some() && knows_departures(instance);
+        self.accepts(instance) || (is_able && self.knows_departures())
     }
 
     /// Returns whether another zone has fewer members than this one.

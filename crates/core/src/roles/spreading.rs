@@ -1,7 +1,7 @@
 //! Keeps the newest plan, and passes it on over the links of gossip (R3).
 
-use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan};
-use crate::id::NodeId;
+use super::{Event, Message, fleet::Fleet, leavers::Leavers, machine::Cx, plan::Plan};
+use crate::id::{InstanceId, NodeId};
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 use core::cmp::Reverse;
 
@@ -16,6 +16,7 @@ pub(super) struct Spreading {
     /// The group that the application has chosen.
     chosen_origin: Option<u64>,
     links: BTreeSet<NodeId>,
+    pub(super) leavers: Leavers,
 }
 
 impl Spreading {
@@ -86,12 +87,32 @@ impl Spreading {
         let Some(plan) = &self.plan else { return };
 
         let needy = self.links.iter().copied().filter(|peer| fleet.may_need(*peer, plan));
-        let mut peers: Vec<NodeId> = needy.collect();
-        while peers.len() > count {
-            peers.swap_remove(cx.random_below(peers.len() as u64) as usize);
-        }
+        let peers = choose(needy.collect(), count, cx);
+        self.send_leavers(&peers, cx);
+        cx.send_many(&peers, Message::Plan(Arc::clone(plan)));
+    }
 
-        cx.send_many(&peers.into(), Message::Plan(Arc::clone(plan)));
+    /// Notes members that are about to stop. Forwards them and returns true if that is news.
+    pub(super) fn on_leavers(&mut self, instances: &[InstanceId], cx: &mut Cx<'_>) -> bool {
+        let is_news = instances.iter().filter(|it| self.leavers.add(**it)).count() > 0;
+        if is_news {
+            let peers = choose(self.links.iter().copied().collect(), FANOUT, cx);
+            self.send_leavers(&peers, cx);
+        }
+        is_news
+    }
+
+    /// Tells all peers which members are about to stop.
+    pub(super) fn announce_leavers(&self, cx: &mut Cx<'_>) {
+        self.send_leavers(&self.links.iter().copied().collect(), cx);
+    }
+
+    fn send_leavers(&self, peers: &Arc<[NodeId]>, cx: &mut Cx<'_>) {
+        let members = self.plan.iter().flat_map(|plan| &plan.voters).map(|voter| voter.instance);
+        let leavers: Vec<InstanceId> = members.filter(|it| self.leavers.contains(*it)).collect();
+        if !leavers.is_empty() {
+            cx.send_many(peers, Message::Leaving(leavers));
+        }
     }
 
     fn replace(&mut self, plan: Arc<Plan>, cx: &mut Cx<'_>) {
@@ -109,6 +130,14 @@ impl Spreading {
         let rank = |plan: &Plan| (!fleet.has_outlived(plan), recency(plan));
         own != plan && rank(plan) > rank(own)
     }
+}
+
+/// Returns up to this many of the peers, at random.
+fn choose(mut peers: Vec<NodeId>, count: usize, cx: &mut Cx<'_>) -> Arc<[NodeId]> {
+    while peers.len() > count {
+        peers.swap_remove(cx.random_below(peers.len() as u64) as usize);
+    }
+    peers.into()
 }
 
 /// Whether two plans belong to one group. A recovery changes the id, and a proposer of version 0.1.0 the origin.

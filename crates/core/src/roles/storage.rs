@@ -41,6 +41,11 @@ pub(crate) const fn knows_roles(instance: InstanceId) -> bool {
     rules::known_to(instance) >= rules::ROLES
 }
 
+/// Returns whether an instance understands that a member is about to stop.
+pub(super) const fn knows_departures(instance: InstanceId) -> bool {
+    rules::known_to(instance) >= rules::DEPARTURES
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,8 +22,10 @@ use crate::{
     id::NodeId,
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
+    roles::Exit,
     rules,
     tokenring::{self, TokenRing},
+    view::View,
 };
 use alloc::{collections::BTreeSet, vec};
 
@@ -45,6 +47,8 @@ pub(super) struct Group {
     /// view change, the lock and the total order. A restarted member is not among them at first.
     trusted: BTreeSet<NodeId>,
     leaving: Leaving,
+    /// Whether the roles decide how this node goes, once it has drained.
+    awaits_exit: bool,
     /// Whether no message was ever sent or acknowledged here, according to the record (V5).
     is_silent: bool,
     /// Whether the total order has accepted a message, which may wait for the next view.
@@ -66,6 +70,8 @@ enum Leaving {
     Later,
     /// Waits until the messages sent here have positions.
     Draining,
+    /// Waits for a successor, or for the members that stop with this one (R10, R11).
+    Drained,
     /// Waits for a view without this node.
     Asking,
     Left,
@@ -87,6 +93,7 @@ impl Group {
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
+            awaits_exit: false,
             is_silent: false,
             has_sent: false,
             is_overridden: false,
@@ -142,7 +149,8 @@ impl Group {
         }
     }
 
-    pub(super) fn on_leave(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn on_leave(&mut self, has_roles: bool, cx: &mut Cx<'_>) {
+        self.awaits_exit = has_roles;
         self.bootstrap.command(bootstrap::Command::Leave, cx);
 
         if self.bootstrap.machine.status().phase == bootstrap::Phase::Active {
@@ -160,14 +168,37 @@ impl Group {
 
         // Only the total order of a member has messages to wait for.
         if self.order.is_none() || self.change.machine.view().is_none() {
-            self.ask_to_leave(cx);
+            self.on_drained(cx);
         }
     }
 
-    fn ask_to_leave(&mut self, cx: &mut Cx<'_>) {
+    fn on_drained(&mut self, cx: &mut Cx<'_>) {
         if self.leaving == Leaving::Draining {
-            self.leaving = Leaving::Asking;
-            self.change.command(change::Command::Leave, cx);
+            self.leaving = Leaving::Drained;
+        }
+        if !self.awaits_exit {
+            self.exit(Exit::Leave, cx);
+        }
+    }
+
+    pub(super) fn is_drained(&self) -> bool {
+        self.leaving == Leaving::Drained
+    }
+
+    /// Goes in this way, if this node has drained.
+    pub(super) fn exit(&mut self, exit: Exit, cx: &mut Cx<'_>) {
+        if !self.is_drained() {
+            return;
+        }
+
+        self.leaving = Leaving::Asking;
+        match exit {
+            Exit::Leave => self.change.command(change::Command::Leave, cx),
+            Exit::Stop => {
+                self.drive_order(Input::Command(multicast::Command::Wedge), cx);
+                let report = self.order_report(self.change.machine.view().map_or(0, View::len));
+                self.change.step(cx, |change, cx| change.stop_in_view(report, cx));
+            }
         }
     }
 

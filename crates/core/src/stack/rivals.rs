@@ -91,6 +91,17 @@ impl Rivals {
         self.claims.insert(peer, PeerClaim { group_id, claim, age: 0 });
     }
 
+    /// Whether a peer says that it is a member of this view or a later one.
+    pub(super) fn is_listed_since(&self, peer: NodeId, view: u64) -> bool {
+        self.claims.get(&peer).is_some_and(|it| it.claim.is_listed && it.claim.branch.view >= view)
+    }
+
+    /// The peers that say that they have a quorum and a lease.
+    pub(super) fn working(&self) -> impl Iterator<Item = NodeId> {
+        let working = self.claims.iter().filter(|(_, it)| it.claim.condition == Condition::Working);
+        working.map(|(peer, _)| *peer)
+    }
+
     /// Drops the claim of a peer that may be another instance by now.
     pub(super) fn forget(&mut self, peer: NodeId) {
         self.claims.remove(&peer);

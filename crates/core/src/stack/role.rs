@@ -182,7 +182,7 @@ impl Stack {
     }
 
     /// Lets the last member wait for observers that can take over the group (R8).
-    pub(super) fn await_successors(&mut self, cx: &Cx<'_>) {
+    fn await_successors(&mut self, cx: &Cx<'_>) {
         let Some((role, gossip)) = self.role.as_ref().zip(self.gossip()) else { return };
 
         if role.roles.machine.has_successor(gossip)
@@ -213,7 +213,7 @@ impl Stack {
             action = roles.update(standing, &gossip.machine, cx);
         });
 
-        let Some(group) = &mut self.group else { return };
+        let Some(group) = &mut self.group else { return self.continue_departure(cx) };
         let roles = &role.roles.machine;
         group.change.machine.set_places(roles.places());
         group.set_observing(roles.observes(), cx);
@@ -224,6 +224,30 @@ impl Stack {
             self.set_dormant(is_dormant, cx);
         }
         self.perform(action, cx);
+        self.continue_departure(cx);
+    }
+
+    /// Lets a node go that has announced its departure, once the roles allow that (R10, R11).
+    pub(super) fn continue_departure(&mut self, cx: &mut Cx<'_>) {
+        let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
+        if !role.roles.machine.is_departing() || self.group.as_ref().is_some_and(Group::has_events)
+        {
+            return;
+        }
+
+        let progress = self.group.as_ref().and_then(Group::progress);
+        let mut exit = None;
+        role.roles.step(cx, |roles, cx| exit = roles.depart(progress, &gossip.machine, cx));
+        if let Some(group) = &mut self.group {
+            group.change.machine.set_places(role.roles.machine.places());
+        }
+
+        let is_drained = self.group.as_ref().is_some_and(Group::is_drained);
+        let Some(exit) = exit.filter(|_| is_drained) else { return };
+        self.await_successors(cx);
+        if let Some(group) = &mut self.group {
+            group.exit(exit, cx);
+        }
     }
 
     fn set_dormant(&mut self, is_dormant: bool, cx: &mut Cx<'_>) {
@@ -243,7 +267,9 @@ impl Stack {
     }
 
     fn standing(&self) -> Standing {
-        self.group.as_ref().map_or(Standing::Outside { origin: None }, Group::standing)
+        self.group
+            .as_ref()
+            .map_or(Standing::Outside { origin: None, lacks_link: false }, Group::standing)
     }
 
     /// Returns whether this node and a peer take part in the group, as far as this node knows.

@@ -1,6 +1,7 @@
 //! Properties that only the combination of the protocols can violate.
 
 mod branches;
+mod departures;
 mod durable;
 mod endings;
 mod force;

@@ -150,6 +150,13 @@ pub enum Command {
     Values(values::Command),
     /// A request about a job.
     Scheduler(scheduler::Command),
+    /// Like [`Command::Force`], but a former member can do this, too, if it names all members of the last view (V14).
+    Recover {
+        /// The members that can never return.
+        dead: Vec<Name>,
+        /// The fences of the new group exceed this one, too.
+        fence_above: u64,
+    },
 }
 
 /// An event for the application.

@@ -77,6 +77,7 @@ impl Group {
             open: false,
             automatic: false,
             expected: 0,
+            expected_names: Vec::new(),
             join_delay: Duration::ZERO,
             avoided: None,
         };
@@ -107,6 +108,12 @@ impl Group {
     /// All other nodes [join](Self::join) the listed ones. This has no effect on a node that lists only itself.
     pub fn expect(mut self, nodes: usize) -> Self {
         self.options.expected = nodes;
+        self
+    }
+
+    /// Names nodes that have to be among the [expected](Self::expect) ones. Default: any nodes count.
+    pub fn expect_names(mut self, names: impl IntoIterator<Item = crate::Name>) -> Self {
+        self.options.expected_names = names.into_iter().collect();
         self
     }
 

@@ -95,7 +95,7 @@ impl Executor {
     }
 
     /// Starts the core, with the state that an earlier instance has saved.
-    pub(super) fn start(&mut self, role_settings: Option<roles::Command>) {
+    pub(super) fn start(&mut self, role_settings: Vec<roles::Command>) {
         let saved = self.data_dir.take_saved();
         if let Some(saved) = &saved {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
@@ -103,7 +103,7 @@ impl Executor {
         self.labels.extend(self.data_dir.take_labels());
         self.input(Input::Start(saved.map(Box::new)));
 
-        if let Some(settings) = role_settings {
+        for settings in role_settings {
             self.command(Command::Roles(settings));
         }
 
@@ -457,6 +457,7 @@ impl Executor {
                 self.links.admission().note_plan();
                 self.save_members(Vec::new());
             }
+            roles::Event::HandedOver => _ = self.shared.is_handed_over.send_replace(true),
             roles::Event::Role { observes } => {
                 if observes && let Err(error) = self.data_dir.note_observed() {
                     return self.on_storage_error(error);

@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_core::{
-    Input, Name, NodeId, gossip,
+    Input, Name, NodeId, gossip, roles,
     stack::{Command, Message},
 };
 use std::{io, sync::Arc, task::Poll};
@@ -22,6 +22,8 @@ pub(super) struct Peers {
     cache: DecodeCache,
     /// The number of skipped messages, which only a newer version understands.
     unknown_messages: u64,
+    /// Whether any peer has connected to this node. None until the first incoming link.
+    accepts_connections: Option<bool>,
     log_limiter: LogLimiter,
     shared: Arc<Shared>,
 }
@@ -33,6 +35,7 @@ impl Peers {
             has_link_events: ReadyFlag::new(&shared.driver),
             cache: DecodeCache::default(),
             unknown_messages: 0,
+            accepts_connections: None,
             log_limiter: LogLimiter::default(),
             shared,
         }
@@ -40,6 +43,14 @@ impl Peers {
 
     pub(super) fn unknown_messages(&self) -> u64 {
         self.unknown_messages
+    }
+
+    /// A node that has had to dial all of its incoming links itself is behind a firewall (R4).
+    fn note_arrival(&mut self, is_reverse: bool, executor: &mut Executor) {
+        let accepts = !is_reverse || self.accepts_connections == Some(true);
+        if self.accepts_connections.replace(accepts).unwrap_or(true) != accepts {
+            executor.command(Command::Roles(roles::Command::AcceptsConnections(accepts)));
+        }
     }
 
     pub(super) fn poll_link_event(&mut self) -> Poll<Option<LinkEvent>> {
@@ -70,6 +81,7 @@ impl Peers {
             }
             LinkEvent::Inbound(arrival) => {
                 self.shared.learn(&arrival.name);
+                self.note_arrival(arrival.reverse, executor);
                 if let Some(line) = executor.links().on_arrival(*arrival) {
                     self.log(line, executor);
                 }

@@ -144,7 +144,7 @@ impl RequestHandler {
             // The group.
             Request::Start { absent, reply } => start_group(absent, reply, executor),
             Request::AllowAbsent => executor.command(Command::AllowAbsent),
-            Request::Force { dead, reply } => force(dead, reply, executor),
+            Request::Force { command, reply } => force(*command, reply, executor),
             Request::FindOtherGroup(reply) => find_other_group(reply, executor),
             Request::Roles(command) => executor.command(Command::Roles(command)),
 
@@ -271,9 +271,9 @@ fn start_group(
     executor.application().replies().starts().end_command();
 }
 
-fn force(dead: Vec<Name>, reply: Reply<View, ForceError>, executor: &mut Executor) {
+fn force(command: Command, reply: Reply<View, ForceError>, executor: &mut Executor) {
     executor.application().replies().forces().begin_command(reply);
-    executor.command(Command::Force(dead));
+    executor.command(command);
     executor.application().replies().forces().end_command();
 }
 

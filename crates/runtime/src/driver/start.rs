@@ -81,7 +81,7 @@ fn run_thread(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
 pub(super) struct Task {
     pub(super) driver: Driver,
     sockets: Sockets,
-    role_settings: Option<roles::Command>,
+    role_settings: Vec<roles::Command>,
     stop_guard: StopGuard,
 }
 

@@ -318,7 +318,7 @@ pub struct Holder {
 /// A message about who votes, and who observes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roles {
-    #[prost(oneof = "roles::Body", tags = "1, 2")]
+    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4")]
     pub body: ::core::option::Option<roles::Body>,
 }
 /// Nested message and enum types in `Roles`.
@@ -331,7 +331,27 @@ pub mod roles {
         /// The failure domain of the sender.
         #[prost(string, tag = "2")]
         Zone(::prost::alloc::string::String),
+        #[prost(message, tag = "3")]
+        Leaving(super::Leavers),
+        #[prost(message, tag = "4")]
+        Stopping(super::Stopping),
     }
+}
+/// The members that are about to stop, so that their places are open.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Leavers {
+    /// 16 bytes each.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// The sender sends no more ordered messages, and stops once all members say the same.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Stopping {
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    /// The last position that the sender has delivered.
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
 }
 /// The members of a view, and how many the group wants.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1423,7 +1443,7 @@ pub struct Record {
     /// An upper bound for the positions that this node has assigned to messages.
     #[prost(uint64, tag = "6")]
     pub ceiling: u64,
-    /// The state of the total order when the last member stopped properly.
+    /// The state of the total order when the member stopped properly in this view.
     #[prost(message, optional, tag = "7")]
     pub stopped: ::core::option::Option<OrderReport>,
 }

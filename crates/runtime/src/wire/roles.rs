@@ -1,4 +1,4 @@
-//! Encodes and validates plans and zones.
+//! Encodes and validates the messages about roles.
 
 use super::{
     fields::{Checked, IfKnown, check, from_instance, to_instance, to_name},
@@ -16,6 +16,10 @@ pub(super) fn from_roles(message: &Message) -> v1::Roles {
     let body = match message {
         Message::Plan(plan) => Body::Plan(from_plan(plan)),
         Message::Zone(zone) => Body::Zone(zone.to_string()),
+        Message::Leaving(instances) => Body::Leaving(v1::Leavers {
+            instances: instances.iter().copied().map(from_instance).collect(),
+        }),
+        &Message::Stopping { view, position } => Body::Stopping(v1::Stopping { view, position }),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -28,6 +32,11 @@ pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
     Ok(Some(match body {
         Body::Plan(plan) => Message::Plan(Arc::new(to_plan(&plan)?)),
         Body::Zone(zone) => Message::Zone(to_name(&zone)?),
+        Body::Leaving(v1::Leavers { instances }) => {
+            check(instances.len() <= MEMBERS_MAX, "number of members")?;
+            Message::Leaving(instances.iter().map(|it| to_instance(it)).collect::<Checked<_>>()?)
+        }
+        Body::Stopping(v1::Stopping { view, position }) => Message::Stopping { view, position },
     }))
 }
 

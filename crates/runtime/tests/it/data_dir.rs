@@ -134,6 +134,10 @@ async fn lost_data_directory_stops_node() {
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains(dir.to_str().unwrap()), "{failure}");
         assert!(failure.contains("restart the node"), "{failure}");
+
+        // The node may have written a file before it noticed the loss.
+        node.leave().await;
+        let _ = fs::remove_dir_all(&dir);
     }
 }
 

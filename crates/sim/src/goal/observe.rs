@@ -78,7 +78,10 @@ impl Goals {
 
     fn on_event(&mut self, who: Instance, event: &stack::Event) {
         match event {
-            stack::Event::View { view, joins, position, .. } => {
+            stack::Event::View { view, joins, position, loss } => {
+                if *loss {
+                    self.last_loss = self.last_loss.max(view.number);
+                }
                 self.bases.insert(view.number, *position);
                 self.on_view(who, view, *joins);
             }

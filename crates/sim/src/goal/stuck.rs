@@ -4,6 +4,7 @@ use super::Goals;
 use crate::invariant::Instance;
 use roundelay_core::{
     id::NodeId,
+    rules,
     view::{Record, View},
 };
 
@@ -65,8 +66,19 @@ impl Goals {
         };
         let decides = |who: Instance| stays(who) || restarted(who);
 
+        // A loss is announced unless the absent members could still prevent it (V5).
         let all_decide = view.members.iter().map(Instance::of).all(decides);
-        let remembers = all_decide || !self.has_messages || self.is_remembered(view, stays);
+        let has_forgotten = |who: Instance| {
+            !stays(who)
+                && restarted(who)
+                && record(who.node).is_some_and(|it| has_taken_part(it, view))
+        };
+        let is_lost = count_members(view, has_forgotten) >= view.majority()
+            && rules::known_to_all(
+                view.members.iter().map(|it| it.life).chain(running.iter().map(|it| it.id)),
+            ) >= rules::EARLY_LOSS;
+        let remembers =
+            all_decide || is_lost || !self.has_messages || self.is_remembered(view, stays);
 
         !(self.can_begin(view, running, decides) && is_quorum(view, decides) && remembers)
     }
@@ -103,6 +115,11 @@ impl Goals {
         let base = self.bases.get(&view.number).copied().unwrap_or(0);
         count_members(view, |who| stays(who) && self.delivered(who) >= base)
     }
+}
+
+/// Whether a record shows that its node may have received messages in this view.
+fn has_taken_part(record: &Record, view: &View) -> bool {
+    record.installed.view.number == view.number && record.ceiling > record.installed.order.position
 }
 
 /// Counts the members of a view that `takes_part` selects.

@@ -4,6 +4,7 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     change::Body,
     id::NodeId,
+    protocol::Input,
     roles::{self, Plan},
     stack,
     view::View,
@@ -21,6 +22,10 @@ pub(super) struct Admission {
     observers: BTreeMap<Instance, bool>,
     /// The instances that their last plan accepts.
     accepted: BTreeSet<Instance>,
+    /// The instances that were asked to leave. Their places are open (R10).
+    leavers: BTreeSet<Instance>,
+    /// Each instance with the members that it has seen alone in a plan. They may hand over to it in any case (R8).
+    last_members: BTreeSet<(Instance, Instance)>,
 }
 
 impl Invariant for Admission {
@@ -31,6 +36,11 @@ impl Invariant for Admission {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
+            Seen::Input(Input::Command(
+                stack::Command::Leave | stack::Command::Roles(roles::Command::HandOver),
+            )) => {
+                self.leavers.insert(who);
+            }
             Seen::Sent(_, stack::Message::Change(message)) => {
                 if let Body::Accept { value, .. } = &message.body {
                     self.on_proposed(who, &value.view);
@@ -74,12 +84,17 @@ impl Admission {
 
         // A restarted member takes the place of its earlier instance, whatever its storage.
         let is_promoted = joins && before.is_some_and(|before| before.position(who.node).is_none());
-        let lacks_storage = self.observers.get(&who) == Some(&false);
+        let follows_last = self.leavers.iter().any(|it| self.last_members.contains(&(who, *it)));
+        let lacks_storage = self.observers.get(&who) == Some(&false) && !follows_last;
         ensure!(!is_promoted || !lacks_storage, "is promoted with too little storage: {view:?}");
         Ok(())
     }
 
     fn on_plan(&mut self, who: Instance, plan: &Plan, before: Option<&View>) -> Checked {
+        if let [last] = &plan.voters[..] {
+            self.last_members.insert((who, Instance { node: last.name.id(), id: last.instance }));
+        }
+
         if plan.accepts(who.id) {
             self.accepted.insert(who);
             self.observers.entry(who).and_modify(|was_accepted| *was_accepted = true);
@@ -92,13 +107,14 @@ impl Admission {
         let is_author = self.authors.get(&(plan.view, voters.clone().collect())) == Some(&who);
         let Some(before) = before.filter(|_| is_author) else { return Ok(()) };
 
+        let staying = voters.clone().filter(|it| !self.leavers.contains(it)).count();
         let newcomers = voters.filter(|it| is_automatic(*it) && before.position(it.node).is_none());
         let limit = match newcomers.count() {
             0 => usize::MAX,
             1 => plan.places() + 1,
             _ => plan.places(),
         };
-        ensure!(plan.voters.len() <= limit, "admits automatic nodes beyond the size: {plan:?}");
+        ensure!(staying <= limit, "admits automatic nodes beyond the size: {plan:?}");
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// at all nodes. An instance installs views in ascending order, and skips one only when it joins
 /// again. Each member was in the previous view with the same incarnation, or was admitted by it.
 /// Survivors come first, in their old order, and they alone decide on the next view (V4). After a
-/// loss, all members start with new incarnations, and none is missing (V5). Each ballot has one
+/// loss, all members start with new incarnations, and are a quorum of the view before (V5). Each ballot has one
 /// value, and an instance never promises a smaller ballot than before (V1, V3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OneChain {
@@ -196,12 +196,28 @@ fn expect_ring(view: &View) -> Checked {
     Ok(())
 }
 
-/// Checks that all members of a view continue in the next one as new members (V5).
+/// Checks that a quorum of a view continues in the next one as new members, and nobody else (V5).
 fn expect_new_incarnations(before: &View, view: &View) -> Checked {
-    let ids = |view: &View| view.members.iter().map(|member| member.id).collect::<Vec<_>>();
     let all_new = view.members.iter().all(|member| member.incarnation == view.number);
-    let is_fresh = all_new && ids(before) == ids(view);
-    ensure!(is_fresh, "keeps an incarnation after a loss: {view:?} after {before:?}");
+    ensure!(all_new, "keeps an incarnation after a loss: {view:?} after {before:?}");
+
+    let places: Option<Vec<usize>> =
+        view.members.iter().map(|member| before.position(member.id)).collect();
+    let is_quorum = |places: Vec<usize>| {
+        places.is_sorted() && before.is_quorum(places.iter().fold(0, |all, at| all | 1 << at))
+    };
+    ensure!(
+        places.is_some_and(is_quorum),
+        "is no quorum of the view before its loss: {view:?} after {before:?}"
+    );
+
+    // Unless a majority has lost its memory, the absent members could prevent the loss.
+    let restarted = view.members.iter().filter(|it| before.position_of(it.id, it.life).is_none());
+    let is_certain = view.len() == before.len() || restarted.count() >= before.majority();
+    ensure!(
+        is_certain,
+        "announces a loss that absent members could prevent: {view:?} after {before:?}"
+    );
     Ok(())
 }
 

@@ -17,7 +17,9 @@ impl Invariant for Recovery {
     #[inline]
     fn check(&mut self, _: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(Command::Force(_))) => self.is_requested = true,
+            Seen::Input(Input::Command(Command::Force(_) | Command::Recover { .. })) => {
+                self.is_requested = true;
+            }
             Seen::Input(Input::Start(Some(saved))) => self.is_requested |= recovers(&saved.record),
             Seen::Saved(record) if !self.is_requested => {
                 ensure!(!recovers(record), "recovers without a quorum, although nobody has asked");

@@ -67,6 +67,20 @@ pub(crate) enum Incident {
     Replacement,
     /// A majority of the members dies, until an operator uses `force`.
     LostMajority,
+    /// Some members leave, and observers take their places first.
+    HandOver,
+    /// All machines stop, and some of them start again.
+    Shutdown(Shutdown),
+    /// All machines stop one by one, and the last member never returns.
+    LostLastMember,
+}
+
+/// How all machines of a fleet stop. Their order is random.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shutdown {
+    Together,
+    OneByOne,
+    PowerFailure,
 }
 
 /// How a machine gets its role.
@@ -347,7 +361,19 @@ fn draw_incidents(dice: &mut Dice, size: usize) -> Vec<Incident> {
     ];
     all.extend(dice.shuffled(choices).into_iter().take(dice.pick(&[1, 1, 2])));
 
-    // It comes last, because most invariants do not hold across a recovery.
-    all.extend(dice.chance(150).then_some(Incident::LostMajority));
+    let loses_majority = dice.chance(150);
+    all.push(dice.pick(&[
+        Incident::HandOver,
+        Incident::Shutdown(Shutdown::Together),
+        Incident::Shutdown(Shutdown::OneByOne),
+        Incident::Shutdown(Shutdown::PowerFailure),
+    ]));
+
+    // These come last, because most invariants do not hold across a recovery.
+    if loses_majority {
+        all.push(Incident::LostMajority);
+    } else if dice.chance(150) {
+        all.push(Incident::LostLastMember);
+    }
     all
 }

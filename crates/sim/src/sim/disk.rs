@@ -1,7 +1,7 @@
 //! The data that survives a restart or a loss of power.
 
 use crate::dice::Dice;
-use roundelay_core::{holds, multicast::LogEntry, view::Record};
+use roundelay_core::{holds, id::InstanceId, multicast::LogEntry, view::Record};
 use std::collections::VecDeque;
 
 /// The disk of one node: a record that is replaced atomically, and a log and holds that become durable
@@ -64,6 +64,16 @@ impl Disk {
     /// Replaces the record durably.
     pub(super) fn save(&mut self, record: Record) {
         self.record = Some(record);
+    }
+
+    /// Sets the lowest ceiling that an instance with this last position could have left (V5). No run has enough messages
+    /// to come near a real one.
+    pub(super) fn lower_ceiling(&mut self, instance: InstanceId, delivered: u64) {
+        let Some(record) = self.record.as_mut().filter(|_| self.log.is_empty()) else { return };
+
+        if record.installed.view.members.iter().any(|member| member.life == instance) {
+            record.ceiling = record.ceiling.min(delivered.max(record.installed.order.position + 1));
+        }
     }
 
     /// Appends an entry. The next sync makes it durable.

@@ -29,6 +29,12 @@ impl<P: SystemUnderTest> Simulator<P> {
         self.load_holds(node, self.now);
     }
 
+    /// Lowers the ceiling in the record of a node that has ended at this position.
+    pub(crate) fn lower_ceiling(&mut self, node: NodeId, delivered: u64) {
+        let slot = self.slot(node);
+        slot.disk.lower_ceiling(slot.machine.node().instance(), delivered);
+    }
+
     /// Begins a save of holds, and tells the node when it is durable.
     pub(crate) fn save_holds(&mut self, node: NodeId, save: holds::Save) {
         let (number, longest) = (save.number, self.settings.save_max);

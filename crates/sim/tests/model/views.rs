@@ -107,6 +107,19 @@ fn two_are_restarted() {
     explore("views, 3 nodes, 2 are restarted", &setup, 10);
 }
 
+/// Two senders lose their memory, and announce the loss without the third member, which keeps running.
+#[test]
+fn majority_announces_a_loss() {
+    let mut setup = restarting(&[&[send(1, "a")], &[send(1, "b")], &[]], &[1, 1, 0]);
+    setup.opening =
+        vec![Action::Request(0, 0), Action::Request(1, 0), Action::Restart(0), Action::Restart(1)];
+    setup.goals.push(("two members continue with a loss", |_, state| {
+        let mut records = state.members.iter().filter_map(|member| member.saved.as_ref());
+        records.any(|record| record.installed.loss && record.installed.view.len() == 2)
+    }));
+    explore("views, 3 nodes, 2 lose their messages", &setup, 7);
+}
+
 /// A group with a lock instead of a total order.
 fn locking(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup {
     let fires = |timer: &Timer| matches!(timer, Timer::Change(_) | Timer::Lock(_));

@@ -4,7 +4,7 @@
 //! cargo test --workspace --test simulator -- mutations::table --nocapture
 //! ```
 
-use super::{MODEL_CHECKED, Symptom, TESTED};
+use super::{MODEL_CHECKED, Symptom, TESTED, restarts};
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::invariant::Invariants;
 
@@ -19,7 +19,11 @@ fn all_invariants_are_tested() {
     let mut table = vec!["INVARIANTS, checked after every simulated step".to_owned()];
     for [name, definition, paper] in Invariants::properties() {
         let rows = TESTED.iter().filter(|(_, symptom, _)| *symptom == Symptom::Violates(name));
-        let mutations: Vec<String> = rows.map(|(mutation, ..)| format!("{mutation:?}")).collect();
+        let mut mutations: Vec<String> =
+            rows.map(|(mutation, ..)| format!("{mutation:?}")).collect();
+        let rows = restarts::TESTED.iter().filter(|(_, property, _)| *property == name);
+        mutations.extend(rows.map(|(mutation, ..)| format!("{mutation:?}")));
+
         let unit_tested = UNIT_TESTED.contains(&name);
         assert_eq!(mutations.is_empty(), unit_tested, "mutations that violate {name}");
         let violated_by = if unit_tested { "unit tests only".into() } else { mutations.join(", ") };

@@ -7,8 +7,9 @@ use super::{Group, Leaving};
 use crate::{
     bootstrap, change,
     holds::Holds,
-    multicast,
+    multicast::{self, Multicast},
     protocol::Input,
+    rules,
     stack::{Cx, Event},
     tokenring,
     view::{Value, View},
@@ -103,7 +104,7 @@ impl Group {
                 change::Command::Raise { position: *position }
             }
             multicast::Event::CaughtUp => return self.report_pace(cx),
-            multicast::Event::Drained => return self.ask_to_leave(cx),
+            multicast::Event::Drained => return self.on_drained(cx),
             _ => return,
         };
 
@@ -190,6 +191,12 @@ impl Group {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
         self.with_holds(cx, Holds::leave_view);
         self.jobs.leave_view(cx);
+
+        if let Some(order) = &mut self.order
+            && rules::known_to(self.change.machine.config().life) >= rules::DEPARTURES
+        {
+            order.step(cx, Multicast::log_position);
+        }
         self.drive_order(Input::Command(multicast::Command::Out), cx);
 
         if left {

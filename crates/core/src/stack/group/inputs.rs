@@ -82,6 +82,7 @@ impl Group {
             | Command::Holders(_)
             | Command::Roles(_)
             | Command::Values(_)
+            | Command::Recover { .. }
             | Command::Leave => {}
         }
     }
@@ -259,7 +260,7 @@ impl Group {
     }
 
     /// Restores the total order, whose state is reported with the first promise. That state is the
-    /// log (T9), or the report that the last member saved when it stopped (V5).
+    /// log (T9), or the report that the member saved when it stopped (V5).
     fn restore_order(&mut self, record: &Record, cx: &mut Cx<'_>) {
         let Value { view, order: cut, .. } = record.installed.clone();
         let members = view.len();
@@ -279,7 +280,11 @@ impl Group {
 
     /// Returns why a recovery without quorum is refused: a member that was declared dead is active
     /// elsewhere (V9), or another branch works (V12).
-    fn recovery_error(&self, dead: &[Name], cx: &Cx<'_>) -> Option<ForceError> {
+    pub(in crate::stack) fn recovery_error(
+        &self,
+        dead: &[Name],
+        cx: &Cx<'_>,
+    ) -> Option<ForceError> {
         let is_alive = |name: &&Name| {
             let id = name.id();
             self.up.contains(&id)

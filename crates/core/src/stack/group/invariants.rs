@@ -63,7 +63,7 @@ impl Group {
     fn check_leaving(&self, is_leaving: bool) {
         match self.leaving {
             Leaving::No => assert!(!is_leaving, "the group leaves with the stack"),
-            Leaving::Later | Leaving::Draining | Leaving::Asking => {
+            Leaving::Later | Leaving::Draining | Leaving::Drained | Leaving::Asking => {
                 assert!(is_leaving, "the group leaves only on request");
             }
             Leaving::Left => {

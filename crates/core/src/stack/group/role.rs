@@ -3,10 +3,11 @@
 use super::Group;
 use crate::{
     bootstrap::{self, Phase},
-    change, holds,
+    change,
+    holds::{self, Holds},
     id::NodeId,
     multicast::{self, Multicast},
-    roles::{Action, Standing},
+    roles::{Action, Progress, Standing},
     stack::{Command, Cx, Event},
     tokenring::{self, TokenRing},
 };
@@ -22,7 +23,27 @@ impl Group {
         if change.is_listed() || matches!(phase, Phase::Tentative | Phase::Active) {
             return Standing::Needed;
         }
-        Standing::Outside { origin: self.rivals.branch.as_ref().map(|branch| branch.origin) }
+        let origin = self.rivals.branch.as_ref().map(|branch| branch.origin);
+        Standing::Outside { origin, lacks_link: change.lacks_link() }
+    }
+
+    /// Returns what the departure of this node depends on, if it is a member.
+    pub(in crate::stack) fn progress(&self) -> Option<Progress> {
+        let change = &self.change.machine;
+        change.view().filter(|_| !change.has_left())?;
+
+        let position =
+            self.order.as_ref().map_or(Some(0), |order| order.machine.settled_position());
+        // The next view may count on a member that has reported.
+        let is_changing = change.has_reported() && change.reaches_quorum();
+
+        Some(Progress {
+            has_peer: self.has_own_peer(),
+            has_quorum: change.reaches_quorum(),
+            is_settled: change.is_settled(),
+            has_disk: self.holds.as_ref().map(|it| &it.machine).is_some_and(Holds::has_disk),
+            end: position.filter(|_| self.is_drained() && !is_changing),
+        })
     }
 
     pub(in crate::stack) fn peers_up(&self) -> impl Iterator<Item = NodeId> {

@@ -128,10 +128,9 @@ fn lose_third_member(sends: &[(usize, usize)]) -> (Group<Stack>, bool) {
     (group, granted)
 }
 
-/// Locks do not wait for an unused total order (V5). Once a message was sent, the third member may
-/// have further ones.
+/// A quorum continues, and announces a loss only if a message was ever sent (V5).
 #[test]
-fn silent_group_restarts_with_a_quorum() {
+fn group_restarts_with_a_quorum() {
     let (mut group, granted) = lose_third_member(&[]);
     assert!(granted && group.losses() == 0);
 
@@ -140,8 +139,52 @@ fn silent_group_restarts_with_a_quorum() {
     assert_eq!(group.delivered(1).last().map(|last| last.0), Some(1));
 
     for sender in [0, 2] {
-        assert!(!lose_third_member(&[(sender, 1)]).1, "sender {sender}");
+        let (group, granted) = lose_third_member(&[(sender, 1)]);
+        assert!(granted && group.losses() > 0, "sender {sender}");
     }
+}
+
+/// One member has run throughout, so the return of the absent one would still save all messages (V5).
+#[test]
+fn loss_waits_for_a_member_that_could_prevent_it() {
+    let mut group = group(3, 1);
+    group.send(0, 1);
+    group.run(100 * MS);
+
+    (1..3).for_each(|i| group.remove(i));
+    group.restart(config(1, 3, 101, false));
+    group.run(20_000 * MS);
+    assert_eq!((group.losses(), group.view_size(0)), (0, Some((1, 3))));
+}
+
+/// The ceilings of the quorum are as low as they may be, and the third member has delivered more (V5).
+#[test]
+fn loss_skips_the_positions_of_an_absent_member() {
+    let mut group = group(3, 1);
+    group.send(2, 1);
+    group.run(100 * MS);
+
+    let last = |group: &Group<Stack>, i| group.delivered(i).last().unwrap().0;
+    for ticket in 2.. {
+        group.send(0, ticket);
+        group.run_until(|group| (0..3).any(|i| last(group, i) == ticket));
+        if last(&group, 2) > last(&group, 0).max(last(&group, 1)) {
+            break;
+        }
+        group.run(100 * MS);
+        assert!(ticket < 100, "the third member is never ahead");
+    }
+
+    (0..3).for_each(|i| group.remove(i));
+    for i in 0..2 {
+        group.records.get_mut(&i).unwrap().ceiling = last(&group, i);
+        group.restart(config(i, 3, 100 + i as u128, false));
+    }
+    group.run(10_000 * MS);
+
+    group.send(0, 1000);
+    group.run(1000 * MS);
+    assert!(last(&group, 0) > last(&group, 2));
 }
 
 #[test]

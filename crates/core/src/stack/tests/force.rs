@@ -256,16 +256,17 @@ fn member_that_agreed_joins_recovery_late() {
     }
 }
 
-/// Even a majority can be stuck: all five members have crashed, and the three that return do not
-/// know which messages the other two had.
+/// Even a majority can be stuck: four of five members have crashed, and the two that are
+/// absent could still have the messages that the others have forgotten.
 #[test]
 fn stuck_majority_can_recover() {
     let mut group = group(5, 6);
     group.send(0, 1);
     group.run(1000 * MS);
-    group.power_cut(5, 3, false);
+    (1..5).for_each(|i| group.remove(i));
+    (1..3).for_each(|i| group.restart(config(i, 5, 100 + i as u128, false)));
     group.run(10_000 * MS);
-    assert!((0..3).all(|i| view(&group, i).is_none()));
+    assert!((1..3).all(|i| view(&group, i).is_none()));
 
     group.force(2, &[3, 4]);
     group.run(10_000 * MS);

@@ -4,7 +4,7 @@ use super::*;
 use crate::roles::{self, Storage};
 
 /// Returns the settings of an automatic node. The first `founders` nodes are listed.
-fn automatic(i: usize, founders: usize, instance: u128, storage: Storage) -> Config {
+pub(super) fn automatic(i: usize, founders: usize, instance: u128, storage: Storage) -> Config {
     let instance = roles::automatic(InstanceId(instance), storage);
     let mut settings = config(i, founders.max(i + 1), 0, false);
     settings.life = instance;
@@ -30,20 +30,20 @@ fn fleet_with(n: usize, seed: u64, storage: impl Fn(usize) -> Storage) -> Group<
     fleet
 }
 
-fn fleet(n: usize, seed: u64) -> Group<Stack> {
+pub(super) fn fleet(n: usize, seed: u64) -> Group<Stack> {
     fleet_with(n, seed, |_| Storage::DataDir)
 }
 
 impl Group<Stack> {
-    fn voters(&self) -> Vec<usize> {
+    pub(super) fn voters(&self) -> Vec<usize> {
         self.running().into_iter().filter(|i| self.node(*i).view().is_some()).collect()
     }
 
-    fn observers(&self) -> Vec<usize> {
+    pub(super) fn observers(&self) -> Vec<usize> {
         self.running().into_iter().filter(|i| self.node(*i).observes()).collect()
     }
 
-    fn resize(&mut self, size: usize) {
+    pub(super) fn resize(&mut self, size: usize) {
         self.command(self.voters()[0], Command::Roles(roles::Command::Resize(size)));
         self.run(10_000 * MS);
     }
@@ -55,7 +55,7 @@ impl Group<Stack> {
 
     /// Checks that this many nodes share a view, and that all others observe it.
     #[track_caller]
-    fn check_roles(&self, members: usize) {
+    pub(super) fn check_roles(&self, members: usize) {
         let voters = self.voters();
         assert_eq!(voters.len(), members);
         assert_eq!(self.members(voters[0]).len(), members);
@@ -210,7 +210,7 @@ fn group_outlives_all_of_its_members() {
 }
 
 #[test]
-fn last_member_waits_for_a_slow_volunteer() {
+fn members_wait_for_a_slow_volunteer() {
     let mut fleet = fleet(4, 1);
     fleet.resize(3);
     let observer = fleet.observers()[0];
@@ -222,8 +222,8 @@ fn last_member_waits_for_a_slow_volunteer() {
     let is_volunteer = |fleet: &Group<Stack>, i: usize| {
         fleet.node(i).gossip().unwrap().member(id(observer)).unwrap().in_group
     };
-    fleet.run_until(|fleet| matches!(fleet.voters()[..], [last] if is_volunteer(fleet, last)));
-    let last = fleet.voters()[0];
+    let last = members[0];
+    fleet.run_until(|fleet| is_volunteer(fleet, last));
 
     fleet.cut.insert((last, observer));
     fleet.run(2500 * MS);
@@ -248,8 +248,7 @@ fn members_that_leave_together_wait_for_slow_observers() {
         fleet.command(*i, Command::Leave);
     }
     fleet.run(2500 * MS);
-    let [last] = fleet.voters()[..] else { panic!("members: {:?}", fleet.voters()) };
-    assert!(fleet.node(last).has_slow_transfers());
+    assert!(members.iter().all(|i| fleet.node(*i).has_slow_transfers()));
 
     fleet.cut.clear();
     fleet.run(8000 * MS);

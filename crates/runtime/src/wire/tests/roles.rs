@@ -5,8 +5,15 @@ use roundelay_core::roles::{self, Plan, SIZE_MIN, Voter};
 
 impl Random {
     pub(super) fn roles(&mut self) -> roles::Message {
-        if self.flag() {
-            return roles::Message::Zone(self.name());
+        match self.below(4) {
+            0 => return roles::Message::Zone(self.name()),
+            1 => {
+                return roles::Message::Leaving(
+                    self.view().members.iter().map(|it| it.life).collect(),
+                );
+            }
+            2 => return roles::Message::Stopping { view: self.number(), position: self.number() },
+            _ => {}
         }
 
         let [group_id, origin] = self.numbers();

@@ -31,7 +31,7 @@ const STEADY: Duration = Duration::from_secs(37);
 /// The time within which a dead member is replaced.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(15);
 
-type Outcome = Result<(), Failure>;
+pub(super) type Outcome = Result<(), Failure>;
 
 impl<P: SystemUnderTest> Run<'_, P> {
     pub(in crate::run) fn overcome_incidents(&mut self) -> Outcome {
@@ -47,6 +47,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 Incident::Departure => self.let_members_leave(dice)?,
                 Incident::RestartOfObservers => self.stop_observers(),
                 Incident::Replacement => self.replace_all(&mut machines, dice)?,
+                Incident::HandOver => self.hand_over(dice)?,
+                Incident::Shutdown(shutdown) => self.stop_fleet(*shutdown, dice)?,
+                Incident::LostLastMember => self.lose_last_member(&mut machines, dice)?,
                 Incident::LostMajority => self.lose_majority(&mut machines, dice)?,
             }
 
@@ -257,7 +260,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Gives each member locks and messages for the next seconds.
-    fn add_work(&mut self, dice: &mut Dice) {
+    pub(super) fn add_work(&mut self, dice: &mut Dice) {
         for node in self.members() {
             self.assign(node, Plan::draw_after_restart(dice, Protocols::ALL, false).from_install);
         }
@@ -273,29 +276,29 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
     }
 
-    fn kill(&mut self, node: NodeId) {
+    pub(super) fn kill(&mut self, node: NodeId) {
         self.sim.crash(node);
         self.on_end(node);
     }
 
-    fn has_old_machine(&self) -> bool {
+    pub(super) fn has_old_machine(&self) -> bool {
         self.sim.running().any(|(node, _)| self.scenario.machine(node) == Machine::Old)
     }
 
     /// Whether the storage of the group stays the same, whichever member dies.
-    fn has_equal_storage(&self) -> bool {
+    pub(super) fn has_equal_storage(&self) -> bool {
         let kinds = self.members().into_iter().map(|node| self.scenario.machine(node));
         let automatic: Vec<Machine> =
             kinds.filter(|kind| matches!(kind, Machine::Automatic(_))).collect();
         automatic.windows(2).all(|pair| pair[0] == pair[1])
     }
 
-    fn view_number(&self) -> u64 {
+    pub(super) fn view_number(&self) -> u64 {
         self.newest_view().map_or(0, |view| view.number)
     }
 
     /// Waits until all members run and have caught up, and their number is right.
-    fn await_working_group(&mut self) -> Outcome {
+    pub(super) fn await_working_group(&mut self) -> Outcome {
         self.expect(FILLED, "the group does not become whole", |run| {
             let Some(view) = run.newest_view() else { return false };
             let works = |node: &NodeId| {
@@ -310,7 +313,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         })
     }
 
-    fn expect(&mut self, goal: Goal, what: &str, is_met: impl Fn(&Self) -> bool) -> Outcome {
+    pub(super) fn expect(
+        &mut self,
+        goal: Goal,
+        what: &str,
+        is_met: impl Fn(&Self) -> bool,
+    ) -> Outcome {
         let until = self.sim.now() + self.scenario.patience;
         while !is_met(self) && self.sim.now() < until {
             self.pass(TICK)?;
@@ -318,7 +326,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.ensure(goal, what, is_met(self))
     }
 
-    fn ensure(&self, goal: Goal, what: &str, is_met: bool) -> Outcome {
+    pub(super) fn ensure(&self, goal: Goal, what: &str, is_met: bool) -> Outcome {
         if is_met {
             return Ok(());
         }
@@ -328,7 +336,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Err(Failure::Unreached(vec![goal.unmet(what)]))
     }
 
-    fn pass(&mut self, span: Duration) -> Outcome {
+    pub(super) fn pass(&mut self, span: Duration) -> Outcome {
         self.advance(self.sim.now() + span)
     }
 }

@@ -1,7 +1,7 @@
 //! The lines of a heading that describe a fleet.
 
 use crate::{
-    scenario::{Fleet, Incident, Intervention, Machine, NodePlan, Scenario},
+    scenario::{Fleet, Incident, Intervention, Machine, NodePlan, Scenario, Shutdown},
     trace::Timestamp,
     words::lower,
 };
@@ -44,6 +44,11 @@ pub(super) fn incident(scenario: &Scenario, number: usize) -> String {
         Incident::Departure => "all members leave, and return together",
         Incident::RestartOfObservers => "all observers restart together",
         Incident::Replacement => "spares replace all machines",
+        Incident::HandOver => "some members hand over their places",
+        Incident::Shutdown(Shutdown::Together) => "all machines stop together, and some return",
+        Incident::Shutdown(Shutdown::OneByOne) => "all machines stop one by one, and some return",
+        Incident::Shutdown(Shutdown::PowerFailure) => "the power fails, and some machines return",
+        Incident::LostLastMember => "the last member is lost, and a former one recovers the group",
         Incident::LostMajority => "a majority dies, and an operator uses force",
     };
     format!("after the faults, {text}")

@@ -1,0 +1,199 @@
+//! Decides when a member that is about to stop may go, and whether it keeps its place in the view (R10, R11).
+
+use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan, spreading::Spreading};
+use crate::{id::NodeId, mutation::RestartMutation, time::Time, view::MEMBERS_MAX};
+use alloc::collections::BTreeMap;
+use core::{mem::take, time::Duration};
+
+/// Members that announce their departure within this time stop together.
+pub(super) const STOP_WINDOW: Duration = Duration::from_secs(1);
+/// An observer that outlasts all other machines has found a member within this time.
+const SEARCH_TIME: Duration = Duration::from_secs(4);
+/// A member waits at most this long for its successor, and as long again for the members that stop with it.
+pub const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The departure of this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Departure {
+    /// When the application announced it.
+    since: Option<Time>,
+    /// When it began to wait for the common end. Its application drains only then.
+    draining_since: Option<Time>,
+    /// The view, and since when its members can be found by the observers that remain.
+    search: (u64, Time),
+    wait: Option<Wait>,
+    /// Whether [`Event::HandedOver`] is still to be emitted.
+    pub(super) owes_answer: bool,
+    /// The view and the position at which each member is ready to stop, including this one.
+    ends: BTreeMap<NodeId, (u64, u64)>,
+    /// Until this time, a missing member may have stopped with all others, and must not cause a view change.
+    pub(super) keeps_view_until: Time,
+}
+
+/// What a member waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Wait {
+    /// An observer takes its place.
+    Successor,
+    /// The other members may stop, too.
+    Window,
+    /// All members stop, and have to deliver the same messages first.
+    CommonEnd,
+}
+
+/// The way in which a node goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exit {
+    /// It asks for a view without it.
+    Leave,
+    /// It saves its report, and stays in the view.
+    Stop,
+}
+
+/// The state of a member in the protocols of the group.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub(crate) struct Progress {
+    /// Whether it has a link to another node that takes part in its group.
+    pub(crate) has_peer: bool,
+    pub(crate) has_quorum: bool,
+    /// Whether it hears all members, and all have caught up.
+    pub(crate) is_settled: bool,
+    pub(crate) has_disk: bool,
+    /// The delivered position, once its own messages are delivered and it sends no more. None during a view change.
+    pub(crate) end: Option<u64>,
+}
+
+/// What a member knows when it decides.
+#[derive(Clone, Copy)]
+pub(super) struct Situation<'a> {
+    pub(super) me: NodeId,
+    pub(super) progress: Progress,
+    pub(super) plan: &'a Plan,
+    pub(super) spreading: &'a Spreading,
+    pub(super) fleet: Fleet<'a>,
+}
+
+impl Departure {
+    pub(super) fn begin(&mut self, now: Time) {
+        self.since.get_or_insert(now);
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Whether other nodes have yet to act before this one can go.
+    pub(super) fn awaits_others(&self) -> bool {
+        matches!(self.wait, Some(Wait::Successor | Wait::CommonEnd))
+    }
+
+    /// Notes where a member is ready to stop. Messages may arrive out of order.
+    pub(super) fn on_end(&mut self, member: NodeId, view: u64, position: u64) {
+        self.ends.retain(|_, (known, _)| *known >= view);
+
+        let end = self.ends.entry(member).or_default();
+        *end = (view, position).max(*end);
+    }
+
+    /// Lets the next decision send the own end again, because it may have been lost.
+    pub(super) fn repeat(&mut self, me: NodeId) {
+        self.ends.remove(&me);
+    }
+
+    /// Returns how this node goes, or None while it waits. A node without a situation has no place to hand over.
+    pub(super) fn decide(
+        &mut self,
+        situation: Option<Situation<'_>>,
+        cx: &mut Cx<'_>,
+    ) -> Option<Exit> {
+        let now = cx.now();
+        let since = self.since?;
+        let deadline = self.draining_since.unwrap_or(since) + HAND_OVER_TIMEOUT;
+        let situation = situation.filter(|_| now < deadline);
+
+        if let Some(Situation { plan, .. }) = situation
+            && plan.view != self.search.0
+        {
+            self.search = (plan.view, now);
+        }
+        self.wait = situation.and_then(|situation| self.next_wait(situation, now.since(since), cx));
+        if self.wait == Some(Wait::CommonEnd) {
+            self.draining_since.get_or_insert(now);
+        }
+
+        let may_drain = matches!(self.wait, None | Some(Wait::CommonEnd));
+        if may_drain && take(&mut self.owes_answer) {
+            cx.emit(Event::HandedOver);
+        }
+
+        match self.wait.zip(situation) {
+            None => Some(Exit::Leave),
+            Some((Wait::CommonEnd, situation)) => self.agree_on_end(situation, cx),
+            Some(_) => None,
+        }
+    }
+
+    fn next_wait(&self, situation: Situation<'_>, waited: Duration, cx: &Cx<'_>) -> Option<Wait> {
+        let Situation { progress, plan, spreading, fleet, .. } = situation;
+        let leavers = &spreading.leavers;
+        let staying = leavers.staying(plan);
+
+        let can_stop = progress.has_disk
+            && plan.survives_restart()
+            && plan.voters.len() > 1
+            && !cx.omits(RestartMutation::LeavesOneByOne);
+        // When a whole fleet stops, nobody is left to pass the goodbyes on, and gossip still lists some of its nodes.
+        let is_searched = cx.now().since(self.search.1) < SEARCH_TIME;
+        let remains = |outsider| is_searched || spreading.is_linked(outsider);
+        if can_stop && staying.voters.is_empty() && !fleet.outsiders(plan, leavers).any(remains) {
+            // This needs no quorum: the first members may have stopped already.
+            return Some(Wait::CommonEnd);
+        }
+        if !progress.has_quorum {
+            return None;
+        }
+
+        let has_room = staying.vacancies() > 0 && plan.voters.len() < MEMBERS_MAX;
+        // Gossip may also list the members of another group. They look like volunteers, but never get a link.
+        let counts_volunteers = progress.has_peer || self.wait == Some(Wait::Successor);
+        let expects_successor =
+            has_room && fleet.successors(plan, leavers).any(|it| !it.in_group || counts_volunteers);
+        // A view change would remove a successor that has not caught up (V4).
+        let is_catching_up = self.wait == Some(Wait::Successor) && !progress.is_settled;
+        if (expects_successor || is_catching_up)
+            && !cx.omits(RestartMutation::LeavesBeforeSuccessor)
+        {
+            return Some(Wait::Successor);
+        }
+
+        let is_undecided =
+            if staying.voters.is_empty() { is_searched } else { waited < STOP_WINDOW };
+        (can_stop && is_undecided).then_some(Wait::Window)
+    }
+
+    /// Tells the others where this member ends, and lets it stop once all end at the same position.
+    ///
+    /// Each member has delivered its own messages by then, and sends no more. Equal positions therefore show that all
+    /// members have delivered all messages. Their reports are equal, so that the next cut needs no message from the
+    /// memory of any of them (T7).
+    fn agree_on_end(&mut self, situation: Situation<'_>, cx: &mut Cx<'_>) -> Option<Exit> {
+        let Situation { me, progress, plan, .. } = situation;
+        let position = progress.end?;
+        let end = (plan.view, position);
+        if progress.is_settled {
+            self.keeps_view_until = cx.now() + STOP_WINDOW;
+        }
+
+        let mut others = plan.voters.iter().map(|voter| voter.name.id()).filter(|id| *id != me);
+        if self.ends.insert(me, end) != Some(end) {
+            cx.send_many(
+                &others.clone().collect(),
+                Message::Stopping { view: plan.view, position },
+            );
+        }
+
+        let all_agree = others.all(|id| self.ends.get(&id) == Some(&end));
+        (all_agree || cx.omits(RestartMutation::StopsAtOwnEnd)).then_some(Exit::Stop)
+    }
+}

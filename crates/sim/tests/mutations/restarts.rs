@@ -1,0 +1,38 @@
+//! Leaves out the rules about stops and restarts. `stack/tests/departures.rs` in the core has a script for V14.
+
+use super::ORDER;
+use roundelay_core::mutation::RestartMutation;
+use roundelay_sim::{Scenario, attempt, scenario::Selection};
+
+const SEEDS: u64 = 300;
+
+type Draw = fn(u64) -> Scenario;
+
+/// Each mutation with the property that it violates, and the runs that show it.
+pub(super) const TESTED: [(RestartMutation, &str, Draw); 6] = [
+    (RestartMutation::LossWaitsForAll, "majority_continues", Scenario::fleet),
+    (RestartMutation::LossWaitsForNobody, "one_chain", group),
+    (RestartMutation::LossWithoutMargin, "view_synchrony", Scenario::fleet),
+    (RestartMutation::LeavesBeforeSuccessor, "place_handed_over", Scenario::fleet),
+    (RestartMutation::LeavesOneByOne, "members_stop_together", Scenario::fleet),
+    (RestartMutation::StopsAtOwnEnd, "common_end", Scenario::fleet),
+];
+
+fn group(seed: u64) -> Scenario {
+    Scenario::with(seed, Selection { protocols: ORDER, nodes: None })
+}
+
+#[test]
+fn missing_rules_about_restarts_are_found() {
+    for (mutation, property, draw) in TESTED {
+        let mut others = Vec::new();
+        let failures = (0..SEEDS).map(draw).filter_map(|mut scenario| {
+            scenario.settings.restart_mutation = Some(mutation);
+            attempt(&scenario, &mut |_| ()).err()
+        });
+
+        let is_found =
+            failures.inspect(|it| others.push(it.to_string())).any(|it| it.property() == property);
+        assert!(is_found, "no run with {mutation:?} violates {property}, but: {others:#?}");
+    }
+}
