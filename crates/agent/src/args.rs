@@ -212,7 +212,8 @@ fn mode(text: &str) -> Result<u32, String> {
     }
 }
 
-fn fence_above(text: &str) -> Result<u64, String> {
+/// Parses the value of `--fence-above`.
+pub fn fence_above(text: &str) -> Result<u64, String> {
     let max = Group::FENCES_ABOVE_MAX;
     match text.parse() {
         Ok(fence) if fence <= max => Ok(fence),

@@ -1,8 +1,11 @@
 //! Tracks whether the agent has a quorum, and until when unknown clients may still hold locks.
 
+pub(crate) mod list;
 pub(crate) mod membership;
 pub(crate) mod observer;
+pub(crate) mod recovery;
 pub(crate) mod route;
+mod second_group;
 pub(crate) mod stray;
 
 use crate::{messages::message_log::MessageLog, options::Options};
@@ -71,7 +74,7 @@ impl GroupState {
         let upstream = Upstream::new(node.clone(), options.joins.clone(), log);
 
         Self {
-            stray: StrayGate::new(node.clone()),
+            stray: StrayGate::new(node.clone(), options.list.clone()),
             route: Route::new(node.clone(), upstream),
             node,
             lacks_majority: AtomicBool::new(false),

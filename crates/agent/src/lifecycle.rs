@@ -11,13 +11,13 @@ pub(crate) mod reload;
 
 use crate::{
     args::Agent,
-    group::GroupState,
+    group::{GroupState, list::JoinList},
     server::{self, entrance::Entrance},
     state::AgentState,
     systemd,
 };
 use bootstrap_plan::Plan;
-use departure::{end_locks, flush_rumors, postpone_kill};
+use departure::{end_locks, farewell, flush_rumors, hand_over, postpone_kill};
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
@@ -27,13 +27,13 @@ use roundelay::{
 };
 use roundelay_client::address::Address;
 use roundelay_program::{
-    Usage,
+    Shutdown, Usage,
     log::Level,
     node::{Context, Monitor, Program, Timer, member_names},
     output::{Output, Report},
 };
 use sd_notify::NotifyState;
-use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
+use std::{future::pending, ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
 /// How long all members may run without a group before the agent reports a problem.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,16 +66,45 @@ async fn run_until_exit(
     server::raise_file_limit();
 
     let mut entrance = Entrance::open(&args)?;
-    let Some(mut plan) = Plan::make(&args, &context, &mut entrance).await? else {
-        entrance.server.close().await;
-        return Ok(());
+    let list = JoinList::new(&args.join, identity::own_name(args.name.as_deref())?.as_str());
+    let planned = tokio::select! {
+        planned = Plan::make(&args, &context, &mut entrance) => planned?,
+        // The search by DNS follows its names by itself.
+        () = list.changed(), if list.file().is_some() => None,
     };
 
-    let (node, events, rumors) = plan.start(&args, entrance.guests.clone()).await?;
+    let exit = if let Some(plan) = planned {
+        serve(&args, plan, &context, &mut entrance, reload).await
+    } else {
+        entrance.server.close().await;
+        Ok(Some(Exit::ListChanged))
+    };
+    // A restart replaces the process, and would leave the socket behind.
+    drop(entrance);
+
+    let Some(exit) = exit? else { return Ok(()) };
+    match exit.conclude(&context).await? {
+        Some(destination) => rejoin::restart(&destination),
+        None => Ok(()),
+    }
+}
+
+/// Runs the node and serves its clients. Returns the reason if the agent exits by itself.
+async fn serve(
+    args: &Agent,
+    mut plan: Plan,
+    context: &Context,
+    entrance: &mut Entrance,
+    reload: Reload,
+) -> anyhow::Result<Option<Exit>> {
+    let is_new = plan.is_new(args)?;
+    let (node, events, rumors) = plan.start(args, entrance.guests.clone()).await?;
     let deliveries = node.deliveries();
 
     entrance.listen_locally(node.listen_addr()).await?;
-    let state = AgentState::with_rumors(&node, plan.options(&args), &context.shutdown, rumors);
+    let options = plan.options(args);
+    let list = options.list.clone();
+    let state = AgentState::with_rumors(&node, options, &context.shutdown, rumors);
     let state = Arc::new(state);
     let serving = tokio::spawn(Arc::clone(&state).serve_with(entrance.server.clone()));
     tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
@@ -102,8 +131,8 @@ async fn run_until_exit(
     // Clients need the member of an observer until they have released their locks.
     let following = tokio::spawn(follow(Arc::clone(&group), context.output.clone()));
     let mut daemon = Daemon {
-        context: &context,
-        node,
+        context,
+        node: node.clone(),
         monitor,
         deliveries,
         state,
@@ -113,25 +142,43 @@ async fn run_until_exit(
         reload,
     };
     let ran = tokio::select! {
-        ran = daemon.run(events, context.shutdown.clone()) => ran,
+        ran = daemon.run(events, Shutdown::new()) => ran,
+        () = hand_over(&node, context) => Ok(()),
+        () = list_changed_while_waiting(&list, &node, &group), if is_new => {
+            daemon.exit = Some(Exit::ListChanged);
+            Ok(())
+        }
         () = group.stray.report(&context.output) => Ok(()),
     };
 
+    let had_others = node.members().await.len() + node.former_members().await.len() > 1;
+    let leaves_others = had_others && node.view().is_some();
     let exit = daemon.leave(ran).await;
     following.abort();
     watchdog.abort();
     let _ = serving.await;
-    // A restart replaces the process, and would leave the socket behind.
-    drop(entrance);
 
-    let Some(exit) = exit? else { return Ok(()) };
-    if let Some(dir) = &args.data_dir {
-        exit.clear(dir, &plan.name, &context).await?;
+    let Some(dir) = &args.data_dir else { return exit };
+    match &exit {
+        Ok(Some(exit)) => exit.clear(dir, &plan.name, context).await?,
+        Ok(None) if leaves_others && let Some(text) = farewell(&node, args.durable) => {
+            context.output.line(text).await;
+        }
+        _ => {}
     }
-    match exit.conclude(&context).await? {
-        Some(destination) => rejoin::restart(&destination),
-        None => Ok(()),
+    exit
+}
+
+/// Completes if the list of machines changes before this agent has heard of a group.
+async fn list_changed_while_waiting(list: &JoinList, node: &Node, group: &GroupState) {
+    tokio::select! {
+        biased;
+        _ = node.wait_plan(|_| true) => {}
+        // A group with members of an earlier version has no plan.
+        () = group.joined() => {}
+        () = list.changed() => if !group.reaches_majority() { return },
     }
+    pending::<()>().await;
 }
 
 /// Connects the agent to a member whenever it observes. Never returns.
@@ -161,6 +208,8 @@ struct Daemon<'a> {
 
 /// The reason why an agent exits by itself.
 enum Exit {
+    /// The agent waits for a group, and its list of machines has changed.
+    ListChanged,
     /// The previous group of the agent still runs, with a member at this address.
     Rejoin(Address),
     /// The agent is a stray, and the operator has chosen the group at this address (V13).
@@ -185,7 +234,7 @@ impl Exit {
                 context.output.line(text).await;
                 context.output.flush().await;
             }
-            Self::FencesTooLow(_) | Self::GaveWay { .. } => {}
+            Self::ListChanged | Self::FencesTooLow(_) | Self::GaveWay { .. } => {}
         }
         Ok(())
     }
@@ -194,6 +243,12 @@ impl Exit {
     async fn conclude(self, context: &Context) -> Result<Option<Destination>, Usage> {
         let Context { output, shutdown } = context;
         let destination = match self {
+            Self::ListChanged if shutdown.is_requested() => return Ok(None),
+            Self::ListChanged => {
+                output.line("the list of machines has changed; restarting…").await;
+                output.flush().await;
+                Destination::default()
+            }
             Self::Rejoin(address) => {
                 Destination { addresses: vec![address.to_string()], given_up: 0 }
             }
@@ -279,7 +334,7 @@ impl Program for Daemon<'_> {
             }
             Event::Founding(bootstrap::Event::Refused(bootstrap::StartError::OtherList)) => {
                 let text = "cannot create the group, because the members have different files; list the same \
-                            names in the same order on every machine, then restart the agents";
+                            names in the same order on every machine";
                 self.context.output.error(text).await;
             }
             Event::MissedBy { name, address } => self.on_previous_group(&name, &address).await,
@@ -309,7 +364,7 @@ impl Program for Daemon<'_> {
             self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
         } else if self.is_listed {
             let text = "all members in the file are running, but this agent is not in a group with them; list \
-                        the same names in the same order on every machine, then restart the agents";
+                        the same names in the same order on every machine";
             self.context.output.error(text).await;
         } else if is_any_up {
             let text = "other agents answer, but none of them knows a group yet. Only if there is no group at all, \
@@ -378,7 +433,7 @@ impl Daemon<'_> {
             self.refuse_low_fences();
         } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
             let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
-                        point round them";
+                        point round them, and should read `fence_text`";
             self.context.output.stderr_line(text).await;
         }
     }
@@ -395,13 +450,14 @@ impl Daemon<'_> {
     async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
         let Self { context, node, state, exit, mut deliveries, .. } = self;
         let rejoins = winning_branch(&node).is_some()
-            || matches!(exit, Some(Exit::Rejoin(_) | Exit::Join { .. }));
+            || matches!(exit, Some(Exit::ListChanged | Exit::Rejoin(_) | Exit::Join { .. }));
         let restarts = rejoins && !context.shutdown.is_requested();
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
 
         // The clients of an observer have their holds from the branch that works, even if its node gives way (V12).
-        let keeps_group = node.observes() && winning_branch(&node).is_some();
+        let keeps_group = (node.observes() && winning_branch(&node).is_some())
+            || matches!(exit, Some(Exit::ListChanged));
         let are_released = end_locks(&state, rejoins && !keeps_group, &mut deliveries).await;
         // A node that has given way has no locks left that a late client could rely on.
         if !are_released && winning_branch(&node).is_none() {

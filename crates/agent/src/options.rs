@@ -1,5 +1,6 @@
 //! The settings that the parts of an agent share.
 
+use crate::group::list::JoinList;
 use roundelay_program::{args::Security, files::Peer};
 use std::path::PathBuf;
 
@@ -10,6 +11,8 @@ pub struct Options {
     pub listed: Vec<Peer>,
     /// The addresses that `--join` gives for other agents.
     pub joins: Vec<String>,
+    /// The machines among which the agent looks for a second group.
+    pub list: JoinList,
     pub security: Security,
     pub data_dir: Option<PathBuf>,
     /// Whether the agent creates a group alone, because it knows of none.

@@ -84,6 +84,16 @@ impl Peers {
         })
     }
 
+    /// Whether each node is named after its host or its address, as in a file that has no names.
+    pub fn lacks_names(&self) -> bool {
+        let is_derived = |Peer { name, address }: &Peer| {
+            [address.to_string(), address.host.to_string()]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(name.as_str()))
+        };
+        self.list.iter().all(is_derived)
+    }
+
     /// The first names, for use in a message.
     pub fn names(&self) -> String {
         const SHOWN: usize = 12;

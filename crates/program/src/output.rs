@@ -9,8 +9,8 @@ mod human;
 mod report;
 
 pub use crate::text::{
-    counted, escape, exactly, first_names, grouped, join_with_and, lasting, shell_word, to_json,
-    without_codes,
+    counted, escape, exactly, fence_fields, first_names, grouped, join_with_and, lasting,
+    shell_word, to_json, without_codes,
 };
 pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_problem, run_result};
 pub use columns::{Columns, align};

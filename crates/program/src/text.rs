@@ -1,6 +1,6 @@
 //! Formats texts for a terminal, and escapes untrusted ones.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::fmt::Write as _;
 
 /// The most names of agents in a sentence.
@@ -22,6 +22,22 @@ pub fn escape(text: &str) -> String {
 /// Like [`escape`], but keeps line breaks.
 pub(crate) fn escape_lines(text: &str) -> String {
     text.lines().map(escape).collect::<Vec<_>>().join("\n")
+}
+
+/// Writes a flattened fencing token as `fence`, and as the string `fence_text`. It may exceed 2⁵³, and many programs
+/// round such a number.
+pub fn fence_fields<S: Serializer>(
+    fence: &(impl Copy + Into<Option<u64>>),
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Fields {
+        fence: Option<u64>,
+        fence_text: Option<String>,
+    }
+
+    let fence = (*fence).into();
+    Fields { fence, fence_text: fence.map(|fence| fence.to_string()) }.serialize(to)
 }
 
 /// One line of JSON that is safe to show on a terminal.

@@ -1,6 +1,6 @@
 //! Serves the operator calls that change the members of a group.
 
-use crate::status::{StatusSource, roster::Roster};
+use crate::status::roster::Roster;
 use roundelay::{ForgetError, Node, roles::ResizeError};
 use roundelay_client::api::{invalid, refused, unavailable, unknown, v1};
 use tonic::{Code, Status};
@@ -42,21 +42,4 @@ pub(crate) async fn forget_dead(
         }
     }
     Ok(answer)
-}
-
-/// Tells the caller of `force` at an observer where to run it.
-pub(crate) async fn force_elsewhere(status: &StatusSource) -> Status {
-    let survivor = if let Some(member) = status.group.route.upstream().refreshed().await {
-        Some(member.name.to_string())
-    } else {
-        let mut nodes = status.members().await.members.into_iter();
-        nodes.find(|it| it.member && it.state() == v1::member::State::Up).map(|it| it.name)
-    };
-
-    let place = survivor
-        .unwrap_or_else(|| "a member. If none is left, `roundelay doctor` says what to do".into());
-    refused(
-        Code::FailedPrecondition,
-        format!("this agent is an observer; run the command on {place}"),
-    )
 }

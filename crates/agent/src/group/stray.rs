@@ -1,6 +1,7 @@
 //! Stops an agent that was told to join a group, but has one of its own (V13). `roundelay join`
 //! makes it give that up.
 
+use super::{list::JoinList, second_group::SecondGroup};
 use crate::systemd;
 use roundelay::{Node, Standing, core::stray::Contact};
 use roundelay_client::api::{refused, v1};
@@ -11,13 +12,18 @@ use tonic::{Code, Status};
 /// Refuses the requests of clients while the agent is a stray.
 pub(crate) struct StrayGate {
     node: Node,
+    second_group: SecondGroup,
     /// The address to join through, once the operator has asked for that.
     join: watch::Sender<Option<String>>,
 }
 
 impl StrayGate {
-    pub(crate) fn new(node: Node) -> Self {
-        Self { node, join: watch::Sender::new(None) }
+    pub(crate) fn new(node: Node, list: JoinList) -> Self {
+        Self {
+            second_group: SecondGroup::new(node.clone(), list),
+            node,
+            join: watch::Sender::new(None),
+        }
     }
 
     /// The node of the other group, if this agent is a stray.
@@ -28,9 +34,13 @@ impl StrayGate {
         }
     }
 
-    /// The nodes of other groups that try to join through this agent.
+    /// The nodes of other groups that try to join through this agent, or that its `--join` lists.
     pub(crate) fn callers(&self) -> Vec<v1::OtherGroup> {
-        self.node.strays().into_iter().map(to_api).collect()
+        let callers: Vec<_> = self.node.strays().into_iter().map(to_api).collect();
+
+        let mut listed = self.second_group.machines();
+        listed.retain(|machine| callers.iter().all(|caller| caller.name != machine.name));
+        [callers, listed].concat()
     }
 
     /// The reason why this agent does not work, if it is a stray.
@@ -65,6 +75,10 @@ impl StrayGate {
             // The machine at its join address may have left this group for the other one.
             _ => self.node.find_other_group().await,
         };
+        let other = match other {
+            Some(other) => Some(to_api(other)),
+            None => self.second_group.look().await.pop(),
+        };
         let Some(other) = other else {
             return Err(refusal(format!(
                 "{} keeps its group, because its --join does not lead to another one; run this \
@@ -82,8 +96,13 @@ impl StrayGate {
         self.join.subscribe().wait_for(Option::is_some).await.ok()?.clone()
     }
 
-    /// Reports to the log and the service manager when the agent stops or resumes. Never returns.
+    /// Reports other groups. Never returns.
     pub(crate) async fn report(&self, output: &Output) {
+        tokio::join!(self.report_stops(output), self.second_group.watch(output));
+    }
+
+    /// Reports to the log and the service manager when the agent stops or resumes.
+    async fn report_stops(&self, output: &Output) {
         loop {
             let problem = self.closed().await;
             systemd::set_status(&problem);
@@ -104,5 +123,9 @@ pub(crate) fn refusal(reason: String) -> Status {
 }
 
 fn to_api(Contact { address, name, .. }: Contact) -> v1::OtherGroup {
-    v1::OtherGroup { name: name.map(|name| name.to_string()).unwrap_or_default(), address }
+    v1::OtherGroup {
+        name: name.map(|name| name.to_string()).unwrap_or_default(),
+        address,
+        listed: false,
+    }
 }

@@ -44,7 +44,8 @@ pub async fn check_all(facts: &Facts, is_brief: bool) -> Vec<Finding> {
     let Facts { status, list, examined, jobs, stuck } = facts;
     let failed = &examined.failed_links;
 
-    let (probed, unprobed) = choose(&list.members, &status.node);
+    let last_members = if status.quorum { &[][..] } else { &examined.last_members };
+    let (probed, unprobed) = choose(&list.members, &status.node, last_members);
     let probes = probed.into_iter().map(async |it| (probe(it, &status.node).await, it));
     let probes = join_all(probes).await;
     let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
@@ -81,17 +82,22 @@ pub async fn check_all(facts: &Facts, is_brief: bool) -> Vec<Finding> {
 }
 
 /// Returns the nodes to probe, and the nodes outside the view that are too many for that.
-fn choose<'a>(nodes: &'a [v1::Member], own: &str) -> (Vec<&'a v1::Member>, Vec<&'a v1::Member>) {
+fn choose<'a>(
+    nodes: &'a [v1::Member],
+    own: &str,
+    last_members: &[String],
+) -> (Vec<&'a v1::Member>, Vec<&'a v1::Member>) {
+    let is_member = |node: &v1::Member| node.member || last_members.contains(&node.name);
     // No other node depends on an observer, and a node that has left or was replaced is not missing.
     let is_expected = |node: &&v1::Member| {
-        node.member
+        is_member(node)
             || !(node.observer || node.dispensable || node.state() == v1::member::State::Left)
     };
 
     let mut outsiders = 0;
     nodes.iter().filter(|node| node.name != own).filter(is_expected).partition(|node| {
-        outsiders += usize::from(!node.member);
-        node.member || outsiders <= OUTSIDERS_MAX
+        outsiders += usize::from(!is_member(node));
+        is_member(node) || outsiders <= OUTSIDERS_MAX
     })
 }
 
@@ -285,7 +291,7 @@ mod tests {
         };
         let nodes: Vec<v1::Member> = (0..500).map(node).collect();
 
-        let (probed, unprobed) = choose(&nodes, "web499");
+        let (probed, unprobed) = choose(&nodes, "web499", &[]);
         assert_eq!(probed.iter().filter(|node| node.member).count(), 6);
         assert_eq!((probed.len(), unprobed.len()), (6 + OUTSIDERS_MAX, 193 - OUTSIDERS_MAX));
     }

@@ -7,6 +7,7 @@ use super::{
 };
 use roundelay_client::api::{spare_members, v1};
 use roundelay_program::output::{DrainLine, first_names, shell_word};
+use std::collections::BTreeSet;
 
 const NO_MAJORITY: &str =
     "cannot reach a majority of the group; locks and messages wait until it can";
@@ -14,8 +15,10 @@ const NOT_CUT_OFF: &str = "and not merely cut off from this machine";
 const NEW_GROUP: &str = "stop all agents, move their data directories away, and create a new group. Start its first \
                          agent without --join, and give it --fence-above with the largest fencing token that your \
                          resources have seen";
-const IF_ONE_IS_MISSING: &str = "If a machine of a new group will not come, remove it from the list of every agent, \
-                                 and restart them";
+const FORMER_MEMBER: &str = "The other machines have older data and lack the last fencing token, so a recovery needs \
+                             --fence-above if your resources check tokens";
+const IF_ONE_IS_MISSING: &str =
+    "If a machine of a new group will not come, remove it from the list of every agent";
 
 /// The observations of the agent and of the probes.
 pub(super) struct Evidence<'a> {
@@ -40,12 +43,7 @@ impl Evidence<'_> {
 
         let dead = self.dead();
         if status.changing && !dead.is_empty() {
-            let names = dead.join(", ");
-            return Err(format!(
-                "locks and messages wait until the group has removed {names}. If this lasts, too many other members \
-                 have restarted: start {names}. {}",
-                recovery(&dead, self.survivor(&dead))
-            ));
+            return Err(self.stalled(&dead));
         }
         if let Some(drain) = status.draining.clone().map(DrainLine::from) {
             return Err(format!("{drain}; start the agent again when it has left"));
@@ -59,58 +57,52 @@ impl Evidence<'_> {
         ))
     }
 
+    /// Explains why a majority waits for these members (V5).
+    fn stalled(&self, dead: &[&str]) -> String {
+        let names = dead.join(", ");
+        format!(
+            "locks and messages wait until the group has removed {names}. If this lasts, too many other members \
+             have restarted: start {names}. {}",
+            self.recovery(dead)
+        )
+    }
+
     /// Explains why the agent has no view.
     fn outside(&self) -> String {
-        let awaited = &self.status.waiting_for;
+        let awaited = self.awaited();
         let names = first_names(awaited);
+        let knows_members = !self.examined.last_members.is_empty();
 
-        if awaited.iter().any(|name| self.is_running(name)) {
+        let is_cut_off =
+            |name: &String| self.is_running(name) && !(knows_members && self.has_lost_data(name));
+        if awaited.iter().any(is_cut_off) {
             format!("waiting for {names}; the lines below show why they are not connected")
-        } else if !awaited.is_empty() && !self.examined.blank {
-            // Agents of earlier versions do not say whether they are blank.
+        } else if self.answers.iter().any(|answer| answer.has_quorum) {
+            if awaited.is_empty() || self.examined.blank || self.dead().is_empty() {
+                return "not in a group; its log shows why".into();
+            }
+            self.stalled(&self.dead())
+        } else if knows_members {
+            self.without_majority()
+        } else if awaited.is_empty() {
+            self.without_any_group()
+        } else if self.examined.blank {
+            format!("waiting for {names} to create the group; start them. {IF_ONE_IS_MISSING}")
+        } else {
+            // Agents of earlier versions say neither whether they are blank, nor who the last members were.
             let command = force_command(&awaited.join(","));
             format!(
                 "waiting for {names}; start them. Only if this agent was in a group before, that group has stopped, \
                  and they are switched off for good: {command} (run it on {})",
                 self.status.node
             )
-        } else if self.answers.iter().any(|answer| answer.has_quorum) {
-            "not in a group; its log shows why".into()
-        } else if !self.examined.last_members.is_empty() {
-            self.outside_of_stopped_group()
-        } else if !awaited.is_empty() {
-            format!("waiting for {names} to create the group; start them. {IF_ONE_IS_MISSING}")
-        } else {
-            self.without_any_group()
         }
     }
 
-    /// Names the members that the group lacks, according to the last view that this agent has heard of.
-    fn outside_of_stopped_group(&self) -> String {
-        let members: Vec<&str> = self.examined.last_members.iter().map(String::as_str).collect();
-        let is_listed_up = |name: &str| {
-            self.nodes.iter().any(|node| node.name == name && node.state() == v1::member::State::Up)
-        };
-        let (mut running, dead): (Vec<&str>, Vec<&str>) =
-            members.iter().partition(|name| self.is_running(name) || is_listed_up(name));
-        running.retain(|name| *name != self.status.node);
-
-        let verb = if dead.len() == 1 { "has" } else { "have" };
-        let start = format!("Start {}, which {verb} newer data than this agent", dead.join(", "));
-        let cause = format!("not in a group, whose last members were {}", first_names(&members));
-        match running.first() {
-            Some(member) if 2 * dead.len() < members.len() => {
-                format!("{cause}. If this lasts, run `roundelay doctor` on {member}")
-            }
-            None if dead.is_empty() => format!("{cause}; its log shows why"),
-            // `force` fails at a member that has left, which a probe cannot tell from one that has crashed.
-            Some(member) if !self.has_view(member) => {
-                format!(
-                    "{cause}. {start}. If that is impossible, run `roundelay doctor` on {member}"
-                )
-            }
-            survivor => format!("{cause}. {start}. {}", recovery(&dead, survivor.copied())),
-        }
+    /// The nodes that the agent waits for. A former member waits for those of a view that no longer matters.
+    fn awaited(&self) -> &[String] {
+        let is_former = self.examined.blank && !self.examined.last_members.is_empty();
+        if is_former { &[] } else { &self.status.waiting_for }
     }
 
     /// Explains the wait of an agent that has heard of no view.
@@ -125,7 +117,7 @@ impl Evidence<'_> {
 
         format!(
             "no group found. Start all machines, and check --join. A new fleet waits for all of them, and the log of \
-             this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped fleet waits for its last member. Only \
+             this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped fleet waits for its last members. Only \
              if all of its missing machines are switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}"
         )
     }
@@ -155,21 +147,14 @@ impl Evidence<'_> {
         } else if dead.is_empty() {
             NO_MAJORITY.into()
         } else {
-            format!(
-                "{NO_MAJORITY}. Start {}. {}",
-                dead.join(", "),
-                recovery(&dead, self.survivor(&dead))
-            )
+            format!("{NO_MAJORITY}. Start {}. {}", dead.join(", "), self.recovery(&dead))
         }
     }
 
     /// Says how the group can continue if the `blank` members have returned without their data.
     fn recovery_without_data(&self, dead: &[&str], blank: &[&str]) -> String {
         let gone = [blank, dead].concat();
-        let remedy = match self.survivor(&gone) {
-            Some(survivor) => format!("{} (run it on {survivor})", force_command(&gone.join(","))),
-            None => NEW_GROUP.into(),
-        };
+        let remedy = self.force(&gone).unwrap_or_else(|| NEW_GROUP.into());
 
         let names = dead.join(", ");
         let (start, off) = if dead.is_empty() {
@@ -187,8 +172,36 @@ impl Evidence<'_> {
         )
     }
 
-    fn survivor(&self, gone: &[&str]) -> Option<&str> {
-        self.members().find(|name| !gone.contains(name))
+    /// Says how the group can continue without its dead members.
+    fn recovery(&self, dead: &[&str]) -> String {
+        let has_survivor = self.members().any(|name| !dead.contains(&name));
+        match self.force(dead) {
+            Some(command)
+                if !has_survivor || (self.examined.recovers && self.examined.has_former_data) =>
+            {
+                format!(
+                    "{FORMER_MEMBER}. Only if the last members are switched off for good: {command}"
+                )
+            }
+            Some(command) => format!("Only if they are switched off for good: {command}"),
+            None => {
+                format!("Only if they are all switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}")
+            }
+        }
+    }
+
+    /// The command that recovers the group without these members, if any data is left.
+    fn force(&self, gone: &[&str]) -> Option<String> {
+        let command = force_command(&gone.join(","));
+        match self.members().find(|name| !gone.contains(name)) {
+            Some(_) if self.examined.recovers => Some(command),
+            // An agent without a key, or of an earlier version, cannot pass the command on.
+            Some(survivor) => Some(format!("{command} (run it on {survivor})")),
+            None if self.examined.needs_anyway => {
+                Some(format!("{command} --anyway (run it on the machine that was a member last)"))
+            }
+            None => self.examined.has_former_data.then_some(command),
+        }
     }
 
     /// Says how many members may fail at once.
@@ -207,22 +220,37 @@ impl Evidence<'_> {
         self.unheard().filter(|name| !self.is_running(name)).collect()
     }
 
+    /// The members, sorted by name. Without a majority, other agents may know of a later view than this one.
     fn members(&self) -> impl Iterator<Item = &str> {
-        self.nodes.iter().filter(|node| node.member).map(|node| node.name.as_str())
+        let last = &self.examined.last_members;
+        let members: BTreeSet<&str> = if self.status.quorum || last.is_empty() {
+            self.nodes.iter().filter(|node| node.member).map(|node| node.name.as_str()).collect()
+        } else {
+            last.iter().map(String::as_str).collect()
+        };
+        members.into_iter()
     }
 
-    /// The members that the agent misses. An observer without a member also misses those that fail their probes,
-    /// because gossip reports a death later.
+    /// The members that the agent misses. Outside of their view, it also misses those that fail their probes, because
+    /// gossip reports a death later.
     fn unheard(&self) -> impl Iterator<Item = &str> {
-        let lacks_member = self.is_observer() && self.status.through.is_empty();
+        let is_outside =
+            self.status.view == 0 || (self.is_observer() && self.status.through.is_empty());
         self.members().filter(move |name| {
             let is_missing = self.status.missing.iter().any(|it| it.member && it.name == *name);
-            is_missing || (lacks_member && !self.is_running(name))
+            let is_awaited = self.awaited().iter().any(|it| it == name);
+            is_missing
+                || is_awaited
+                || self.examined.blank_members.iter().any(|it| it == name)
+                || (is_outside && !self.is_running(name))
         })
     }
 
     /// Whether a member that the agent misses is connected, but knows nothing of its place in the view.
     fn has_lost_data(&self, name: &str) -> bool {
+        if self.examined.blank_members.iter().any(|it| it == name) {
+            return true;
+        }
         if name == self.status.node {
             return self.is_observer();
         }
@@ -239,23 +267,9 @@ impl Evidence<'_> {
             || self.answers.iter().any(|answer| answer.name == name)
     }
 
-    fn has_view(&self, name: &str) -> bool {
-        self.answers.iter().any(|answer| answer.name == name && answer.in_group)
-    }
-
     fn is_observer(&self) -> bool {
         is_observer(self.status)
     }
-}
-
-/// Says how the group can continue without its dead members.
-fn recovery(dead: &[&str], survivor: Option<&str>) -> String {
-    let Some(survivor) = survivor else {
-        return format!("Only if they are all switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}");
-    };
-
-    let command = force_command(&dead.join(","));
-    format!("Only if they are switched off for good: {command} (run it on {survivor})")
 }
 
 /// The command that declares a list of members dead.

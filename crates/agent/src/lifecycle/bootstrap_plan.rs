@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
-    group::DISCOVERY_TIME,
+    group::{DISCOVERY_TIME, list::JoinList},
     messages::rumor_log,
     options::Options,
     server::entrance::Entrance,
@@ -55,6 +55,68 @@ pub(super) struct Plan {
     listener: Option<TcpListener>,
 }
 
+/// How an agent learns of the others.
+enum Source {
+    /// A file names them.
+    File(Name, Peers),
+    /// DNS or a file lists the addresses of all, and the agent asks for their names.
+    Search(Peer, DnsBootstrap),
+    /// `--join` has the addresses of some, or of none.
+    Addresses(Peer),
+}
+
+impl Source {
+    async fn of(args: &Agent, name: Name, file: Option<&String>) -> Result<Self, Usage> {
+        if let Some(file) = file {
+            return Self::of_file(args, name, file).await;
+        }
+
+        let listen = args.listen.as_deref().unwrap_or("127.0.0.1");
+        let own = Peer { name, address: address_of_flag("--listen", listen)? };
+        Ok(match dns_bootstrap(args, &own)? {
+            Some(dns) => Self::Search(own, dns),
+            None => Self::Addresses(own),
+        })
+    }
+
+    async fn of_file(args: &Agent, mut name: Name, file: &str) -> Result<Self, Usage> {
+        if args.join.len() > 1 {
+            let text = format!("--join: {file} already lists all members; remove the other values");
+            return Err(Usage(text));
+        }
+
+        let peers = Peers::read(Path::new(file), Some(name.as_str()))?;
+        if args.name.is_none()
+            && let Some(line) = identity::line_of_host(&peers, name.as_str())
+        {
+            name = line.name.clone();
+        }
+        if args.observer || !peers.lacks_names() {
+            return Ok(Self::File(name, peers));
+        }
+
+        let line = match peers.named(name.as_str()) {
+            Ok(line) => Some(line),
+            Err(_) => identity::line_of_address(&peers).await,
+        };
+        // Host names serve as the names of the agents. The file alone decides this, so that all machines agree.
+        if peers.list.iter().all(|peer| peer.name.as_str() != peer.address.to_string()) {
+            let name = line.filter(|_| args.name.is_none()).map_or(name, |line| line.name.clone());
+            return Ok(Self::File(name, peers));
+        }
+
+        let address = match (&args.listen, line) {
+            (Some(listen), _) => address_of_flag("--listen", listen)?,
+            (None, Some(line)) => line.address.clone(),
+            (None, None) => unlisted_address(args, &peers).await?,
+        };
+        let own = Peer { name, address };
+        let addresses = peers.list.iter().map(|peer| peer.address.clone()).collect();
+        let dns = search(args, &own, addresses, peers.list.len(), peers.file)?;
+        Ok(Self::Search(own, dns))
+    }
+}
+
 impl Plan {
     /// Makes the plan. With `--join dns:NAME`, this waits for the other agents, and returns None if
     /// the exit is requested first.
@@ -71,20 +133,16 @@ impl Plan {
         }
 
         let name = identity::own_name(args.name.as_deref())?;
-        let mut plan = if let Some(file) = file {
-            Self::from_file(args, name, file, context).await?
-        } else {
-            let listen = args.listen.as_deref().unwrap_or("127.0.0.1");
-            let own = Peer { name, address: address_of_flag("--listen", listen)? };
-            let joins = texts(&join_targets(args)?);
-
-            if let Some(dns) = dns_bootstrap(args, &own)? {
+        let mut plan = match Source::of(args, name, file).await? {
+            Source::File(name, peers) => Self::from_file(args, name, peers, context).await?,
+            Source::Addresses(own) => Self::from_addresses(args, own)?,
+            Source::Search(own, dns) => {
                 let listener = dns_bootstrap::listen(&own.address).await?;
                 let found = dns.find(&own, args, context, entrance, &listener).await?;
                 let Some(found) = found else { return Ok(None) };
+
+                let joins = texts(&dns.names[..dns.names.len().min(CHECKED_BY_MEMBER)]);
                 Self { listener: Some(listener), joins, ..Self::from_dns(own, found, &dns) }
-            } else {
-                Self { joins, ..Self::from_addresses(args, own)? }
             }
         };
 
@@ -130,6 +188,11 @@ impl Plan {
             .await
     }
 
+    /// Whether this agent has yet to find its first group. Call this before the node opens the data directory.
+    pub(super) fn is_new(&self, args: &Agent) -> Result<bool, Usage> {
+        Ok(!args.observer && !knows_group(args, &self.name)?)
+    }
+
     pub(super) fn options(&self, args: &Agent) -> Options {
         // The founders of a fleet may be gone for good, and nobody should miss them then.
         let is_shown = |peer: &&Peer| self.is_listed || peer.name == self.name;
@@ -139,6 +202,7 @@ impl Plan {
         Options {
             listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
             joins: self.joins.iter().take(checked).cloned().collect(),
+            list: JoinList::new(&args.join, self.name.as_str()),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,
@@ -171,7 +235,8 @@ impl Plan {
             group = group.zone(zone.as_str());
         }
         if let Some(fleet) = self.fleet.as_ref().filter(|_| self.peers.list.len() > 1) {
-            group = group.expect(fleet.machines.len());
+            let names = fleet.machines.iter().filter_map(|machine| machine.name.clone());
+            group = group.expect(fleet.machines.len()).expect_names(names);
         }
         Ok(group)
     }
@@ -179,37 +244,23 @@ impl Plan {
     /// A file lists the machines: the members of a small group, or a fleet.
     async fn from_file(
         args: &Agent,
-        mut name: Name,
-        file: &str,
+        name: Name,
+        peers: Peers,
         context: &Context,
     ) -> Result<Self, Usage> {
-        if args.join.len() > 1 {
-            let text = format!("--join: {file} already lists all members; remove the other values");
-            return Err(Usage(text));
-        }
-
-        let peers = Peers::read(Path::new(file), Some(name.as_str()))?;
-        if args.name.is_none()
-            && let Some(line) = identity::line_of_host(&peers, name.as_str())
-        {
-            name = line.name.clone();
-        }
-
-        let is_small = peers.list.len() <= FOUNDERS;
-        let own = match peers.named(name.as_str()) {
-            Ok(own) => own.clone(),
-            Err(unlisted) if is_small && !args.observer => {
-                return Err(with_name_hint(args, unlisted));
-            }
-            Err(_) => {
-                let text = format!("{name} is not in {file}, and joins the machines that it lists");
-                context.output.note(text).await;
-                Peer { name, address: unlisted_address(args, &peers).await? }
-            }
+        let file = &peers.file;
+        let listed = peers.named(name.as_str()).ok().cloned();
+        let all_are_members = listed.is_some() && peers.list.len() <= FOUNDERS;
+        let own = if let Some(own) = listed {
+            own
+        } else {
+            let text = format!("{name} is not in {file}, and joins the machines that it lists");
+            context.output.line(with_name_hint(args, Usage(text)).0).await;
+            Peer { name, address: unlisted_address(args, &peers).await? }
         };
 
         let is_fixed = !can_observe(args, &own.address);
-        if args.observer || !(is_small || is_fixed) {
+        if args.observer || !(all_are_members || is_fixed) {
             return Self::from_fleet_file(args, own, peers);
         }
 
@@ -276,13 +327,17 @@ impl Plan {
 
     /// This agent joins members at known addresses. Without any, it creates a group alone.
     fn from_addresses(args: &Agent, own: Peer) -> Result<Self, Usage> {
-        let targets = join_targets(args)?;
+        let mut targets = join_targets(args)?;
         let reached = args.advertise.as_ref().unwrap_or(&own.address);
         check_observer(args, reached)?;
 
+        // All machines may have the same list. It never becomes empty, so it creates no group.
+        if targets.iter().any(|target| target != reached) {
+            targets.retain(|target| target != reached);
+        }
         targets.iter().try_for_each(|target| check(target, reached))?;
         let creates_alone = targets.is_empty() && !knows_group(args, &own.name)?;
-        Ok(Self::single(own, &targets, creates_alone))
+        Ok(Self { joins: texts(&targets), ..Self::single(own, &targets, creates_alone) })
     }
 
     /// This agent joins a fleet. With `founders`, it is one of those that may create the group.
@@ -391,18 +446,30 @@ fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage
         }
     };
 
+    search(args, own, join_targets(args)?, expected, "DNS".into()).map(Some)
+}
+
+/// The search for so many agents at these hosts, which `list` has named.
+fn search(
+    args: &Agent,
+    own: &Peer,
+    names: Vec<Address>,
+    expected: usize,
+    list: String,
+) -> Result<DnsBootstrap, Usage> {
     let is_automatic = can_observe(args, &own.address);
     if !is_automatic && expected > MEMBERS_MAX {
         let limit = format!("a group without a key can have at most {MEMBERS_MAX} machines");
-        return Err(Usage(format!("--expect {expected}: {limit}; {FLEET_NEEDS_KEY}")));
+        return Err(Usage(format!(
+            "{expected} agents are expected, but {limit}; {FLEET_NEEDS_KEY}"
+        )));
     }
 
-    let names = join_targets(args)?;
     let knows_group = knows_group(args, &own.name)?;
     // Other agents cannot dial a wildcard address.
     let is_wildcard = own.address.ip().is_some_and(|ip| ip.is_unspecified());
     let needs_own_address = is_wildcard && args.advertise.is_none();
-    Ok(Some(DnsBootstrap { names, expected, knows_group, needs_own_address, is_automatic }))
+    Ok(DnsBootstrap { names, list, expected, knows_group, needs_own_address, is_automatic })
 }
 
 fn join_targets(args: &Agent) -> Result<Vec<Address>, Usage> {

@@ -1,7 +1,11 @@
 //! The waits of an agent that leaves its group.
 
 use crate::{group::DISCOVERY_TIME, locks::drain::extend_stop_timeout, state::AgentState};
-use roundelay::{Deliveries, Node};
+use roundelay::{
+    Deliveries, Node,
+    roles::{HAND_OVER_TIMEOUT, Storage, storage_of},
+};
+use roundelay_program::{node::Context, output::first_names};
 use std::{convert::Infallible, pin::pin, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -11,6 +15,37 @@ const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
 const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// How often a leaving agent checks whether it needs more time.
 const POSTPONE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Waits for the request to exit, and then until the group can do without this agent (R10). The agent works as usual
+/// meanwhile, so this time is not taken from the holds of its commands.
+pub(super) async fn hand_over(node: &Node, context: &Context) {
+    context.shutdown.requested().await;
+    context.output.hurry();
+    extend_stop_timeout(HAND_OVER_TIMEOUT);
+    node.hand_over().await;
+}
+
+/// Says what the operator has to know about the group that a member with a data directory has left behind, if anything.
+pub(super) fn farewell(node: &Node, is_durable: bool) -> Option<String> {
+    let plan = node.plan()?;
+    let others: Vec<_> = plan.voters.iter().filter(|voter| voter.name != *node.name()).collect();
+    if others.is_empty() {
+        let text = "this agent was the last member, so the group continues only when it starts again with its data directory";
+        return Some(text.into());
+    }
+
+    let storage = if is_durable { Storage::Durable } else { Storage::DataDir };
+    let have_less =
+        others.iter().all(|it| storage_of(it.instance).is_some_and(|its| its < storage));
+    let names: Vec<_> = others.iter().map(|voter| voter.name.to_string()).collect();
+    have_less.then(|| {
+        format!(
+            "warning: the group continues with less storage than this agent has; give {} the same --data-dir and \
+             --durable settings",
+            first_names(&names)
+        )
+    })
+}
 
 /// Waits briefly until another node has all rumors that were published here. Returns false if none has confirmed them.
 pub(super) async fn flush_rumors(node: &Node) -> bool {

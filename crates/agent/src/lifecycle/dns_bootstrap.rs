@@ -1,4 +1,4 @@
-//! Finds the other agents by DNS (`--join dns:NAME --expect N`).
+//! Finds the other agents by DNS (`--join dns:NAME --expect N`), or by a file without names.
 //!
 //! The agents that create a group need the same list of names (V8), but DNS has only addresses. So
 //! each agent serves its name on its port and asks all addresses, until enough agents run. An agent
@@ -14,8 +14,9 @@ use super::{
 };
 use crate::{
     args::Agent,
+    group::list::resolve,
     server::{
-        entrance::{Entrance, forward_connections},
+        entrance::{Entrance, forward_http},
         router::Stage,
         waiting::Waiting,
     },
@@ -27,7 +28,7 @@ use roundelay_client::{
     address::{Address, Host},
     web,
 };
-use roundelay_program::{Usage, files::Peer, node::Context};
+use roundelay_program::{Usage, files::Peer, node::Context, output::first_names};
 use rustix::net::sockopt::set_ipv6_v6only;
 use sd_notify::NotifyState;
 use std::{
@@ -51,8 +52,6 @@ const FLEET_POLL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const BACKLOG: u32 = 1024;
 
-const NOT_LISTED: &str = "waiting for DNS to list the address of this agent";
-
 /// The agents that were found.
 #[derive(Default)]
 pub(super) struct Found {
@@ -65,9 +64,29 @@ pub(super) struct Found {
     pub(super) own_address: Option<Address>,
 }
 
+impl Found {
+    fn of(own: &Peer, answers: impl Iterator<Item = (Name, Address, u64)>) -> Self {
+        let mut found = Self::default();
+        let mut others: BTreeMap<Name, Address> = BTreeMap::new();
+        for (name, address, view) in answers {
+            if name == own.name {
+                found.own_address = Some(address);
+                continue;
+            }
+            found.group_exists |= view > 0;
+            others.entry(name).or_insert(address);
+        }
+
+        found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
+        found
+    }
+}
+
 /// The agents to wait for.
 pub(super) struct DnsBootstrap {
     pub(super) names: Vec<Address>,
+    /// Where the addresses come from, for people: DNS, or the name of a file.
+    pub(super) list: String,
     /// The number of agents that create the group.
     pub(super) expected: usize,
     /// Whether this agent remembers a group, and so does not wait for other agents.
@@ -109,7 +128,7 @@ impl DnsBootstrap {
         systemd::notify(&[NotifyState::Ready]);
 
         let advertised = match &args.advertise {
-            Some(address) => resolve(slice::from_ref(address)).await,
+            Some(address) => resolve(slice::from_ref(address)).await.0,
             None => Vec::new(),
         };
         let survey = Survey::new(self, &own.name, listen, advertised, credentials);
@@ -117,7 +136,7 @@ impl DnsBootstrap {
         let listener = TcpListener::from_std(listener.try_clone()?)?;
         Ok(tokio::select! {
             found = self.wait(own, survey, context, &reason) => Some(found),
-            () = forward_connections(listener, entrance.guests.clone()) => None,
+            () = forward_http(listener, entrance.guests.clone()) => None,
             () = context.shutdown.requested() => None,
             () = systemd::watchdog(async || Ok(())) => None,
         })
@@ -131,7 +150,7 @@ impl DnsBootstrap {
         reason: &watch::Sender<String>,
     ) -> Found {
         loop {
-            let addresses = resolve(&self.names).await;
+            let (addresses, unresolved) = resolve(&self.names).await;
             // A group that began with a few agents may have grown into a fleet.
             let is_large = self.expected > FOUNDERS || addresses.len() > MEMBERS_MAX;
             let is_fleet = self.is_automatic && is_large;
@@ -139,10 +158,12 @@ impl DnsBootstrap {
             let looked = if is_fleet {
                 survey.look(addresses).await
             } else {
-                self.look(own, addresses).await
+                self.look(own, addresses, &survey).await
             };
             let text = match looked {
-                Ok(found) => return found,
+                Ok(found) if found.group_exists || unresolved.is_empty() => return found,
+                // Their machines may be in a group.
+                Ok(_) => format!("waiting for DNS to resolve {}", first_names(&unresolved)),
                 Err(text) => text,
             };
 
@@ -155,23 +176,47 @@ impl DnsBootstrap {
     }
 
     /// Asks all addresses. Fails with the reason why the agent has to wait.
-    async fn look(&self, own: &Peer, addresses: Vec<SocketAddr>) -> Result<Found, String> {
-        let mut found = ask_all(own, addresses).await;
+    async fn look(
+        &self,
+        own: &Peer,
+        addresses: Vec<SocketAddr>,
+        survey: &Survey<'_>,
+    ) -> Result<Found, String> {
+        let answers = join_all(addresses.iter().copied().map(ask)).await;
+        let has_answered = |socket: &SocketAddr| {
+            answers.iter().flatten().any(|(_, at, _)| *at == address_of(*socket))
+        };
+        let others = survey.other_machines(addresses).into_iter();
+        let silent: Vec<String> =
+            others.filter(|it| !has_answered(it)).map(|it| it.to_string()).collect();
+
+        let mut found = Found::of(own, answers.into_iter().flatten());
         found.group_exists |= self.knows_group;
 
         let count = found.others.len() + 1;
-        let expected = self.expected;
+        let Self { expected, ref list, .. } = *self;
+        let names = first_names(&silent);
         if self.needs_own_address && found.own_address.is_none() {
-            Err(NOT_LISTED.into())
-        } else if found.group_exists || count == expected {
+            Err(self.not_listed())
+        } else if found.group_exists || (count == expected && silent.is_empty()) {
             Ok(found)
         } else if count < expected {
-            Err(format!("waiting for more agents: {count} of {expected} are running"))
+            let which =
+                if silent.is_empty() { String::new() } else { format!("; no answer from {names}") };
+            Err(format!("waiting for more agents: {count} of {expected} are running{which}"))
+        } else if !silent.is_empty() {
+            Err(format!(
+                "waiting for the agents at {names}, which may be in a group. Only if they are gone for good, remove them from {list}"
+            ))
         } else {
             Err(format!(
-                "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
+                "{count} agents are running, but {expected} are expected; correct --expect or the list, or stop the extra agents"
             ))
         }
+    }
+
+    fn not_listed(&self) -> String {
+        format!("waiting for {} to list the address of this agent", self.list)
     }
 }
 
@@ -192,33 +237,6 @@ async fn bind(address: &str) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
-}
-
-/// Returns the sorted addresses of the names.
-async fn resolve(names: &[Address]) -> Vec<SocketAddr> {
-    let looked_up = join_all(names.iter().map(|name| lookup_host(name.to_string()))).await;
-    let mut addresses: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
-    addresses.sort_unstable();
-    addresses.dedup();
-    addresses
-}
-
-async fn ask_all(own: &Peer, addresses: Vec<SocketAddr>) -> Found {
-    let asked = join_all(addresses.into_iter().map(ask)).await;
-
-    let mut found = Found::default();
-    let mut others: BTreeMap<Name, Address> = BTreeMap::new();
-    for (name, address, view) in asked.into_iter().flatten() {
-        if name == own.name {
-            found.own_address = Some(address);
-            continue;
-        }
-        found.group_exists |= view > 0;
-        others.entry(name).or_insert(address);
-    }
-
-    found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
-    found
 }
 
 /// The name, the address and the view number of the agent at this address, if one answers.

@@ -1,6 +1,7 @@
 //! The name, the address and the credentials of an agent.
 
 use crate::args::Agent;
+use futures_util::future::join_all;
 use roundelay::{Credentials, Name};
 use roundelay_client::address::Address;
 use roundelay_program::{
@@ -43,6 +44,18 @@ pub(super) fn line_of_host<'a>(peers: &'a Peers, host: &str) -> Option<&'a Peer>
     only(&|peer| peer.name.as_str() == host)
         .or_else(|| only(&|peer| is_same_host(peer.name.as_str(), host)))
         .or_else(|| only(&|peer| is_same_host(&peer.address.host.to_string(), host)))
+}
+
+/// Returns the only line whose host is an address of this machine.
+pub(super) async fn line_of_address(peers: &Peers) -> Option<&Peer> {
+    let is_here = async |peer: &Peer| {
+        let mut found = lookup_host(peer.address.to_string()).await.into_iter().flatten();
+        found.any(|address| source_ip(address) == Some(address.ip()))
+    };
+    let are_here = join_all(peers.list.iter().map(is_here)).await;
+
+    let mut lines = peers.list.iter().zip(are_here).filter(|(_, is_here)| *is_here);
+    lines.next().filter(|_| lines.next().is_none()).map(|(peer, _)| peer)
 }
 
 /// Returns the address of this machine on the route to the first of these machines that has one.
@@ -97,6 +110,14 @@ mod tests {
         for host in ["", "my laptop"] {
             assert!(name(host).unwrap_err().0.ends_with("; add --name NAME"), "{host}");
         }
+    }
+
+    #[test]
+    fn plain_list_has_the_names_of_its_hosts() {
+        let peers = Peers::parse("Hosts\nweb1\nweb2.example.org\n10.0.0.3\n").unwrap();
+        assert_eq!(peers.names(), "web1, web2.example.org, 10.0.0.3:7464");
+        assert!(peers.lacks_names());
+        assert_eq!(line_of_host(&peers, "web2"), Some(&peers.list[1]));
     }
 
     #[test]

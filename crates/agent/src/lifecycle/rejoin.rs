@@ -1,4 +1,4 @@
-//! Restarts an agent that has given up its group for another one.
+//! Restarts an agent that has given up its group for another one, or whose list has changed while it waits.
 //!
 //! An agent that has lost its data directory may have created a new group, although the previous
 //! one still runs. Or the group had split, and the agent's branch has given way (V12).
@@ -13,8 +13,8 @@ const ADDRESSES: &str = "_ROUNDELAY_REJOIN";
 /// Passes the origin of the group that the operator has made this agent give up.
 const GIVEN_UP: &str = "_ROUNDELAY_GIVEN_UP";
 
-/// The group that the next instance joins.
-#[derive(Debug, PartialEq, Eq)]
+/// The group that the next instance joins. Without addresses, it starts as this one did.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Destination {
     pub(super) addresses: Vec<String>,
     /// The origin of a group that must not take the agent back, or 0.
@@ -23,12 +23,13 @@ pub(super) struct Destination {
 
 /// Replaces this process by one that joins a group. Returns only on failure.
 pub(super) fn restart(destination: &Destination) -> anyhow::Result<()> {
-    let error = Command::new(own_program()?)
-        .args(env::args_os().skip(1))
-        .env(ADDRESSES, destination.addresses.join(" "))
-        .env(GIVEN_UP, destination.given_up.to_string())
-        .exec();
-    Err(error).context("cannot restart to rejoin the group")
+    let mut command = Command::new(own_program()?);
+    let Destination { addresses, given_up } = destination;
+    if !addresses.is_empty() {
+        command.env(ADDRESSES, addresses.join(" ")).env(GIVEN_UP, given_up.to_string());
+    }
+
+    Err(command.args(env::args_os().skip(1)).exec()).context("cannot restart the agent")
 }
 
 /// The origin of the group that the previous instance has given up, or 0.

@@ -104,6 +104,11 @@ impl Drain {
         self.plan.borrow().is_some()
     }
 
+    /// Waits until the exit of the agent is requested.
+    pub(super) async fn exit_requested(&self) {
+        self.shutdown.requested().await;
+    }
+
     /// Waits until the agent drains.
     pub(crate) async fn started(&self) {
         let _ = self.plan.subscribe().wait_for(Option::is_some).await;

@@ -106,6 +106,11 @@ impl LockSessions {
         stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.orphans).await
     }
 
+    /// The locks of commands that nothing can stop, because they have no `roundelay lock` connected.
+    pub(crate) fn unsupervised(&self) -> Vec<String> {
+        self.orphans.locks()
+    }
+
     /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all clients
     /// with ordinary locks have stopped in time. A hold does not depend on this agent.
     pub(crate) async fn end_all(&self, spares_holds: bool) -> bool {
@@ -227,10 +232,13 @@ impl LockSessions {
             return Ok(None);
         }
 
+        let is_new_here = !call.request.relayed && !call.request.nested;
         let acquired = tokio::select! {
             biased;
             problem = self.acquirer.group.stray.closed() => return Err(stray::refusal(problem)),
             () = self.leaving.requested() => return Err(call.turn_away(Loss::Exit)),
+            // While the agent hands over its place, it starts no command that it may have to stop.
+            () = self.drain.exit_requested(), if is_new_here => return Err(call.turn_away(Loss::Exit)),
             () = call.closed() => return Ok(None),
             acquired = self.acquire_unless_draining(call) => acquired,
         };

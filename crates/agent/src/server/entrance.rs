@@ -13,12 +13,18 @@ use std::{
     path::{self, PathBuf},
     time::Duration,
 };
-use tokio::{net::TcpListener, sync::mpsc, time::sleep};
+use tokio::{
+    net::TcpListener,
+    sync::mpsc,
+    time::{sleep, timeout},
+};
 
 /// The number of connections that can wait to be served.
 pub const GUESTS: usize = 64;
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// How long a caller may take for its first byte while the node does not run.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The listeners of an agent, and the server behind them.
 pub(crate) struct Entrance {
@@ -111,12 +117,35 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
 }
 
 /// Passes connections to a server until it ends.
-pub(crate) async fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>) {
+async fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>) {
     while let Ok(room) = guests.reserve().await {
         match listener.accept().await {
             Ok((stream, _)) => room.send(stream.into()),
             Err(error) => pause_after(&error).await,
         }
+    }
+}
+
+/// Like [`forward_connections`], at the port of a node that does not run yet. It closes the connections of other nodes,
+/// because they would take an answer in HTTP for a wrong key or a wrong program.
+pub(crate) async fn forward_http(listener: TcpListener, guests: mpsc::Sender<Guest>) {
+    while let Ok(room) = guests.clone().reserve_owned().await {
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                pause_after(&error).await;
+                continue;
+            }
+        };
+
+        tokio::spawn(async move {
+            let mut first = [0];
+            let is_silent = timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await.is_err();
+            // All methods of HTTP begin with a capital letter.
+            if is_silent || first[0].is_ascii_uppercase() {
+                room.send(stream.into());
+            }
+        });
     }
 }
 

@@ -4,6 +4,7 @@ use crate::{
     group::{
         GroupState, membership,
         observer::ANSWER_TIMEOUT,
+        recovery,
         route::{GROUP_TIMEOUT, Policy, Route, require_upgrade},
     },
     health::{self, Facts, doctor::Doctor},
@@ -27,12 +28,12 @@ use futures_util::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use roundelay::{FailedLink, ForgetError, Name, Node};
+use roundelay::{ForgetError, Name, Node};
 use roundelay_client::{
     api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1, versions},
     connection::Client,
 };
-use roundelay_program::{Shutdown, node::refusing_link};
+use roundelay_program::Shutdown;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::oneshot,
@@ -561,27 +562,11 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {
-        if self.calls.node.observes() && self.calls.node.view().is_none() {
-            return Err(membership::force_elsewhere(&self.calls.status).await);
-        }
+        recovery::force(&self.calls.node, request.into_inner()).await.map(Response::new)
+    }
 
-        let v1::ForceRequest { dead, anyway } = request.into_inner();
-        let dead: Result<Vec<_>, _> = dead.iter().map(|name| Name::new(name)).collect();
-        let dead = dead.map_err(invalid)?;
-
-        if !anyway
-            && let Some(FailedLink { address, reason, .. }) = refusing_link(&self.calls.node, &dead)
-        {
-            let reason = format!(
-                "a member to be declared dead may be alive: something answers at {address}, but {reason}; fix that \
-                 link, or add --anyway only if another machine has that address now"
-            );
-            return Err(refused(Code::FailedPrecondition, reason));
-        }
-
-        let forced = self.calls.node.force(dead).await;
-        let view = forced.map_err(|error| refused(Code::FailedPrecondition, error))?;
-        Ok(Response::new(v1::ForceResponse { view: view.number }))
+    async fn last_view(&self, _: Request<v1::LastViewRequest>) -> Reply<v1::LastViewResponse> {
+        Ok(Response::new(recovery::last_view(&self.calls.node).await))
     }
 
     async fn forget(&self, request: Request<v1::ForgetRequest>) -> Reply<v1::ForgetResponse> {
@@ -626,6 +611,6 @@ impl v1::agent_server::Agent for Service {
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {
         self.calls.drain.leave();
         self.calls.left.requested().await;
-        Ok(Response::new(v1::LeaveResponse {}))
+        Ok(Response::new(v1::LeaveResponse { unsupervised: self.calls.sessions.unsupervised() }))
     }
 }

@@ -84,7 +84,7 @@ impl Waiting {
             "Diagnose" => reply(request, self.diagnose().await).await,
             "Leave" => {
                 self.shutdown.request();
-                reply(request, v1::LeaveResponse {}).await
+                reply(request, v1::LeaveResponse::default()).await
             }
             // No command holds a lock, so the stream ends at once.
             "Drain" => {

@@ -1,7 +1,10 @@
 //! The checks of `roundelay doctor` that only the agent can run, because only it has access to its
 //! data directory and keys.
 
-use crate::group::GroupState;
+use crate::group::{
+    GroupState,
+    recovery::{ASKED_AT_ONCE, Inquiry, last_view},
+};
 use futures_util::future::OptionFuture;
 use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
 use roundelay_client::api::v1;
@@ -42,22 +45,35 @@ impl Examiner {
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
 
-        let plan = self.node.plan();
-        let voters = plan.iter().flat_map(|plan| &plan.voters);
-        let last_members = voters.map(|voter| voter.name.to_string()).collect();
-        let change = self.node.brief_status().await.change;
-        let blank = change.is_none_or(|change| !change.member && !change.mute);
-
+        let group = self.examine_group().await;
         let disk =
             OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
         let certificate = self.read_certificate().await;
+        v1::ExamineResponse { disk, certificate, failed_links, lease_ms: self.lease_ms, ..group }
+    }
+
+    /// Names the last members. Without a majority, it asks the other agents for them and for their data.
+    async fn examine_group(&self) -> v1::ExamineResponse {
+        let own = last_view(&self.node).await;
+        if self.group.reaches_majority() {
+            let is_member = self.node.view().is_some();
+            return v1::ExamineResponse {
+                last_members: own.members,
+                blank: !is_member,
+                recovers: is_member,
+                ..<_>::default()
+            };
+        }
+
+        let inquiry = Inquiry::run(&self.node, ASKED_AT_ONCE).await;
         v1::ExamineResponse {
-            disk,
-            certificate,
-            failed_links,
-            last_members,
-            blank,
-            lease_ms: self.lease_ms,
+            blank: own.stored == 0 || own.stored < inquiry.last.view,
+            recovers: inquiry.has_member(),
+            has_former_data: inquiry.has_only_former_data(),
+            needs_anyway: inquiry.needs_choice(),
+            blank_members: inquiry.blank_members(),
+            last_members: inquiry.last.members,
+            ..<_>::default()
         }
     }
 

@@ -380,8 +380,9 @@ pub(crate) struct Deliveries {
 Use this only if the --dead members are switched off for good. If they still run somewhere, there will \
 be two groups, and both grant the same locks.
 
-Run it on a member; `roundelay doctor` on any machine names one. All other members must be running. They continue as a new group, in which recent messages may be \
-missing. A --dead member that returns later can join with an empty data directory.
+Start all other machines, and run it on any of them; `roundelay doctor` prints the command. They continue as a new \
+group with the newest data that one of them has, in which recent changes may be missing. If no member is left, that \
+is the data of a former member.
 
 Example:
   roundelay force --dead web3,web4,web5")]
@@ -391,9 +392,13 @@ pub(crate) struct Force {
     pub(crate) dead: Vec<String>,
 
     /// Continue even if something answers at the address of a --dead member; only if another machine has that
-    /// address now
+    /// address now. Also continue if machines that may have newer data do not answer
     #[arg(long)]
     pub(crate) anyway: bool,
+
+    /// Continue above this fencing token, the largest that your resources have seen. A former member cannot know it
+    #[arg(long, value_name = "N", value_parser = roundelay_agent::args::fence_above)]
+    pub(crate) fence_above: Option<u64>,
 
     #[command(flatten)]
     pub(crate) call: Call,

@@ -97,7 +97,10 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
         if let Some(limit) = drain {
             follow_drain(agent, limit, output).await?;
         } else {
-            response(agent, calls.leave(v1::LeaveRequest {}).await)?;
+for lock in response(agent, calls.leave(v1::LeaveRequest {}).await)?.unsupervised {
+let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before its hold expires");
+output.stderr_line(text).await;
+}
         }
         output.note("the agent has left its group and exited").await;
         Ok(())
@@ -105,14 +108,52 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
     .await
 }
 
-pub(super) async fn force(Force { dead, anyway, call }: Force) -> anyhow::Result<ExitCode> {
+pub(super) async fn force(
+    Force { dead, anyway, fence_above, call }: Force,
+) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
-        let reply = agent.calls.clone().force(v1::ForceRequest { dead, anyway }).await;
-        let view = response(agent, reply)?.view;
+        if fence_above.is_some() {
+            // An agent of an earlier version would ignore the flag. It lacks this call, too.
+            let reply = agent.calls.clone().last_view(v1::LastViewRequest {}).await;
+            response(agent, reply).context("cannot use --fence-above")?;
+        }
+
+        let lost = dead.join(", ");
+        let request = v1::ForceRequest {
+            dead,
+            anyway,
+            fence_above: fence_above.unwrap_or(0),
+            relayed: false,
+        };
+        let reply = agent.calls.clone().force(request).await;
+        let v1::ForceResponse { view, former_member } = response(agent, reply)?;
+
         output.note(format!("{RECOVERED}. The new group starts with view {view}")).await;
+        for warning in warnings(&former_member, fence_above.is_some(), &lost) {
+            output.stderr_line(format!("warning: {warning}")).await;
+        }
         Ok(())
     })
     .await
+}
+
+/// Says what a recovered group may lack, and what to do about the lost machines.
+fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
+    let mut warnings = vec![if former_member.is_empty() {
+        "the last ordered messages may be missing, and anything that the lost members did after they were cut off".into()
+    } else {
+        format!(
+            "the group has the data of {former_member}, a former member. Later ordered messages, holds and runs of jobs \
+             are missing, so a job may run again"
+        )
+    }];
+
+    if !former_member.is_empty() && !has_fence {
+        warnings.push("the last fencing token is unknown; if a resource rejects the new ones, reset its largest token".into());
+    }
+    warnings.push(format!("stop any commands that still run on {lost}, and any holders that `roundelay locks` does not list"));
+    warnings.push("never start a lost machine with its old data directory, because its group could replace this one".into());
+    warnings
 }
 
 pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {

@@ -121,8 +121,9 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
         join(guarded::kill_descendants(&unrelated), async { print_error(text) }).await.1?;
         args.lost_exit_code
     } else if killer.is_some() && !is_terminated {
+        let outcome = if has_held { "may have run" } else { "was not run" };
         print_error(format!(
-            "the process that waited for the lock {name} was killed; the command was not run"
+            "the process that waited for the lock {name} was killed; the command {outcome}"
         ))?;
         1
     } else {

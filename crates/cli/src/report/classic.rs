@@ -1,7 +1,7 @@
 //! The reports of the classic programs: `tokenring`, `gossip` and `multicast`.
 
 use super::{LIST_MAX, names, tenths, tenths_if_any, waited};
-use roundelay_program::output::{Message, PeerLine, Printable, Rumor, escape};
+use roundelay_program::output::{Message, PeerLine, Printable, Rumor, escape, fence_fields};
 use serde::Serialize;
 
 /// An event of `tokenring`, or the answer to a command that the user has typed.
@@ -43,6 +43,7 @@ pub(crate) struct RingStatus {
     /// Whether this node has the token.
     pub(crate) token: bool,
     /// The fencing token, if this node holds the lock.
+    #[serde(flatten, serialize_with = "fence_fields")]
     pub(crate) fence: Option<u64>,
     /// Whether this node waits for the lock.
     pub(crate) waiting: bool,

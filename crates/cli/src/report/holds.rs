@@ -3,7 +3,7 @@
 use super::names;
 use roundelay_client::api::v1;
 use roundelay_program::output::{
-    HolderLine, Printable, escape, holds_problem, lasting, shell_word,
+    HolderLine, Printable, escape, fence_fields, holds_problem, lasting, shell_word,
 };
 use serde::Serialize;
 
@@ -13,6 +13,7 @@ pub(crate) struct HoldLine {
     pub(crate) lock: String,
     /// The id, which renews and releases the hold.
     pub(crate) hold: String,
+    #[serde(flatten, serialize_with = "fence_fields")]
     pub(crate) fence: u64,
     /// The number of the permit, if the lock is a semaphore.
     pub(crate) slot: Option<u32>,
@@ -42,6 +43,7 @@ pub(crate) enum UnlockReport {
         lock: String,
         /// The fencing token of the only holder that was meant.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(flatten, serialize_with = "fence_fields")]
         fence: Option<u64>,
         holders: Vec<HolderLine>,
         unreachable: Vec<HolderLine>,

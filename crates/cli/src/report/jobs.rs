@@ -2,7 +2,7 @@
 
 use roundelay::calendar::Zone;
 use roundelay_client::api::v1;
-use roundelay_program::output::{align, escape, exactly, lasting, run_result};
+use roundelay_program::output::{align, escape, exactly, fence_fields, lasting, run_result};
 use serde::Serialize;
 use std::time::UNIX_EPOCH;
 
@@ -40,6 +40,7 @@ pub(crate) struct RunLine {
     machine: String,
     called_ms: u64,
     period_ms: u64,
+    #[serde(flatten, serialize_with = "fence_fields")]
     fence: u64,
     duration_ms: Option<u64>,
     exit_code: Option<u32>,

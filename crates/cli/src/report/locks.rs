@@ -2,7 +2,9 @@
 
 use super::{HoldLine, LIST_MAX, jobs::RunLine, names, tenths, waited};
 use roundelay_client::api::v1;
-use roundelay_program::output::{HolderLine, Printable, escape, first_names, lasting};
+use roundelay_program::output::{
+    HolderLine, Printable, escape, fence_fields, first_names, lasting,
+};
 use serde::Serialize;
 
 /// An event of a program that holds a lock or runs a job.
@@ -12,20 +14,34 @@ pub(crate) enum LockReport {
     /// This node has the lock.
     Acquired {
         lock: String,
+        #[serde(flatten, serialize_with = "fence_fields")]
         fence: u64,
         #[serde(serialize_with = "tenths")]
         waited_ms: f64,
     },
     /// The agent is back, and renews the hold again.
-    Resumed { lock: String, fence: u64 },
+    Resumed {
+        lock: String,
+        #[serde(flatten, serialize_with = "fence_fields")]
+        fence: u64,
+    },
     /// The caller has a detached hold.
     Detached(HoldLine),
     /// A detached hold lasts for its time to live again.
     Renewed(HoldLine),
     /// This node released the lock.
-    Released { lock: String, fence: u64 },
+    Released {
+        lock: String,
+        #[serde(flatten, serialize_with = "fence_fields")]
+        fence: u64,
+    },
     /// This node lost the lock, which no longer protects anything.
-    Lost { lock: String, fence: u64, reason: String },
+    Lost {
+        lock: String,
+        #[serde(flatten, serialize_with = "fence_fields")]
+        fence: u64,
+        reason: String,
+    },
     /// The job is not due, because this run has succeeded.
     Skipped {
         lock: String,
@@ -55,6 +71,7 @@ pub(crate) struct LockLine {
     /// The machine that holds the lock, or the member that had it last.
     pub(crate) at: Option<String>,
     /// The fencing token, if the lock is held.
+    #[serde(flatten, serialize_with = "fence_fields")]
     pub(crate) fence: Option<u64>,
     /// The number of waiting clients.
     pub(crate) waiting: u64,
@@ -228,15 +245,19 @@ mod tests {
         let lock = || "default".to_owned();
 
         let acquired = LockReport::Acquired { lock: lock(), fence: 4, waited_ms: 12.345 };
-        let json = r#"{"event":"acquired","lock":"default","fence":4,"waited_ms":12.3}"#;
+        let json =
+            r#"{"event":"acquired","lock":"default","fence":4,"fence_text":"4","waited_ms":12.3}"#;
         assert_eq!(to_json(&acquired), json);
         assert_eq!(acquired.describe(), "you have the lock (fence 4, waited 12 ms)");
 
         let released = LockReport::Released { lock: lock(), fence: 4 };
-        assert_eq!(to_json(&released), r#"{"event":"released","lock":"default","fence":4}"#);
+        assert_eq!(
+            to_json(&released),
+            r#"{"event":"released","lock":"default","fence":4,"fence_text":"4"}"#
+        );
 
         let lost = LockReport::Lost { lock: lock(), fence: 4, reason: "why".into() };
-        let json = r#"{"event":"lost","lock":"default","fence":4,"reason":"why"}"#;
+        let json = r#"{"event":"lost","lock":"default","fence":4,"fence_text":"4","reason":"why"}"#;
         assert_eq!(to_json(&lost), json);
         assert_eq!(lost.describe(), "you have lost the lock (fence 4): why");
     }

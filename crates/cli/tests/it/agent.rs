@@ -144,7 +144,10 @@ fn lock_events_go_to_stderr() {
     let [acquired, released] = stderr_events(command, 7);
     assert!(acquired["event"] == "acquired" && acquired["waited_ms"].is_f64(), "{acquired}");
     assert_eq!(acquired["fence"], fence);
-    assert_eq!(released, json!({"event": "released", "lock": "nightly", "fence": fence}));
+    assert_eq!(
+        released,
+        json!({"event": "released", "lock": "nightly", "fence": fence, "fence_text": fence.to_string()})
+    );
 
     let holder = group.hold(0, "nightly --output json");
     let errors = group.wait_report(1, "lock nightly --output json --try -- true", 75, HELD);

@@ -32,6 +32,20 @@ fn data_dir_belongs_to_one_node() {
 }
 
 #[test]
+fn directory_without_its_record_is_not_taken_for_a_new_one() {
+    for flags in ["", "--durable"] {
+        let mut group = Group::joined(1, flags);
+        group.ok(0, "send payment");
+        group.stop();
+        group.dir.shell("mv web1/view.redb .; cp -r web1 before");
+
+        let ended = group.dir.run(&group.agent_line(0, &format!("--data-dir web1 {flags}")));
+        ended.reports(2, "it is missing, although");
+        group.dir.shell("diff -r web1 before");
+    }
+}
+
+#[test]
 fn unusable_data_dir_is_named() {
     let (dir, _) = Dir::listing(["p1", "p2"]);
     dir.write("file", "not a directory");

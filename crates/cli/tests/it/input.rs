@@ -88,7 +88,6 @@ fn all_programs_read_all_formats() {
                 "tokenring --name p9 --machines",
                 "gossip --name p9 --machines",
                 "multicast p9 --peers",
-                "agent --name p9 --join",
             ] {
                 dir.run(&format!("{start} {file}")).is_refused(&reason);
             }

@@ -26,6 +26,7 @@ mod ready;
 mod recovery;
 mod release;
 mod reports;
+mod restarts;
 mod rotation;
 mod schedules;
 mod settings;

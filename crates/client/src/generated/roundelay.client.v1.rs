@@ -823,7 +823,7 @@ pub struct StatusResponse {
     /// Calls for locks and messages then fail with FAILED_PRECONDITION.
     #[prost(message, optional, tag = "21")]
     pub joins_other: ::core::option::Option<OtherGroup>,
-    /// Nodes of other groups that try to join through this agent.
+    /// Nodes of other groups that try to join through this agent, or that its --join lists.
     #[prost(message, repeated, tag = "22")]
     pub strays: ::prost::alloc::vec::Vec<OtherGroup>,
     /// The first group in the history of this one, or 0 if that is unknown. Force does not change it.
@@ -886,6 +886,9 @@ pub struct OtherGroup {
     /// "host:port".
     #[prost(string, tag = "2")]
     pub address: ::prost::alloc::string::String,
+    /// Whether the agent has found the node in its own list of machines, and was not called by it.
+    #[prost(bool, tag = "3")]
+    pub listed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderWait {
@@ -965,12 +968,24 @@ pub struct ExamineResponse {
     /// Members of the newest view that the agent has heard of, even if it is outside the group.
     #[prost(string, repeated, tag = "4")]
     pub last_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether the agent remembers no view in which it is a member. Force cannot work at such an agent.
+    /// Whether the agent lacks the data of a member of that view.
     #[prost(bool, tag = "5")]
     pub blank: bool,
     /// The --lease of the agent in milliseconds, if it has that setting.
     #[prost(uint64, optional, tag = "6")]
     pub lease_ms: ::core::option::Option<u64>,
+    /// Whether the agent has or reaches the data of one of the last members, so that Force works here.
+    #[prost(bool, tag = "7")]
+    pub recovers: bool,
+    /// The last members that run without their data, as far as the agent has asked them.
+    #[prost(string, repeated, tag = "8")]
+    pub blank_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the newest data of any running agent is, or may be, that of a former member.
+    #[prost(bool, tag = "9")]
+    pub has_former_data: bool,
+    /// Whether the agent cannot ask all former members, so that Force needs `anyway`.
+    #[prost(bool, tag = "10")]
+    pub needs_anyway: bool,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1411,15 +1426,43 @@ pub struct ForceRequest {
     #[prost(string, repeated, tag = "1")]
     pub dead: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Continue even if something answers at the address of such a member and refuses the agent, or is refused. It may
-    /// be the member itself with another group key.
+    /// be the member itself with another group key. Also continue if agents that may have newer data do not answer.
     #[prost(bool, tag = "2")]
     pub anyway: bool,
+    /// The fencing tokens of the new group exceed this one, too. Agents before version 0.1.3 ignore it.
+    #[prost(uint64, tag = "3")]
+    pub fence_above: u64,
+    /// Set by the agent that passes the call on.
+    #[prost(bool, tag = "4")]
+    pub relayed: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForceResponse {
     /// Number of the first view of the new group.
     #[prost(uint64, tag = "1")]
     pub view: u64,
+    /// Set if the group continues with the data of this former member, which lacks everything after it left.
+    #[prost(string, tag = "2")]
+    pub former_member: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastViewRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastViewResponse {
+    /// The first group in the history of the view.
+    #[prost(fixed64, tag = "1")]
+    pub origin: u64,
+    /// Number of the view, or 0 if the agent has heard of none.
+    #[prost(uint64, tag = "2")]
+    pub view: u64,
+    #[prost(string, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Number of the last view in which the agent was a member, or 0.
+    #[prost(uint64, tag = "4")]
+    pub stored: u64,
+    /// Whether the agent knows of a later view without it, or has agreed to one.
+    #[prost(bool, tag = "5")]
+    pub has_left: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetRequest {
@@ -1454,8 +1497,12 @@ pub struct JoinRequest {}
 pub struct JoinResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaveRequest {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeaveResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaveResponse {
+    /// Locks whose commands the agent could not stop. Their holds expire although the commands may still run.
+    #[prost(string, repeated, tag = "1")]
+    pub unsupervised: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainRequest {
     /// After this time, in milliseconds, the agent stops the remaining commands. It replaces an earlier limit.
@@ -2356,7 +2403,8 @@ pub mod agent_client {
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
-        /// the others does not, and at an observer.
+        /// the others does not. Any agent accepts the call, and passes it to the one with the newest data. That is a former
+        /// member if no member is left. Before version 0.1.3, only a member accepts it.
         pub async fn force(
             &mut self,
             request: impl tonic::IntoRequest<super::ForceRequest>,
@@ -2376,6 +2424,31 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Force"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the newest view that this agent has heard of, and the age of its own data. Since version 0.1.3.
+        pub async fn last_view(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LastViewRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LastViewResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/LastView",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "LastView"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
@@ -2908,11 +2981,20 @@ pub mod agent_server {
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
-        /// the others does not, and at an observer.
+        /// the others does not. Any agent accepts the call, and passes it to the one with the newest data. That is a former
+        /// member if no member is left. Before version 0.1.3, only a member accepts it.
         async fn force(
             &self,
             request: tonic::Request<super::ForceRequest>,
         ) -> std::result::Result<tonic::Response<super::ForceResponse>, tonic::Status>;
+        /// Returns the newest view that this agent has heard of, and the age of its own data. Since version 0.1.3.
+        async fn last_view(
+            &self,
+            request: tonic::Request<super::LastViewRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LastViewResponse>,
+            tonic::Status,
+        >;
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
         /// NOT_FOUND if no such member is known, and with FAILED_PRECONDITION if it is running, or if the group has no
         /// majority without it.
@@ -4329,6 +4411,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForceSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/LastView" => {
+                    #[allow(non_camel_case_types)]
+                    struct LastViewSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::LastViewRequest>
+                    for LastViewSvc<T> {
+                        type Response = super::LastViewResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LastViewRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::last_view(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LastViewSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -54,12 +54,32 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
     }
 
     let is_legacy = keeps_legacy_names(lines, own);
+    let is_plain = header.is_none() && lists_only_hosts(lines);
+    let lines = &lines[usize::from(is_plain && is_label(words(lines[0])[0]))..];
+
     let entries = lines.iter().map(|line| match &header {
+        None if is_plain
+            && let [host] = words(line)[..]
+            && !is_address(host) =>
+        {
+            entry(Some(host), host, None)
+        }
         Some(header) => header.read(line, is_legacy),
         None => read(line, is_legacy),
     });
     let peers = entries.collect::<Result<_, _>>().and_then(without_duplicates);
     peers.map_err(|mistake| ParseError::at(text, mistake.offset(text), mistake.reason))
+}
+
+/// Whether each line has only a host. A single word is more likely an unfinished line, unless it has a domain.
+fn lists_only_hosts(lines: &[&str]) -> bool {
+    lines.iter().all(|line| words(line).len() == 1) && (lines.len() > 1 || lines[0].contains('.'))
+}
+
+/// Whether a word is the title of a list of hosts.
+fn is_label(word: &str) -> bool {
+    let labels = ["address", "host", "hostname", "ip", "name"];
+    labels.iter().chain(&LIST_WORDS).any(|label| word.eq_ignore_ascii_case(label))
 }
 
 /// A line with the labels of the columns.

@@ -1,6 +1,6 @@
 //! The texts that both an agent and its commands print: about other groups, drains and holders.
 
-use crate::text::{escape, lasting};
+use crate::text::{escape, fence_fields, lasting};
 use roundelay_client::api::v1;
 use serde::Serialize;
 use std::fmt;
@@ -13,6 +13,9 @@ const HOLDERS_MAX: usize = 3;
 pub struct OtherGroup {
     pub name: Option<String>,
     pub address: String,
+    /// Whether an agent has found the node in its own list.
+    #[serde(skip)]
+    pub listed: bool,
 }
 
 impl OtherGroup {
@@ -26,8 +29,16 @@ impl OtherGroup {
         )
     }
 
-    /// Explains that this node tries to join through an agent of the own group.
+    /// Explains that this node tries to join through an agent of the own group, or is in the list of one.
     pub fn calls(&self) -> String {
+        if self.listed {
+            return format!(
+                "{self} is in a different group, although --join lists it, and both groups grant the same locks. \
+                 Compare their `roundelay members`. On each machine of the group that you give up, let --join list the \
+                 other group, and run: roundelay join"
+            );
+        }
+
         let name = self.name.as_deref().map_or_else(|| "that machine".into(), escape);
         format!(
             "{self} is in a different group, although its --join leads to this one. If this group is the one to \
@@ -44,8 +55,8 @@ impl fmt::Display for OtherGroup {
 }
 
 impl From<v1::OtherGroup> for OtherGroup {
-    fn from(v1::OtherGroup { name, address }: v1::OtherGroup) -> Self {
-        Self { name: Some(name).filter(|name| !name.is_empty()), address }
+    fn from(v1::OtherGroup { name, address, listed }: v1::OtherGroup) -> Self {
+        Self { name: Some(name).filter(|name| !name.is_empty()), address, listed }
     }
 }
 
@@ -85,6 +96,7 @@ impl From<v1::Draining> for DrainLine {
 pub struct HolderLine {
     /// The machine of the holder: a member or an observer.
     pub member: String,
+    #[serde(flatten, serialize_with = "fence_fields")]
     pub fence: u64,
     /// The number of the permit, if the lock is a semaphore.
     pub slot: Option<u32>,

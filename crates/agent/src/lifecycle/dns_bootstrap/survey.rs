@@ -4,7 +4,7 @@
 //! addresses: exactly as many as they expect. Only founders need names, and only those of each
 //! other. An agent that has to wait also asks a few others whether a group exists already.
 
-use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, NOT_LISTED, address_of, ask};
+use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, address_of, ask};
 use crate::{
     group::status_at,
     lifecycle::{
@@ -52,7 +52,7 @@ impl<'a> Survey<'a> {
         let addresses = of_one_family(addresses, self.listen);
         let own = self.find_own(&addresses);
         if own.is_none() && self.dns.needs_own_address {
-            return Err(NOT_LISTED.into());
+            return Err(self.dns.not_listed());
         }
 
         let machine = |address: &SocketAddr| Machine { name: None, address: address_of(*address) };
@@ -75,17 +75,24 @@ impl<'a> Survey<'a> {
         Ok(Found { others: ask_founders(others.copied().collect()).await?, ..found })
     }
 
+    /// Returns one address of each machine but this one.
+    pub(super) fn other_machines(&self, addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        let mut machines = of_one_family(addresses, self.listen);
+        machines.retain(|address| !self.is_own(*address));
+        machines
+    }
+
     fn check_complete(&self, count: usize, own: Option<usize>) -> Result<(), String> {
-        let expected = self.dns.expected;
-        match count.cmp(&expected) {
+        let DnsBootstrap { expected, list, .. } = self.dns;
+        match count.cmp(expected) {
             Ordering::Less => {
-                Err(format!("waiting for more agents: DNS lists {count} of {expected}"))
+                Err(format!("waiting for more agents: {list} lists {count} of {expected}"))
             }
             Ordering::Greater => Err(format!(
-                "DNS lists {count} agents, but --expect is {expected}; waiting for one that is in a group. \
+                "{list} lists {count} agents, but --expect is {expected}; waiting for one that is in a group. \
                  Only if there is no group yet, correct --expect"
             )),
-            Ordering::Equal => own.map(drop).ok_or_else(|| NOT_LISTED.into()),
+            Ordering::Equal => own.map(drop).ok_or_else(|| self.dns.not_listed()),
         }
     }
 

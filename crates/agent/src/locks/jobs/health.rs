@@ -6,6 +6,7 @@ use roundelay::{
     jobs::{Attempt, Job, Schedule, Timing},
 };
 use roundelay_client::api::v1::JobFinding;
+use roundelay_program::output::shell_word;
 use std::collections::BTreeSet;
 
 /// A time of a schedule is overdue after this, or when the following time has come.
@@ -124,7 +125,10 @@ impl<'a> Health<'a> {
             None => format!("no success since {}", self.time(settled_ms)),
         };
         let remedy = if self.is_running {
-            "A run is under way. If it hangs, stop it with `roundelay unlock --break`, and add --time-limit".into()
+            format!(
+                "A run is under way. If it hangs, stop it with {}, and add --time-limit",
+                self.break_command()
+            )
         } else {
             format!(
                 "Check that some machine calls it, or retire it with {}",
@@ -173,6 +177,12 @@ impl<'a> Health<'a> {
 
     fn time(&self, time_ms: u64) -> String {
         format_time(time_ms, schedule_of(self.job))
+    }
+
+    fn break_command(&self) -> String {
+        let lock = self.job.lock().as_str();
+        let separator = if lock.starts_with('-') { "-- " } else { "" };
+        format!("`roundelay unlock --break {separator}{}`", shell_word(lock))
     }
 
     fn command(&self, flag: &str) -> String {
@@ -268,7 +278,9 @@ mod tests {
         let job = job("@daily", &[(0, Some(0)), (24, None)]);
 
         assert_eq!(findings(&job, true, 48), "");
-        assert!(findings(&job, true, 49).contains("If it hangs"));
+        assert!(
+            findings(&job, true, 49).contains("stop it with `roundelay unlock --break default`")
+        );
         assert!(findings(&job, false, 24).contains("did not report back"));
     }
 

@@ -18,7 +18,7 @@ pub(super) struct Leftover {
     /// When the command was first seen to have ended.
     since: Option<Instant>,
     is_printed: bool,
-    /// Whether the agent has received the report since its last restart.
+    /// Whether the report was sent since the last restart of the agent.
     is_reported: bool,
 }
 

@@ -208,6 +208,17 @@ impl Group {
         output.trim().parse().unwrap()
     }
 
+    /// Waits until `doctor` advises a command that begins like this, and runs it as it is printed.
+    #[track_caller]
+    pub(crate) fn follow_doctor(&self, index: usize, beginning: &str) -> Ended {
+        let rest = retry(beginning, || {
+            let report = self.run(index, "doctor").stdout;
+            let (_, rest) = report.split_once(&format!("roundelay {beginning}"))?;
+            rest.split(['`', '\n']).next().map(str::to_owned)
+        });
+        self.run(index, &format!("{beginning}{rest}")).prints(0, "")
+    }
+
     /// Returns the body of a page of an agent.
     pub(crate) fn get(&self, index: usize, path: &str) -> String {
         web::get(self.ports[index], path).text()

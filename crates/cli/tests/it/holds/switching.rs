@@ -25,7 +25,7 @@ fn running_command_returns_to_an_ordinary_lock() {
     holder.release();
     waiter.expect_exit(0);
 
-    group.wait_ok(0, "holds on");
+    group.follow_doctor(1, "holds on");
     group.wait_ok(0, "lock deploy --ttl 1h --detach");
 }
 

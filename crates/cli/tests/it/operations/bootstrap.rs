@@ -34,6 +34,53 @@ fn dns_name_of_all_machines_suffices() {
     assert!(!stderr.contains("error"), "{stderr}");
 }
 
+/// The list has grown since the group was created, and `--expect` has not.
+#[test]
+fn no_group_is_created_while_a_listed_machine_is_silent() {
+    let mut group = Group::new(3);
+    group.join(0, "--data-dir $NAME");
+    group[0].signal("STOP");
+
+    let names = [0, 1, 2].map(|index| format!("dns:{}", group.address(index))).join(",");
+    for index in [1, 2] {
+        group.start(index, &format!("--data-dir $NAME --join {names} --expect 2"));
+    }
+    group[2].wait_stderr(&format!("waiting for the agents at {}", group.address(0)));
+
+    group[0].signal("CONT");
+    group.wait_view();
+}
+
+#[test]
+fn plain_list_of_addresses_creates_one_group() {
+    let mut group = Group::new(3);
+    group.dir.write("hosts.txt", [0, 1, 2].map(|index| group.address(index)).join("\n"));
+    (0..3).for_each(|index| _ = group.start(index, "--data-dir $NAME --join hosts.txt"));
+    assert_eq!(group.wait_view(), 1);
+    assert!(group.nodes.values().all(|agent| agent.all("error").is_empty()));
+}
+
+#[test]
+fn same_join_list_works_on_the_listed_machines() {
+    let mut group = Group::joined(2, "");
+    group.remove(1).stop();
+    group.start(1, &format!("--join {},{}", group.address(1), group.address(0)));
+    group.wait_view();
+}
+
+#[test]
+fn majority_continues_after_a_power_failure() {
+    let mut group = Group::joined(3, "");
+    group.ok(0, "send hello");
+    group.nodes.values().for_each(|agent| agent.signal("STOP"));
+    group.kill(&[0, 1, 2]);
+
+    (0..2).for_each(|index| _ = group.start(index, "--data-dir $NAME"));
+    group[0].wait_for("loss");
+    group.ok(0, "lock backup -- true");
+    group.join(2, "--data-dir $NAME");
+}
+
 #[test]
 fn commands_wait_for_a_dns_group() {
     let mut group = Group::new(2);

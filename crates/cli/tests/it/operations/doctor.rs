@@ -107,8 +107,8 @@ fn stalled_group_is_reported() {
     group.wait_output(0, "status", "wait until the group has removed them");
     group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web3");
     let report = group.run(1, "doctor").prints(1, "ok     web1: reachable");
-    report.prints(1, "force --dead web3 (run it on web2)");
-    group.ok(0, "force --dead web3");
+    report.prints(1, "force --dead web3");
+    group.follow_doctor(1, "force");
     group.ok(1, "lock nightly -- true");
     group.stop();
 }

@@ -10,7 +10,7 @@ fn dead_member_is_listed_until_forgotten() {
     group.wait_view();
     group.run(0, "doctor").prints(1, "roundelay forget web3");
     group.run(0, "status").prints(0, "\ndown: web3 (for ");
-    group.ok(1, "forget web3");
+    group.follow_doctor(1, "forget");
     for index in [0, 1] {
         group.wait_ok(index, "doctor");
         let status = group.ok(index, "status");

@@ -1,4 +1,4 @@
-//! `doctor` says what to run, and where, when a fleet has no working group.
+//! `doctor` says what to run when a fleet has no working group.
 
 use crate::harness::{Group, retry, wait_until};
 use std::fs;
@@ -49,7 +49,7 @@ fn lose_disks(group: &mut Group, indices: &[usize]) {
 }
 
 #[test]
-fn first_start_needs_all_machines() {
+fn first_start_needs_all_machines_of_the_current_list() {
     let mut group = Group::new(10);
     group.list(10);
     start(&mut group, (0..10).filter(|index| *index != 6));
@@ -57,28 +57,72 @@ fn first_start_needs_all_machines() {
     let founder = wait_advice(&group, 0, "waiting for web7 to create the group; start them");
     let other = wait_advice(&group, 9, "Start all machines");
     assert!(!founder.contains("force") && !other.contains("force"), "{founder}\n{other}");
+
+    group.dir.shell("sed -i /web7/d machines.txt");
+    group.wait_ok(9, "lock nightly -- true");
 }
 
 #[test]
-fn stopped_fleet_needs_its_last_member() {
-    const LAST: usize = 7;
-    let mut group = Group::new(LAST + 1);
-    group.list(LAST + 1);
-    start(&mut group, 0..=LAST);
-    (0..=LAST).for_each(|index| _ = group.wait_ok(index, "send hello"));
+fn former_member_recovers_a_group_whose_last_member_is_lost() {
+    let mut group = Group::listed(4, "--data-dir $NAME");
+    (0..2).for_each(|index| group.remove(index).stop());
+    group.ok(2, "lock monthly --every 28d -- true");
+    group.remove(2).stop();
+    let last_fence = group.fence(3, "nightly");
+    group[3].signal("TERM");
+    group[3].wait_stderr("this agent was the last member");
+    group.kill(&[3]);
 
-    group.remove(0).stop();
-    group[LAST].wait_view_size(7);
-    (1..=LAST).for_each(|index| group.remove(index).stop());
-    start(&mut group, 0..LAST);
+    start(&mut group, 0..3);
+    let remedy = "Only if the last members are switched off for good: roundelay force --dead web4";
+    (0..3).for_each(|index| assert!(wait_advice(&group, index, remedy).ends_with(remedy)));
+    group.follow_doctor(0, "force").reports(0, "the data of web3, a former member");
 
-    // The advice depends on the last view that an agent has heard of.
-    let remedies = ["Start web8", "waiting for web8; start", "A stopped fleet waits"];
-    wait_until("a remedy on every machine", || {
-        let doctors: Vec<_> = (0..LAST).map(|index| group.spawn(index, "doctor")).collect();
-        let mut reports = doctors.into_iter().map(|doctor| doctor.pipe("").stdout);
-        reports.all(|report| remedies.iter().any(|remedy| report.contains(remedy)))
-    });
+    group[2].wait_view_size(3);
+    assert!(group.fence(0, "nightly") > last_fence);
+    group.ok(0, "lock monthly --every 28d -- false");
+}
+
+#[test]
+fn former_member_keeps_its_durable_messages() {
+    const FLAGS: &str = "--data-dir $NAME --durable";
+    let mut group = Group::listed(2, FLAGS);
+    group.ok(0, "send kept");
+    (0..2).for_each(|index| group.remove(index).stop());
+
+    group.start(0, &format!("--join {} {FLAGS}", group.address(1)));
+    group.wait_ok(0, "force --dead web2");
+    group.wait_output(0, "deliveries --once", "kept");
+}
+
+#[test]
+fn observer_forces_above_a_fence() {
+    const FENCE: u64 = 1 << 60;
+    let mut group = small_fleet();
+    lose_disks(&mut group, &[1, 2]);
+    wait_advice(&group, 3, "roundelay force --dead web2,web3");
+    group.run(3, "force --dead web1,web2,web3").reports(1, "web1 is running");
+    group.wait_ok(3, &format!("force --dead web2,web3 --fence-above {FENCE}"));
+
+    let mut holder = group.hold(0, "nightly");
+    let lock = &group.json(0, "locks nightly")["locks"][0];
+    assert!(lock["fence"].as_u64() > Some(FENCE));
+    assert_eq!(lock["fence_text"], lock["fence"].to_string());
+    holder.release();
+}
+
+#[test]
+fn second_group_in_the_list_is_reported_and_joined() {
+    let mut group = Group::listed(2, "--data-dir $NAME");
+    group.dir.write("other.txt", format!("web3 {}", group.address(2)));
+    group.start(2, "--data-dir $NAME --join other.txt").wait_for("view");
+
+    group.list(3);
+    group.wait_output(0, "doctor", "is in a different group, although --join lists it");
+
+    group.dir.shell("cp machines.txt other.txt");
+    group.follow_doctor(2, "join");
+    group.wait_ok(0, "doctor");
 }
 
 #[test]
@@ -88,13 +132,9 @@ fn members_without_data_are_forced_out() {
     rejoin(&mut group, &[1, 2], 0);
 
     for index in [0, 1, 3] {
-        wait_advice(
-            &group,
-            index,
-            "data is lost: roundelay force --dead web2,web3 (run it on web1)",
-        );
+        wait_advice(&group, index, "data is lost: roundelay force --dead web2,web3");
     }
-    group.ok(0, "force --dead web2,web3");
+    group.follow_doctor(1, "force");
     group.wait_ok(1, "lock nightly -- true");
 }
 

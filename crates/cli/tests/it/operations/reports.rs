@@ -99,13 +99,13 @@ fn every_agent_explains_a_lost_majority() {
     group.kill(&[1, 2]);
     for index in [0, 3, 4] {
         for command in ["doctor", "members"] {
-            group.wait_output(index, command, "roundelay force --dead web2,web3 (run it on web1)");
+            group.wait_output(index, command, "roundelay force --dead web2,web3");
         }
         for command in ["resize", "resize 5"] {
             group.run(index, command).reports(1, "no majority of the group is reachable");
         }
     }
-    group.run(4, "force --dead web2,web3").reports(1, "is an observer; run the command on web1");
+    group.run(4, "force --dead web2").reports(1, "not reachable either: web3");
     group.run(0, "forget --dead").reports(1, "cannot forget web2, web3");
 
     group.kill(&[0]);
@@ -116,7 +116,7 @@ fn every_agent_explains_a_lost_majority() {
             "Start web1, web2, web3. Only if they are all switched off",
         );
         group.run(index, "members").prints(0, "no majority without web1, web2, web3");
-        group.run(index, "force --dead web2,web3").reports(1, "run the command on a member");
+        group.wait_report(index, "force --dead web2,web3", 1, "no running agent has the data");
     }
     group.run(3, "resize").reports(1, "no member of the group has answered");
     group.stop();

@@ -65,6 +65,23 @@ fn repetition_and_summer_time_drop_no_run() {
 }
 
 #[test]
+fn advice_for_an_overdue_job_works() {
+    let group = Group::joined(1, "");
+    group.ok(0, "lock report --every 1s -- true");
+    group.wait_output(0, "jobs", "overdue");
+
+    let mut hanging =
+        start_command(&group, 0, &format!("lock report --every 1s -- sh -c {UNTIL_GO}"));
+    group.follow_doctor(0, "unlock --break");
+    hanging.expect_exit(76);
+    group.ok(0, "jobs report --forget");
+
+    group.ok(0, "lock report --every 1s -- true");
+    group.follow_doctor(0, "jobs report");
+    group.ok(0, "doctor");
+}
+
+#[test]
 fn missed_time_is_overdue() {
     let group = Group::joined(1, "");
     let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
@@ -150,7 +167,7 @@ fn paused_job_is_skipped_also_after_a_restart() {
     group.run(1, "doctor").prints(0, "`roundelay jobs report --resume`");
     assert_contains(&group.get(0, "/metrics"), r#"roundelay_job_paused{lock="report"} 1"#);
 
-    group.ok(1, "jobs report --resume");
+    group.follow_doctor(1, "jobs report");
     assert_eq!(group.ok(1, &job), "done\n");
 }
 

@@ -172,8 +172,9 @@ fn host_name_is_the_default_name() {
 
     group.dir.write("one.txt", format!("{host} {}\n", group.address(0)));
     group.start_line(0, "agent --join one.txt").wait_view(&[host]);
-    group.dir.write("other.txt", format!("not-{host} {}\n", group.address(1)));
-    group.dir.run("agent --join other.txt").is_refused("unless --name gives another one");
+    group.dir.write("other.txt", format!("not-{host} {}\n", group.address(0)));
+    let line = format!("agent --join other.txt --listen {}", group.address(1));
+    group.start_line(1, &line).wait_stderr("unless --name gives another one");
 }
 
 #[test]

@@ -1,0 +1,266 @@
+//! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
+
+use super::route::RETRY_DELAY;
+use futures_util::{StreamExt as _, stream};
+use roundelay::{
+    FailedLink, ForceError, Group, Name, Node,
+    core::{change, gossip::Member},
+    roles::storage_of,
+};
+use roundelay_client::{
+    api::{invalid, refused, v1},
+    connection::{Agent, Client, MemberTarget},
+};
+use roundelay_program::{node::refusing_link, output::first_names};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time in which restarted members find each other, and decide a view.
+const DECISION_TIME: Duration = Duration::from_secs(8);
+/// The number of agents that are asked at once.
+pub(crate) const ASKED_AT_ONCE: usize = 64;
+
+const NO_DATA: &str = "no running agent has the data of a member or a former member; start one that has. Only if none is \
+                       left, stop all agents, move their data directories away, and create a new group with \
+                       `roundelay agent --fence-above`";
+
+/// What the running agents know about the end of their group.
+pub(crate) struct Inquiry {
+    /// The newest view that any of them has heard of.
+    pub(crate) last: v1::LastViewResponse,
+    /// The agent with the newest data.
+    best: Source,
+    /// For each agent that has answered, the last view in which it was a member, or 0.
+    stored: BTreeMap<Name, u64>,
+    /// The running agents that may have been members, and that have not answered or were not asked.
+    unknown: Vec<Name>,
+    /// Whether one of those has not answered.
+    has_silent: bool,
+}
+
+/// An agent whose data could continue the group.
+struct Source {
+    name: Name,
+    /// The last view in which it was a member, or 0.
+    stored: u64,
+    /// Whether it has agreed to a later view without it.
+    has_left: bool,
+    /// None for this agent.
+    calls: Option<Client>,
+}
+
+impl Inquiry {
+    /// Asks the members of the last view. If none of them has its data, asks up to `others_max` further agents.
+    pub(crate) async fn run(node: &Node, mut others_max: usize) -> Self {
+        let last = last_view(node).await;
+        let best = Source {
+            name: node.name().clone(),
+            stored: last.stored,
+            has_left: last.has_left,
+            calls: None,
+        };
+        let stored = [(best.name.clone(), best.stored)].into();
+
+        let mut unasked = node.members().await;
+        unasked.retain(|agent| agent.name != *node.name());
+        // The data directory also names machines that gossip has not heard from.
+        let heard = unasked.iter().filter(|agent| agent.is_announced());
+        let may_vote = |agent: &&Member| agent.in_group || storage_of(agent.life).is_some();
+        let unknown = heard.filter(may_vote).map(|agent| agent.name.clone()).collect();
+        let mut inquiry = Self { last, best, stored, unknown, has_silent: false };
+
+        // An answer may name a later view, with other members.
+        while !inquiry.has_member() {
+            let mut next: Vec<Member> =
+                unasked.extract_if(.., |it| inquiry.lists(&it.name)).collect();
+            if next.is_empty() {
+                next.extend(unasked.drain(..others_max.min(unasked.len())));
+                others_max -= next.len();
+            }
+            if next.is_empty() {
+                break;
+            }
+            inquiry.ask_all(node, next).await;
+        }
+        inquiry
+    }
+
+    /// Whether a member of the last view has answered with its data.
+    pub(crate) fn has_member(&self) -> bool {
+        self.best.stored >= self.last.view.max(1)
+    }
+
+    /// Whether any running agent has been a member, or may have been one.
+    fn may_have_data(&self) -> bool {
+        self.best.stored > 0 || self.unknown.iter().any(|name| !self.lists(name))
+    }
+
+    /// Whether only the operator can tell which former member has the newest data.
+    pub(crate) fn needs_choice(&self) -> bool {
+        self.has_silent && !self.has_member()
+    }
+
+    /// Whether the best agent had left the group before it stopped.
+    pub(crate) fn has_only_former_data(&self) -> bool {
+        (self.best.has_left || !self.has_member()) && self.may_have_data()
+    }
+
+    /// Returns the members of the last view that run without their data.
+    pub(crate) fn blank_members(&self) -> Vec<String> {
+        let blank = self.stored.iter().filter(|(name, stored)| **stored == 0 && self.lists(name));
+        blank.map(|(name, _)| name.to_string()).collect()
+    }
+
+    /// Fails if the request would give up a running member, or data that may be newer than the best known.
+    fn check(&self, me: &Name, request: &v1::ForceRequest) -> Result<(), String> {
+        let is_dead = |name: &Name| request.dead.iter().any(|dead| dead == name.as_str());
+        if self.has_member() {
+            let mut members = self.stored.iter().filter(|(_, stored)| **stored >= self.last.view);
+            return match members.find(|(name, _)| *name != me && is_dead(name)) {
+                Some((name, _)) => Err(format!("{name} is running: {me} can reach it")),
+                None => Ok(()),
+            };
+        }
+
+        let unknown: Vec<&Name> = self.unknown.iter().filter(|name| !is_dead(name)).collect();
+        if let Some(member) = unknown.iter().find(|name| self.lists(name)) {
+            return Err(format!(
+                "this agent cannot ask {member}, which has newer data; run the command on {member}"
+            ));
+        }
+        if !unknown.is_empty() && !request.anyway {
+            let names: Vec<&str> = unknown.iter().map(|name| name.as_str()).collect();
+            return Err(format!(
+                "this agent cannot ask {}, which may have newer data; try again, or run the command with --anyway on \
+                 the machine that was a member last",
+                first_names(&names)
+            ));
+        }
+        if self.best.stored == 0 { Err(NO_DATA.into()) } else { Ok(()) }
+    }
+
+    fn lists(&self, name: &Name) -> bool {
+        self.last.members.iter().any(|member| member == name.as_str())
+    }
+
+    async fn ask_all(&mut self, node: &Node, agents: Vec<Member>) {
+        let asking = agents.into_iter().map(|Member { name, address, .. }| async move {
+            let answer = timeout(ANSWER_TIMEOUT, ask(MemberTarget::new(node, address))).await;
+            (name, answer.ok().flatten())
+        });
+        let mut answers = stream::iter(asking.collect::<Vec<_>>()).buffer_unordered(ASKED_AT_ONCE);
+
+        while let Some((name, answer)) = answers.next().await {
+            if let Some((calls, last)) = answer {
+                self.add(
+                    Source {
+                        name,
+                        stored: last.stored,
+                        has_left: last.has_left,
+                        calls: Some(calls),
+                    },
+                    last,
+                );
+            } else {
+                self.has_silent |= self.unknown.contains(&name) && !self.lists(&name);
+            }
+        }
+    }
+
+    fn add(&mut self, source: Source, last: v1::LastViewResponse) {
+        self.unknown.retain(|name| *name != source.name);
+
+        // An agent of another group may have taken the address.
+        if last.view > 0 && self.last.view > 0 && last.origin != self.last.origin {
+            return;
+        }
+        self.stored.insert(source.name.clone(), source.stored);
+
+        // The name decides among equals, so that two operators choose the same agent.
+        if (source.stored, Reverse(&source.name)) > (self.best.stored, Reverse(&self.best.name)) {
+            self.best = source;
+        }
+        if last.view > self.last.view {
+            self.last = last;
+        }
+    }
+}
+
+async fn ask(target: MemberTarget) -> Option<(Client, v1::LastViewResponse)> {
+    let mut calls = Box::pin(Agent::reach_member(&target)).await.ok()?.calls;
+    let last = calls.last_view(v1::LastViewRequest {}).await.ok()?.into_inner();
+    Some((calls, last))
+}
+
+/// Returns the newest view that this agent has heard of.
+pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
+    let Some(last) = node.last_view().await else { return <_>::default() };
+
+    let members = last.members.iter().map(|(name, _)| name.to_string()).collect();
+    v1::LastViewResponse {
+        origin: last.origin,
+        view: last.number,
+        members,
+        stored: last.stored,
+        has_left: last.has_left,
+    }
+}
+
+/// Recovers the group, at this agent or at one with newer data.
+pub(crate) async fn force(
+    node: &Node,
+    request: v1::ForceRequest,
+) -> Result<v1::ForceResponse, Status> {
+    if request.fence_above > Group::FENCES_ABOVE_MAX {
+        return Err(invalid(format!(
+            "the largest possible fence_above is {}",
+            Group::FENCES_ABOVE_MAX
+        )));
+    }
+    if request.relayed {
+        return force_here(node, request).await;
+    }
+
+    let inquiry = Inquiry::run(node, usize::MAX).await;
+    inquiry.check(node.name(), &request).map_err(refusal)?;
+
+    let Some(mut calls) = inquiry.best.calls else { return force_here(node, request).await };
+    Ok(calls.force(v1::ForceRequest { relayed: true, ..request }).await?.into_inner())
+}
+
+async fn force_here(node: &Node, request: v1::ForceRequest) -> Result<v1::ForceResponse, Status> {
+    let dead: Result<Vec<_>, _> = request.dead.iter().map(|name| Name::new(name)).collect();
+    let dead = dead.map_err(invalid)?;
+
+    if !request.anyway
+        && let Some(FailedLink { address, reason, .. }) = refusing_link(node, &dead)
+    {
+        return Err(refusal(format!(
+            "a member to be declared dead may be alive: something answers at {address}, but {reason}; fix that \
+             link, or add --anyway only if another machine has that address now"
+        )));
+    }
+
+    let had_left = node.last_view().await.is_some_and(|last| last.has_left);
+    let deadline = Instant::now() + DECISION_TIME;
+    let view = loop {
+        match node.recover(dead.clone(), request.fence_above).await {
+            // Former members that have just restarted are a majority of their old view, until they have decided its end again.
+            Err(ForceError::Refused(change::ForceError::Majority))
+                if had_left && Instant::now() < deadline =>
+            {
+                sleep(RETRY_DELAY).await;
+            }
+            recovered => break recovered.map_err(|error| refusal(error.to_string()))?,
+        }
+    };
+
+    let former_member = if had_left { node.name().to_string() } else { String::new() };
+    Ok(v1::ForceResponse { view: view.number, former_member })
+}
+
+fn refusal(reason: String) -> Status {
+    refused(Code::FailedPrecondition, reason)
+}
