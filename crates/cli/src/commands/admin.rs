@@ -97,10 +97,11 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
         if let Some(limit) = drain {
             follow_drain(agent, limit, output).await?;
         } else {
-for lock in response(agent, calls.leave(v1::LeaveRequest {}).await)?.unsupervised {
-let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before its hold expires");
-output.stderr_line(text).await;
-}
+            let left = response(agent, calls.leave(v1::LeaveRequest {}).await)?;
+            for lock in left.unsupervised {
+                let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before its hold expires");
+                output.stderr_line(text).await;
+            }
         }
         output.note("the agent has left its group and exited").await;
         Ok(())

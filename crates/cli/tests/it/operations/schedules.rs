@@ -67,7 +67,7 @@ fn repetition_and_summer_time_drop_no_run() {
 #[test]
 fn advice_for_an_overdue_job_works() {
     let group = Group::joined(1, "");
-    group.ok(0, "lock report --every 1s -- true");
+    group.wait_ok(0, "lock report --every 1s -- true");
     group.wait_output(0, "jobs", "overdue");
 
     let mut hanging =
@@ -76,7 +76,7 @@ fn advice_for_an_overdue_job_works() {
     hanging.expect_exit(76);
     group.ok(0, "jobs report --forget");
 
-    group.ok(0, "lock report --every 1s -- true");
+    group.wait_ok(0, "lock report --every 1s -- true");
     group.follow_doctor(0, "jobs report");
     group.ok(0, "doctor");
 }
