@@ -48,6 +48,8 @@ pub(crate) enum Exit {
     Leave,
     /// It saves its report, and stays in the view.
     Stop,
+    /// It stays in the view without a report, because the others have stopped without it.
+    Abandon,
 }
 
 /// The state of a member in the protocols of the group.
@@ -110,6 +112,8 @@ impl Departure {
         let now = cx.now();
         let since = self.since?;
         let deadline = self.draining_since.unwrap_or(since) + HAND_OVER_TIMEOUT;
+        let is_left_behind =
+            self.draining_since.is_some() && situation.is_some_and(|it| !it.progress.has_quorum);
         let situation = situation.filter(|_| now < deadline);
 
         if let Some(Situation { plan, .. }) = situation
@@ -128,6 +132,7 @@ impl Departure {
         }
 
         match self.wait.zip(situation) {
+            None if is_left_behind => Some(Exit::Abandon),
             None => Some(Exit::Leave),
             Some((Wait::CommonEnd, situation)) => self.agree_on_end(situation, cx),
             Some(_) => None,

@@ -194,6 +194,7 @@ impl Group {
         self.leaving = Leaving::Asking;
         match exit {
             Exit::Leave => self.change.command(change::Command::Leave, cx),
+            Exit::Abandon => self.change.step(cx, |change, cx| change.stop_in_view(None, cx)),
             Exit::Stop => {
                 self.drive_order(Input::Command(multicast::Command::Wedge), cx);
                 let report = self.order_report(self.change.machine.view().map_or(0, View::len));
