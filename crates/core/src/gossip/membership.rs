@@ -140,7 +140,10 @@ impl Membership {
             // The address is the one of this node, or belongs to an older process of the same name.
             return cx.emit(Event::NameTaken { address });
         }
-        if neighbors.is_active(id) && !self.members.has_left(id) {
+
+        // A contact that was given up is still a neighbour for a moment. Without a record, nothing would keep its link.
+        let is_dropped = self.contact.is_searching() && self.members.get(id).is_none();
+        if neighbors.is_active(id) && !self.members.has_left(id) && !is_dropped {
             return; // Their member tables are compared already.
         }
 

@@ -47,6 +47,10 @@ impl Contact {
         }
     }
 
+    pub(super) fn is_searching(&self) -> bool {
+        self.is_searching
+    }
+
     pub(super) fn is_silent(&self, now: Time) -> bool {
         now.since(self.heard) >= SILENCE_MAX
     }
