@@ -27,7 +27,7 @@ use crate::{
     tokenring::{self, TokenRing},
     view::View,
 };
-use alloc::{collections::BTreeSet, vec};
+use alloc::{collections::BTreeSet, vec, vec::Vec};
 
 /// A current or future member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -234,10 +234,24 @@ impl Group {
         }
 
         if self.order.is_some() {
-            let sources = self.trusted.iter().copied().collect();
+            let sources = self.sources();
             self.drive_order(Input::Command(multicast::Command::Learn { teachers: sources }), cx);
         } else {
             self.change.command(change::Command::Ready, cx);
+        }
+    }
+
+    /// Returns the peers to catch up from. Two volunteers would wait for each other, while a member waits for them (R10).
+    fn sources(&self) -> Vec<NodeId> {
+        let working: Vec<_> =
+            self.rivals.working().filter(|peer| self.trusted.contains(peer)).collect();
+        let is_volunteer = self.observes
+            && rules::known_to(self.change.machine.config().life) >= rules::DEPARTURES;
+
+        if is_volunteer && !working.is_empty() {
+            working
+        } else {
+            self.trusted.iter().copied().collect()
         }
     }
 
