@@ -7,6 +7,7 @@
 //! [`Jobs`] is the protocol of a [`Node`](crate::node::Node). A [`Stack`](crate::stack::Stack) runs its successor, the
 //! [`scheduler`](crate::scheduler), and both work in one group.
 
+mod disk;
 mod machine;
 mod record;
 pub(crate) mod register;

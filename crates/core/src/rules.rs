@@ -17,7 +17,7 @@ use crate::id::{InstanceId, mix64};
 /// * 6: nodes keep values, and pass on the stamps of rumors and the ids of ordered messages.
 /// * 7: jobs have schedules, histories and pauses.
 /// * 8: a newcomer takes over the remaining times of holds. A quorum announces a loss that no absent member could
-///   prevent. Members announce their departure.
+///   prevent. Nodes announce their departure. Members save the record of a job before they reply.
 pub const CURRENT: u8 = 8;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -50,6 +50,12 @@ pub const EARLY_LOSS: u8 = 8;
 
 /// The first rules under which a member hands its place over before it leaves, or stops with all others (R10, R11).
 pub const DEPARTURES: u8 = 8;
+
+/// The first rules under which a member says that it could not save the record of a job (J14).
+pub const SAVED_JOBS: u8 = 8;
+
+/// The first rules under which a node can join through the contact that it has just given up.
+pub(crate) const SAME_CONTACT: u8 = 8;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

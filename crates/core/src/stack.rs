@@ -8,6 +8,7 @@
 //! protocols to it, so its enums are `#[non_exhaustive]`.
 
 mod group;
+mod progress;
 mod recovery;
 mod rivals;
 mod role;
@@ -17,6 +18,7 @@ pub(crate) mod tests;
 mod types;
 mod values;
 
+pub use progress::Progress;
 pub use recovery::LastView;
 pub use types::{Command, Config, Event, GroupConfig, Message, Status, Timer};
 

@@ -63,7 +63,7 @@ use bytes::Bytes;
 use executor::Executor;
 use peers::Peers;
 use requests::RequestHandler;
-use roundelay_core::{Input, holds, multicast, roles, stack::Command};
+use roundelay_core::{Input, holds, multicast, roles, scheduler, stack::Command};
 use sockets::Sockets;
 use std::{
     future::poll_fn,
@@ -130,6 +130,8 @@ enum Wakeup {
     Appended(Result<u64, StorageError>),
     /// The holds are on disk up to this save, or the data directory has failed.
     HoldsSaved(Result<u64, StorageError>),
+    /// The last change of a job in a save, and whether the save has succeeded.
+    JobsSaved((u64, bool)),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -215,6 +217,8 @@ impl Driver {
             Source::DataDir => {
                 let data_dir = executor.data_dir();
                 let saved = if_ready(data_dir.poll_holds_saved(cx)).map(Wakeup::HoldsSaved);
+                let saved = saved
+                    .or_else(|| if_ready(data_dir.jobs()?.poll_saved(cx)).map(Wakeup::JobsSaved));
                 saved.or_else(|| if_ready(data_dir.poll_appended(cx)).map(Wakeup::Appended))
             }
             Source::Snapshot => {
@@ -239,6 +243,9 @@ impl Driver {
             Wakeup::Appended(Ok(number)) => executor.input(Input::Appended(number)),
             Wakeup::HoldsSaved(Ok(number)) => {
                 executor.command(Command::Holds(holds::Command::Saved(number)));
+            }
+            Wakeup::JobsSaved((change, is_ok)) => {
+                executor.command(Command::Scheduler(scheduler::Command::Saved { change, is_ok }));
             }
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);

@@ -9,6 +9,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The file of the data directory with the holds of local commands. The agent writes it.
+pub const LOCAL_HOLDS: &str = "local-holds.json";
+/// The file of the data directory with the ids of the last ordered messages. The agent writes it.
+pub const IDS: &str = "ids";
+/// The extension of a damaged file that was set aside.
+pub const DAMAGED: &str = "damaged";
+
 /// A file under a temporary name, until [`Staged::commit`] renames it. Dropping it removes the file.
 #[derive(Debug)]
 pub struct Staged {

@@ -105,6 +105,9 @@ pub enum JobError {
     /// The group knows no such job.
     #[error("there is no such job")]
     Unknown,
+    /// The change is in effect, but these members could not save it. They keep trying.
+    #[error("the change of the job is in effect, but may not survive a restart, because {} cannot save it; check the disk there", .0.join(", "))]
+    Unsaved(Vec<String>),
 }
 
 impl Node {
@@ -216,7 +219,10 @@ impl Node {
         fence: u64,
         outcome: Outcome,
     ) -> Result<(), JobError> {
-        self.report_run(lock, fence, Report::Ended(outcome)).await.or(Err(JobError::Lost))
+        match self.report_run(lock, fence, Report::Ended(outcome)).await {
+            Err(JobError::Unknown) => Err(JobError::Lost),
+            reported => reported,
+        }
     }
 
     /// Sends a command to the core, and waits for its answer.
@@ -232,6 +238,9 @@ impl Node {
                 Refusal::TooMany => JobError::TooMany,
                 Refusal::OtherLock(lock) => JobError::OtherLock(lock),
                 Refusal::Unknown => JobError::Unknown,
+                Refusal::Unsaved(names) => {
+                    JobError::Unsaved(names.iter().map(Name::to_string).collect())
+                }
                 _ => JobError::Lost,
             }),
             Ok(answer) => Ok(answer),

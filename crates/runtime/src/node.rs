@@ -242,6 +242,11 @@ impl Node {
         self.shared().dir_check.as_ref().map_or(Ok(()), DirCheck::check)
     }
 
+    /// Returns whether a link fails because a certificate is not valid at the time of the other side.
+    pub fn is_refused_for_clock(&self) -> bool {
+        self.shared().failed.has_clock_failure()
+    }
+
     /// Returns the credentials of this node, for example to [call](crate::Credentials::call) another one. They
     /// follow the files as the node does, so they keep working while a file is damaged.
     #[cfg(feature = "tls")]

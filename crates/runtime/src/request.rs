@@ -72,6 +72,8 @@ pub(crate) enum Request {
     Unconfirmed(oneshot::Sender<usize>),
     /// Answers when all values are in the data directory, or with the reason why they are not.
     SaveValues(Reply<(), String>),
+    /// A command about values that has no answer.
+    Values(roundelay_core::values::Command),
     /// Removes a dead member from the member list.
     Forget { member: Name, reply: Reply<(), ForgetError> },
     /// Adds a neighbor for gossip.

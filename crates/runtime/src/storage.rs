@@ -50,6 +50,19 @@ const OBSERVED: &str = "observed";
 /// The names of the subdirectories with former data begin with this.
 const SET_ASIDE: &str = "set-aside-";
 
+/// The files that a running node keeps open, apart from its log.
+const OPEN_FILES: [&str; 4] = [FILE, LOCK, jobs::JOURNAL, values::FILE];
+/// The files that a node or its agent replaces as a whole.
+const REPLACED_FILES: [&str; 7] = [
+    OBSERVED,
+    addresses::FILE,
+    jobs::FILE,
+    members::ADDRESSES,
+    members::NAMES,
+    file::LOCAL_HOLDS,
+    file::IDS,
+];
+
 /// The reason why a data directory cannot be used. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -455,11 +468,21 @@ fn is_set_aside(name: &str) -> bool {
     name.strip_prefix(SET_ASIDE).is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
+/// Moves a damaged file away, whose content the other nodes have, too. `what` names that content.
+fn set_damaged_aside(path: &Path, what: &str, reason: &str) -> Result<()> {
+    let aside = path.with_added_extension(file::DAMAGED);
+    file::rename(path, &aside).map_err(failed("move", path))?;
+
+    let aside = aside.display();
+    tracing::warn!(
+        "{what} are damaged ({reason}); moved them to {aside}, and fetching those of other nodes"
+    );
+    Ok(())
+}
+
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    [FILE, LOCK, OBSERVED, addresses::FILE, jobs::FILE, values::FILE].contains(&name)
-        || [members::ADDRESSES, members::NAMES].contains(&name)
-        || log::first_entry(name).is_some()
+    OPEN_FILES.contains(&name) || REPLACED_FILES.contains(&name) || log::first_entry(name).is_some()
 }
 
 fn sync(dir: &Path) -> Result<()> {

@@ -26,7 +26,11 @@ use crate::{
     request::{Publication, Request},
 };
 use bytes::Bytes;
-use roundelay_core::{gossip::Topic, stack::Stack, values::Refusal};
+use roundelay_core::{
+    gossip::Topic,
+    stack::{Progress, Stack},
+    values::{Command, Refusal},
+};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
@@ -133,6 +137,22 @@ impl Node {
     /// as complete only in a network that has a group.
     pub async fn has_caught_up(&self) -> bool {
         self.inspect(Stack::has_caught_up).await
+    }
+
+    /// Returns in detail how far this node has caught up, and whether others still need its data.
+    pub async fn progress(&self) -> Progress {
+        self.inspect(Stack::progress).await
+    }
+
+    /// Reads the values of all neighbors again. After an outage, [`Progress::has_compared`] then tells when this node has them.
+    pub fn compare_values(&self) {
+        self.requests().send_now(Request::Values(Command::Compare));
+    }
+
+    /// Asks the neighbors to keep the values of this node, or takes that back. See [`Progress::owes_values`].
+    pub fn hand_over_values(&self, is_leaving: bool) {
+        let command = if is_leaving { Command::HandOver } else { Command::Stay };
+        self.requests().send_now(Request::Values(command));
     }
 }
 

@@ -40,6 +40,7 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
+    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -142,7 +143,9 @@ impl Membership {
         }
 
         // A contact that was given up is still a neighbour for a moment. Without a record, nothing would keep its link.
-        let is_dropped = self.contact.is_searching() && self.members.get(id).is_none();
+        let is_dropped = self.contact.is_searching()
+            && self.members.get(id).is_none()
+            && rules::known_to(self.members.own().life) >= rules::SAME_CONTACT;
         if neighbors.is_active(id) && !self.members.has_left(id) && !is_dropped {
             return; // Their member tables are compared already.
         }

@@ -121,7 +121,11 @@ impl Gossip {
     pub(crate) fn has_caught_up(&self) -> bool {
         let neighbors = self.shared.neighbors.active().map(|(_, neighbor)| neighbor);
         let has_compared = neighbors.filter(|it| it.is_responsive()).all(Neighbor::has_compared);
-        has_compared && self.repair.missing().total() == 0
+        has_compared && !self.misses_rumors()
+    }
+
+    pub(crate) fn misses_rumors(&self) -> bool {
+        self.repair.missing().total() > 0
     }
 
     /// The retained rumors of the application, oldest first.

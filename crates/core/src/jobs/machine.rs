@@ -63,7 +63,8 @@ impl Protocol for Jobs {
             Input::Start(_) | Input::Appended(_) | Input::LinkUp(_) | Input::LinkDown(_) => {}
         }
 
-        while let Some(Exchange { ticket, name, next, .. }) = self.register.take_completed() {
+        while let Some(Exchange { ticket, name, next, .. }) = self.register.take_completed(cx.now())
+        {
             match next {
                 Next::Decide { fence, call } => self.decide(ticket, name, fence, call, cx),
                 Next::Forget { fence } => self.forget(ticket, name, fence, cx),

@@ -4,6 +4,7 @@
 //! write after each exchange.
 
 use super::{
+    disk::{Disk, Save},
     table::{Entry, Table},
     types::Timer,
 };
@@ -11,6 +12,7 @@ use crate::{
     id::NodeId,
     protocol::{Context, Protocol},
     rules,
+    time::Time,
     tokenring::{LockName, Ticket},
     view::{Member, View},
 };
@@ -19,6 +21,11 @@ use core::{fmt::Debug, hash::Hash, mem, time::Duration};
 
 /// How long a message waits for its reply before it is repeated.
 const REPEAT: Duration = Duration::from_millis(250);
+
+/// A member adds this to the number of an exchange in its reply, if it could not save the record (J14).
+const UNSAVED: u64 = 1 << 61;
+/// The number of the exchange that ends when a newcomer has the records of all members (J15).
+const SURVEY: u64 = 1 << 62;
 
 /// A protocol that keeps its records in a register.
 pub(crate) trait Owner: Protocol<Timer = Timer> + Sized {
@@ -35,6 +42,7 @@ pub(crate) trait Owner: Protocol<Timer = Timer> + Sized {
 }
 
 /// The content of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Batch<E> {
     pub(crate) view: u64,
     pub(crate) exchange: u64,
@@ -51,6 +59,11 @@ pub(crate) struct Register<P: Owner> {
     exchanges: BTreeMap<u64, Exchange<P::Next>>,
     last_exchange: u64,
     hand_off: HandOff,
+    /// The members whose records this one may still lack. None unless the application wants to know.
+    sources: Option<Vec<NodeId>>,
+    disk: Option<Disk>,
+    /// The requests whose replies wait for the disk or for the hand-off, by sender and number.
+    deferred: BTreeMap<(NodeId, u64), Batch<P::Entry>>,
     timer_is_set: bool,
 }
 
@@ -62,6 +75,8 @@ pub(crate) struct Exchange<N> {
     pub(crate) next: N,
     /// The members that have not replied in this view.
     awaited: Vec<NodeId>,
+    /// The members that have the record only in their memory.
+    pub(crate) unsaved: Vec<NodeId>,
 }
 
 /// The transfer of all records to members that may lack them, one chunk after the other (J6).
@@ -91,6 +106,9 @@ impl<P: Owner> Register<P> {
             exchanges: BTreeMap::new(),
             last_exchange: 0,
             hand_off: HandOff::default(),
+            sources: None,
+            disk: None,
+            deferred: BTreeMap::new(),
             timer_is_set: false,
         }
     }
@@ -103,8 +121,38 @@ impl<P: Owner> Register<P> {
         self.view.as_ref()
     }
 
+    /// Turns on the rules that need the help of the driver (J14, J15).
+    pub(crate) fn configure(&mut self, has_disk: bool) {
+        self.disk = has_disk.then(Disk::default);
+        self.sources = Some(self.other_ids());
+    }
+
+    /// Returns the number of the last change that needs a save.
+    pub(crate) fn changes(&self) -> u64 {
+        self.disk.as_ref().map_or(0, |disk| disk.changes)
+    }
+
+    pub(crate) fn on_saved(&mut self, change: u64, is_ok: bool, cx: &mut Context<'_, P>) {
+        if let Some(disk) = &mut self.disk {
+            disk.on_saved(change, is_ok);
+        }
+        self.reply_to_deferred(cx);
+    }
+
+    /// Returns whether this member has the records of all others.
+    pub(crate) fn has_all(&self) -> bool {
+        self.view.is_some() && self.sources.as_ref().is_none_or(Vec::is_empty)
+    }
+
+    /// Returns the members that may still lack the records of this one.
+    pub(crate) fn receivers(&self) -> &[NodeId] {
+        &self.hand_off.receivers
+    }
+
     pub(crate) fn install(&mut self, view: View, cx: &mut Context<'_, P>) {
+        let had_all = self.has_all();
         let before = self.view.replace(view);
+        self.deferred.clear();
 
         let is_informed = |member: &Member| {
             let stays = before.as_ref().is_some_and(|view| view.members.contains(member));
@@ -117,6 +165,10 @@ impl<P: Owner> Register<P> {
         let others = self.other_ids();
         for exchange in self.exchanges.values_mut() {
             exchange.awaited.clone_from(&others);
+            exchange.unsaved.clear();
+        }
+        if let Some(sources) = self.sources.as_mut().filter(|_| !had_all) {
+            *sources = others;
         }
 
         self.send_all(cx);
@@ -125,6 +177,7 @@ impl<P: Owner> Register<P> {
     /// Leaves the view, and returns the requests that were under way.
     pub(crate) fn leave(&mut self) -> impl Iterator<Item = Ticket> + use<P> {
         self.view = None;
+        self.deferred.clear();
         self.hand_off = HandOff::default();
         mem::take(&mut self.exchanges).into_values().map(|exchange| exchange.ticket)
     }
@@ -154,15 +207,25 @@ impl<P: Owner> Register<P> {
         self.last_exchange += 1;
         let awaited = self.other_ids();
         self.send(&awaited, self.last_exchange, vec![self.table.get(&name)], cx);
-        self.exchanges.insert(self.last_exchange, Exchange { ticket, name, next, awaited });
+        self.exchanges.insert(
+            self.last_exchange,
+            Exchange { ticket, name, next, awaited, unsaved: Vec::new() },
+        );
         true
     }
 
-    /// Removes the oldest exchange that has all replies.
-    pub(crate) fn take_completed(&mut self) -> Option<Exchange<P::Next>> {
-        let mut completed =
-            self.exchanges.extract_if(.., |_, exchange| exchange.awaited.is_empty());
-        completed.next().map(|(_, exchange)| exchange)
+    /// Removes the oldest exchange that has all replies, and does not wait for the own disk.
+    pub(crate) fn take_completed(&mut self, now: Time) -> Option<Exchange<P::Next>> {
+        let is_complete = |it: &Exchange<_>| {
+            it.awaited.is_empty() && self.save_of(&it.name, now) != Save::Pending
+        };
+        let (&number, _) = self.exchanges.iter().find(|(_, exchange)| is_complete(exchange))?;
+
+        let mut exchange = self.exchanges.remove(&number)?;
+        if self.save_of(&exchange.name, now) == Save::Failed {
+            exchange.unsaved.push(self.me);
+        }
+        Some(exchange)
     }
 
     pub(crate) fn merge(
@@ -173,9 +236,14 @@ impl<P: Owner> Register<P> {
         let changed: Vec<LockName> =
             records.into_iter().filter_map(|record| self.table.merge(record)).collect();
 
-        if !changed.is_empty() {
-            cx.emit(P::changed(changed));
+        if changed.is_empty() {
+            return;
         }
+
+        if let Some(disk) = &mut self.disk {
+            disk.on_change(&changed, cx.now());
+        }
+        cx.emit(P::changed(changed));
     }
 
     pub(crate) fn on_message(
@@ -192,13 +260,49 @@ impl<P: Owner> Register<P> {
         }
 
         if !is_reply {
-            let records = records.iter().filter_map(|theirs| self.correction(theirs)).collect();
-            cx.send(from, P::message(Batch { view, exchange, is_reply: true, records }));
+            self.reply(from, Batch { view, exchange, is_reply, records }, cx);
         } else if exchange == self.hand_off.number {
             self.on_chunk_acknowledged(from, cx);
-        } else if let Some(exchange) = self.exchanges.get_mut(&exchange) {
-            exchange.awaited.retain(|member| *member != from);
+            self.reply_to_deferred(cx);
+        } else if let Some(sources) = self.sources.as_mut().filter(|_| exchange == SURVEY) {
+            sources.retain(|member| *member != from);
+        } else if let Some(open) = self.exchanges.get_mut(&(exchange & !UNSAVED)) {
+            open.awaited.retain(|member| *member != from);
+            open.unsaved.retain(|member| *member != from);
+            open.unsaved.extend((exchange & UNSAVED != 0).then_some(from));
         }
+    }
+
+    /// Replies once the records of a request are on disk, or cannot be saved.
+    fn reply(&mut self, to: NodeId, request: Batch<P::Entry>, cx: &mut Context<'_, P>) {
+        let Batch { view, exchange, .. } = request;
+        let save = request.records.iter().map(|it| self.save_of(it.name(), cx.now())).max();
+        if save == Some(Save::Pending) || (exchange == SURVEY && self.receivers().contains(&to)) {
+            self.deferred.insert((to, exchange), request);
+            return;
+        }
+        self.deferred.remove(&(to, exchange));
+
+        // A hand-off has no caller to tell, and an earlier version would not recognize the reply.
+        let understands =
+            |it: &Member| it.id == to && rules::known_to(it.life) >= rules::SAVED_JOBS;
+        let tells = save == Some(Save::Failed)
+            && (1..UNSAVED).contains(&exchange)
+            && self.others().any(understands);
+        let exchange = if tells { exchange | UNSAVED } else { exchange };
+
+        let records = request.records.iter().filter_map(|theirs| self.correction(theirs)).collect();
+        cx.send(to, P::message(Batch { view, exchange, is_reply: true, records }));
+    }
+
+    fn reply_to_deferred(&mut self, cx: &mut Context<'_, P>) {
+        for ((to, _), request) in mem::take(&mut self.deferred) {
+            self.reply(to, request, cx);
+        }
+    }
+
+    fn save_of(&self, name: &LockName, now: Time) -> Save {
+        self.disk.as_ref().map_or(Save::Done, |disk| disk.state(name, now))
     }
 
     pub(crate) fn on_repeat(&mut self, cx: &mut Context<'_, P>) {
@@ -243,12 +347,16 @@ impl<P: Owner> Register<P> {
     }
 
     fn awaits_replies(&self) -> bool {
-        !self.exchanges.is_empty() || !self.hand_off.awaited.is_empty()
+        let surveys = self.view.is_some() && !self.has_all();
+        surveys || !self.exchanges.is_empty() || !self.hand_off.awaited.is_empty()
     }
 
     /// Sends all messages that have no reply yet.
     fn send_all(&self, cx: &mut Context<'_, P>) {
         self.send_chunk(cx);
+        if let Some(sources) = self.sources.as_ref().filter(|sources| !sources.is_empty()) {
+            self.send(sources, SURVEY, Vec::new(), cx);
+        }
 
         for (number, exchange) in &self.exchanges {
             self.send(&exchange.awaited, *number, vec![self.table.get(&exchange.name)], cx);
@@ -297,7 +405,10 @@ impl<P: Owner> Register<P> {
         let ends = [self.exchanges.first_key_value(), self.exchanges.last_key_value()];
         for (number, exchange) in ends.into_iter().flatten() {
             assert!((1..=self.last_exchange).contains(number), "the counter numbers exchanges");
-            assert!(!exchange.awaited.is_empty(), "an exchange ends with its last reply");
+            assert!(
+                !exchange.awaited.is_empty() || self.disk.is_some(),
+                "an exchange ends with its last reply"
+            );
             assert!(are_others(&exchange.awaited), "an exchange awaits only other members");
         }
     }

@@ -14,6 +14,7 @@ use crate::{
     },
     mutation::Mutation,
     protocol::{Context, Input, InputOf, Protocol},
+    roles::{Storage, storage_of},
     rules,
     tokenring::{LockName, Ticket},
     view::{Member, View},
@@ -36,6 +37,7 @@ pub(crate) enum Next {
     Pause { is_paused: bool, machine: Name, time_ms: u64 },
     Forget { fence: u64 },
     Withdraw { request: Box<Request>, fence: u64 },
+    Confirm,
     Answer(Answer),
 }
 
@@ -43,6 +45,8 @@ pub(crate) enum Next {
 enum Decision {
     /// Send this change to all members, and answer when they have it (J3).
     Write(Job, Answer),
+    /// Like `Write`, but confirm the change only if it survives a restart (J14).
+    Store(Job),
     Answer(Answer),
 }
 
@@ -85,8 +89,10 @@ impl Protocol for Scheduler {
             Input::Start(_) | Input::Appended(_) | Input::LinkUp(_) | Input::LinkDown(_) => {}
         }
 
-        while let Some(Exchange { ticket, name, next, .. }) = self.register.take_completed() {
-            let decision = self.continue_with(&self.job(&name), next);
+        while let Some(Exchange { ticket, name, next, unsaved, .. }) =
+            self.register.take_completed(cx.now())
+        {
+            let decision = self.continue_with(&self.job(&name), next, &unsaved);
             self.carry_out(ticket, decision, cx);
         }
         self.register.settle(cx);
@@ -107,6 +113,19 @@ impl Scheduler {
     /// Returns what this member knows of a job, which may be nothing.
     pub fn job(&self, name: &LockName) -> Arc<Job> {
         self.register.table().get(name)
+    }
+
+    /// Returns the number of the last change, for [`Command::Saved`].
+    pub fn changes(&self) -> u64 {
+        self.register.changes()
+    }
+
+    pub(crate) fn has_all(&self) -> bool {
+        self.register.has_all()
+    }
+
+    pub(crate) fn receivers(&self) -> &[NodeId] {
+        self.register.receivers()
     }
 
     /// Returns a member whose version cannot take part in this request under this lock (J7).
@@ -135,8 +154,9 @@ impl Scheduler {
                 self.exchange(ticket, job, Next::Decide { lock, fence, request }, cx);
             }
             Command::Report { ticket, job, lock, fence, report } => {
+                let is_result = matches!(report, Report::Ended(_));
                 match self.reported(job.as_ref(), &lock, fence, report) {
-                    Some(change) => self.on_report(ticket, change, cx),
+                    Some(change) => self.on_report(ticket, change, is_result, cx),
                     None => answer(ticket, Answer::Refused(Refusal::Unknown), cx),
                 }
             }
@@ -156,6 +176,8 @@ impl Scheduler {
             Command::Withdraw { ticket, request, fence } => {
                 self.exchange(ticket, request.job.clone(), Next::Withdraw { request, fence }, cx);
             }
+            Command::Configure { has_disk } => self.register.configure(has_disk),
+            Command::Saved { change, is_ok } => self.register.on_saved(change, is_ok, cx),
             Command::Cancel(ticket) => self.register.cancel(ticket),
         }
     }
@@ -178,14 +200,19 @@ impl Scheduler {
         old.map_or(Ok(()), |old| Err(Refusal::OldMember(old.name.clone())))
     }
 
-    fn on_report(&mut self, ticket: Ticket, change: Job, cx: &mut Cx<'_>) {
+    fn on_report(&mut self, ticket: Ticket, change: Job, is_result: bool, cx: &mut Cx<'_>) {
         if cx.has(Mutation::JobRecordedEarly) {
             self.register.merge([Arc::new(change)], cx);
             return answer(ticket, Answer::Recorded, cx);
         }
 
         // A report that changes nothing here is sent again, because other members may lack it.
-        self.carry_out(ticket, Decision::Write(change, Answer::Recorded), cx);
+        let decision = if is_result {
+            Decision::Store(change)
+        } else {
+            Decision::Write(change, Answer::Recorded)
+        };
+        self.carry_out(ticket, decision, cx);
     }
 
     /// Returns the change that a report makes, unless a later run has replaced its run.
@@ -216,7 +243,7 @@ impl Scheduler {
     }
 
     /// Takes the next step of a request, after the jobs of all members have been merged.
-    fn continue_with(&self, job: &Job, next: Next) -> Decision {
+    fn continue_with(&self, job: &Job, next: Next, unsaved: &[NodeId]) -> Decision {
         let unchanged = Job::new(job.name.clone());
 
         match next {
@@ -224,21 +251,37 @@ impl Scheduler {
             Next::Pause { .. } if !job.exists() => Refusal::Unknown.into(),
             // The other members may lack the earlier request.
             Next::Pause { is_paused, .. } if is_paused == job.paused().is_some() => {
-                Decision::Write(unchanged, Answer::Recorded)
+                Decision::Store(unchanged)
             }
             Next::Pause { is_paused, machine, time_ms } => {
                 let pause = Some(Pause::new(job.next_number(0), is_paused, time_ms, machine));
-                Decision::Write(Job { pause, ..unchanged }, Answer::Recorded)
+                Decision::Store(Job { pause, ..unchanged })
             }
-            Next::Forget { fence } => Decision::Write(
-                Job { forgotten: job.next_number(fence), ..unchanged },
-                Answer::Recorded,
-            ),
+            Next::Forget { fence } => {
+                Decision::Store(Job { forgotten: job.next_number(fence), ..unchanged })
+            }
             Next::Withdraw { request, fence } => match job.withdrawals(&request.call, fence) {
                 attempts if attempts.is_empty() => Decision::Answer(Answer::Recorded),
                 attempts => Decision::Write(Job { attempts, ..unchanged }, Answer::Recorded),
             },
+            Next::Confirm => self.confirm(unsaved),
             Next::Answer(answer) => Decision::Answer(answer),
+        }
+    }
+
+    /// Confirms a change that a majority has saved. Every quorum that continues after a restart has one of those members.
+    fn confirm(&self, unsaved: &[NodeId]) -> Decision {
+        let Some(view) = self.register.view() else { return Refusal::Outside.into() };
+
+        let failed = view.members.iter().filter(|member| unsaved.contains(&member.id));
+        let names: Vec<Name> = failed.map(|member| member.name.clone()).collect();
+        let diskless =
+            view.members.iter().filter(|it| storage_of(it.life) == Some(Storage::Memory)).count();
+
+        if names.is_empty() || names.len() + diskless + view.majority() <= view.len() {
+            Decision::Answer(Answer::Recorded)
+        } else {
+            Refusal::Unsaved(names).into()
         }
     }
 
@@ -267,14 +310,15 @@ impl Scheduler {
     }
 
     fn carry_out(&mut self, ticket: Ticket, decision: Decision, cx: &mut Cx<'_>) {
-        match decision {
-            Decision::Write(change, then) => {
-                let name = change.name.clone();
-                self.register.merge([Arc::new(change)], cx);
-                self.exchange(ticket, name, Next::Answer(then), cx);
-            }
-            Decision::Answer(now) => answer(ticket, now, cx),
-        }
+        let (change, next) = match decision {
+            Decision::Write(change, then) => (change, Next::Answer(then)),
+            Decision::Store(change) => (change, Next::Confirm),
+            Decision::Answer(now) => return answer(ticket, now, cx),
+        };
+
+        let name = change.name.clone();
+        self.register.merge([Arc::new(change)], cx);
+        self.exchange(ticket, name, next, cx);
     }
 
     fn exchange(&mut self, ticket: Ticket, job: LockName, next: Next, cx: &mut Cx<'_>) {

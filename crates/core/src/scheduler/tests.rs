@@ -397,3 +397,66 @@ fn withdrawn_run_counts_for_nothing() {
     withdraw(&mut cron, once(DAY), 1);
     assert_eq!(cron.call(once(DAY), 0), "exhausted", "a late withdrawal spares the repetition");
 }
+
+/// Pauses the job while the disks of the members end their saves in this way, or never. Returns the answer after each.
+fn pause_with_disks(saves: [Option<bool>; 3]) -> Vec<Option<Answer>> {
+    let mut cron = Cron::new();
+    cron.begin(Request::new(
+        job(),
+        Call { machine: name(0), time_ms: 0, period_ms: DAY },
+        Timing::Period(None),
+    ));
+    cron.group.faults = Faults::NONE;
+    (0..3).for_each(|at| cron.group.command(at, Command::Configure { has_disk: true }));
+
+    cron.group.command(
+        0,
+        Command::Pause { ticket: 9, job: job(), is_paused: true, machine: name(0), time_ms: 0 },
+    );
+    cron.group.run(Duration::from_secs(1));
+
+    let end_save = |(at, save): (usize, Option<bool>)| {
+        match save {
+            Some(is_ok) => cron.group.command(at, Command::Saved { change: 1, is_ok }),
+            None => cron.group.run(Duration::from_secs(5)),
+        }
+        cron.group.run(Duration::from_secs(1));
+
+        cron.group.events.drain(..).find_map(|(_, event)| match event {
+            Event::Answered { answer, .. } => Some(answer),
+            Event::Changed(_) => None,
+        })
+    };
+    saves.into_iter().enumerate().map(end_save).collect()
+}
+
+#[test]
+fn change_is_confirmed_when_a_majority_has_saved_it() {
+    let unsaved = |members: [usize; 2]| Answer::Refused(Refusal::Unsaved(members.map(name).into()));
+
+    for (saves, answer) in [
+        ([Some(true), Some(true), Some(true)], Answer::Recorded),
+        ([Some(true), Some(false), Some(true)], Answer::Recorded),
+        ([Some(true), Some(true), None], Answer::Recorded),
+        ([Some(false), Some(false), Some(true)], unsaved([0, 1])),
+        ([Some(true), Some(false), None], unsaved([1, 2])),
+    ] {
+        assert_eq!(pause_with_disks(saves), [None, None, Some(answer)], "{saves:?}");
+    }
+}
+
+#[test]
+fn newcomer_knows_when_it_has_all_records() {
+    let mut cron = Cron::new();
+    let record = |number| Record {
+        forgotten: 1,
+        ..Record::new(LockName::new(&format!("j{number}")).unwrap())
+    };
+    cron.group
+        .command(1, Command::Restore((0..200).map(|it| Arc::new(record(it).into())).collect()));
+
+    cron.group.command(3, Command::Configure { has_disk: false });
+    cron.install(2, &[0, 1, 2, 3]);
+    cron.group.run_until(|group| group.machines[&3].has_all());
+    assert_eq!(cron.group.machines[&3].jobs().count(), 200);
+}

@@ -108,6 +108,18 @@ pub enum Command {
         /// The runs with larger fencing tokens stay, because they belong to a repetition of the call.
         fence: u64,
     },
+    /// Find out when this member has the records of all others (J15). Give this command before any other.
+    Configure {
+        /// Whether the driver saves each [`Event::Changed`], and answers with [`Command::Saved`] (J14).
+        has_disk: bool,
+    },
+    /// A save has ended.
+    Saved {
+        /// The last [change](super::Scheduler::changes) in the save.
+        change: u64,
+        /// Whether all changes up to that one are on disk.
+        is_ok: bool,
+    },
 }
 
 /// News about a run.
@@ -176,6 +188,8 @@ pub enum Refusal {
     OtherLock(LockName),
     /// This member knows no such job or run.
     Unknown,
+    /// The change is in effect, but may not survive a restart, because these members could not save it (J14).
+    Unsaved(Vec<Name>),
 }
 
 impl Message {

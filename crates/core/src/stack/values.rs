@@ -18,15 +18,17 @@ impl Stack {
 
     /// Returns whether this node has the values of its group (K6), and all rumors that its neighbours have announced.
     pub fn has_caught_up(&self) -> bool {
-        let Some(gossip) = self.gossip() else { return true };
+        let has_values = self.is_informed() && !self.values().is_some_and(Values::is_fetching);
+        has_values && self.gossip().is_none_or(gossip::Gossip::has_caught_up)
+    }
 
-        let has_values = self.values().is_none_or(|values| {
-            let mut group = gossip.live_group().filter(|member| member.is_announced()).peekable();
-            let has_old_group =
-                group.peek().is_some() && group.all(|it| is_irrelevant(it.life, values));
-            (values.is_informed() || has_old_group) && !values.is_fetching()
-        });
-        has_values && gossip.has_caught_up()
+    /// Returns whether this node has the values from before its start, or its group cannot have any (K6).
+    pub(super) fn is_informed(&self) -> bool {
+        let Some((values, gossip)) = self.values().zip(self.gossip()) else { return true };
+
+        let mut group = gossip.live_group().filter(|member| member.is_announced()).peekable();
+        values.is_informed()
+            || (group.peek().is_some() && group.all(|it| is_irrelevant(it.life, values)))
     }
 
     pub(super) fn on_values_command(&mut self, command: values::Command, cx: &mut Cx<'_>) {
@@ -64,13 +66,13 @@ impl Stack {
     /// A member is informed when it has read the tables of all other members (K6).
     pub(super) fn inform_member(&mut self, cx: &mut Cx<'_>) {
         let Some(values) = self.values().filter(|values| !values.is_informed()) else { return };
-        let Some(view) = self.view() else { return };
+        let Some(view) = self.view().cloned() else { return };
 
         let mut others = view.members.iter().filter(|member| member.id != self.id);
         if others.all(|member| values.has_read(member.id) || is_irrelevant(member.life, values))
             && let Some(values) = &mut self.values
         {
-            values.step(cx, Values::set_informed);
+            values.step(cx, |values, cx| values.on_members_read(&view, cx));
         }
     }
 }

@@ -14,17 +14,20 @@ pub(super) struct Fetch {
     pub(super) request: u64,
     /// The last change in the list that has arrived.
     pub(super) last: u64,
+    /// Whether that list has reached the end of the table.
+    pub(super) is_final: bool,
     /// The topics of that list whose values have yet to arrive.
     wanted: VecDeque<(Topic, Version)>,
 }
 
 impl Fetch {
     pub(super) fn new(peer: NodeId, request: u64) -> Self {
-        Self { peer, request, last: 0, wanted: VecDeque::new() }
+        Self { peer, request, last: 0, is_final: false, wanted: VecDeque::new() }
     }
 
     pub(super) fn on_changes(&mut self, last: u64, versions: Vec<(Topic, Version)>) {
         self.last = last;
+        self.is_final = versions.len() < LIST_MAX;
         self.wanted = versions.into();
     }
 

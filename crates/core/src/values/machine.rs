@@ -3,15 +3,24 @@
 use super::{
     Command, Cx, Event, Message, Summary, Table, Timer, Value, Version,
     fetch::{self, Fetch},
+    hand_over::{HandOver, Presence},
+    peer::{Comparison, Peer},
 };
 use crate::{
     gossip::{Heard, Stamp, Ticket, Topic},
     id::{InstanceId, NodeId, hash_words},
     protocol::{Input, InputOf, Protocol},
+    rules,
+    time::Time,
+    view::View,
 };
-use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    vec::Vec,
+};
 use bytes::Bytes;
-use core::time::Duration;
+use core::{mem, time::Duration};
 
 /// The time from a change to its announcement. The rumor with the value is usually faster.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(200);
@@ -30,26 +39,16 @@ pub struct Values {
     /// The neighbours that have a link.
     peers: BTreeMap<NodeId, Peer>,
     is_informed: bool,
+    /// The view in which this node has begun to read the tables of all members.
+    read_in: u64,
     /// The duration of the announcement timer, while it runs.
     announce_pause: Option<Duration>,
     fetch: Option<Fetch>,
     fetch_timeout: Duration,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Peer {
-    /// The newest summary of its table.
-    summary: Option<Summary>,
-    /// This node has the changes of that table up to this number.
-    read: u64,
-    /// The last summary of this node that the peer has confirmed.
-    confirmed: Option<Summary>,
-}
-
-impl Peer {
-    fn is_ahead(&self) -> bool {
-        self.summary.is_some_and(|summary| summary.end > self.read)
-    }
+    hand_over: Option<HandOver>,
+    /// The last change that this node has made itself, and the last one that any peer has had.
+    written: u64,
+    shared: u64,
 }
 
 impl Values {
@@ -60,9 +59,13 @@ impl Values {
             table: Table::default(),
             peers: BTreeMap::new(),
             is_informed: false,
+            read_in: 1,
             announce_pause: None,
             fetch: None,
             fetch_timeout: FETCH_TIMEOUT,
+            hand_over: None,
+            written: 0,
+            shared: 0,
         }
     }
 
@@ -86,8 +89,48 @@ impl Values {
         self.peers.get(&peer).is_some_and(|peer| peer.summary.is_some() && !peer.is_ahead())
     }
 
+    pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.keys().copied()
+    }
+
+    pub(crate) fn has_summary(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.summary.is_some())
+    }
+
+    /// The peers whose tables this node has not read to the end, since their link or [`Command::Compare`].
+    pub(crate) fn uncompared(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.comparison != Comparison::Done).map(|(id, _)| *id)
+    }
+
+    pub(crate) fn lacks_since(&self) -> Option<Time> {
+        self.peers.values().filter_map(|peer| peer.lacks_since).min()
+    }
+
+    /// Whether this node hands its values over, and a remaining node may still need them.
+    pub(crate) fn is_needed(
+        &self,
+        may_have_others: bool,
+        presence: impl Fn(NodeId) -> Presence,
+    ) -> bool {
+        let has_only_copy = may_have_others && self.written > self.shared;
+        self.hand_over
+            .as_ref()
+            .is_some_and(|it| has_only_copy || it.is_needed(&self.peers, presence))
+    }
+
+    /// Notes that this node has read the tables of all other members. That counts only if it has asked them in this view:
+    /// a member that has left may have handed its values to one of them since (K6).
+    pub(crate) fn on_members_read(&mut self, view: &View, cx: &mut Cx<'_>) {
+        let is_recent = mem::replace(&mut self.read_in, view.number) == view.number;
+        if is_recent || view.len() == 1 || rules::known_to(self.instance) < rules::DEPARTURES {
+            self.set_informed(cx);
+        } else {
+            self.compare(cx);
+        }
+    }
+
     /// Notes that this node has the values from before its start, and tells the neighbours that wait for that.
-    pub(crate) fn set_informed(&mut self, cx: &mut Cx<'_>) {
+    fn set_informed(&mut self, cx: &mut Cx<'_>) {
         if !self.is_informed {
             self.is_informed = true;
             self.announce(ANNOUNCE_DELAY, cx);
@@ -96,8 +139,12 @@ impl Values {
 
     /// Takes the value that a rumor carries, if any.
     pub(crate) fn on_rumor(&mut self, heard: &Heard, cx: &mut Cx<'_>) {
-        if let Some(value) = Value::of(heard) {
-            self.merge(Arc::new(value), cx);
+        let Some(value) = Value::of(heard) else { return };
+        self.merge(Arc::new(value), cx);
+
+        if heard.hops == 0 {
+            self.written = self.table.end();
+            self.extend_hand_over();
         }
     }
 }
@@ -130,11 +177,21 @@ impl Protocol for Values {
             Input::Command(Command::Set { ticket, topic, payload }) => {
                 self.on_set(ticket, &topic, payload, cx);
             }
-            Input::LinkUp(peer) => self.on_link_up(peer, cx),
-            Input::LinkDown(peer) => {
-                self.peers.remove(&peer);
-                self.stop_fetching_from(peer, cx);
+            Input::Command(Command::Compare) => self.compare(cx),
+            Input::Command(Command::HandOver) => {
+                self.hand_over.get_or_insert(HandOver {
+                    end: self.table.end(),
+                    kept: 0,
+                    lost: BTreeSet::new(),
+                });
+                self.announce_to_all(cx);
             }
+            Input::Command(Command::Stay) => {
+                self.hand_over = None;
+                self.announce_to_all(cx);
+            }
+            Input::LinkUp(peer) => self.on_link_up(peer, cx),
+            Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Start(_) | Input::Appended(_) => {}
         }
 
@@ -190,12 +247,35 @@ impl Values {
         }
     }
 
+    fn on_link_down(&mut self, id: NodeId, cx: &mut Cx<'_>) {
+        let lacks =
+            |peer: Peer| peer.summary.is_some() && !peer.is_leaving && peer.has < self.table.end();
+        if self.peers.remove(&id).is_some_and(lacks)
+            && let Some(hand_over) = &mut self.hand_over
+        {
+            hand_over.lost.insert(id);
+        }
+        self.stop_fetching_from(id, cx);
+    }
+
+    fn summary_for(&self, peer: &Peer) -> Message {
+        if self.hand_over.is_some() && peer.knows_hand_over() {
+            Message::Leaving(self.summary())
+        } else {
+            Message::Summary { summary: self.summary(), answer: peer.summary.is_none() }
+        }
+    }
+
+    fn announce_to_all(&mut self, cx: &mut Cx<'_>) {
+        self.peers.values_mut().for_each(|peer| peer.confirmed = None);
+        self.announce(ANNOUNCE_DELAY, cx);
+    }
+
     fn send_summary(&mut self, to: NodeId, cx: &mut Cx<'_>) {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         peer.confirmed = None;
 
-        let answer = peer.summary.is_none();
-        cx.send(to, Message::Summary { summary: self.summary(), answer });
+        cx.send(to, self.summary_for(&self.peers[&to]));
         self.announce_soon(cx);
     }
 
@@ -210,8 +290,14 @@ impl Values {
         let summary = self.summary();
         self.announce_pause = None;
 
-        for (id, peer) in self.peers.iter().filter(|(_, peer)| peer.confirmed != Some(summary)) {
-            cx.send(*id, Message::Summary { summary, answer: peer.summary.is_none() });
+        // A node that leaves has little time, and needs more than a confirmation.
+        let is_urgent = self.hand_over.as_ref().is_some_and(|it| !it.is_kept());
+        let pause = if is_urgent { ANNOUNCE_DELAY } else { pause };
+
+        for (id, peer) in
+            self.peers.iter().filter(|(_, peer)| is_urgent || peer.confirmed != Some(summary))
+        {
+            cx.send(*id, self.summary_for(peer));
             self.announce_pause = Some(pause);
         }
         if self.announce_pause.is_some() {
@@ -226,7 +312,7 @@ impl Values {
         let known = peer.summary.filter(|known| known.instance == summary.instance);
         let has_restarted = known.is_none() && peer.summary.is_some();
         if has_restarted {
-            *peer = Peer::default();
+            *peer = Peer { is_leaving: peer.is_leaving, ..Peer::default() };
         }
 
         let progress = |summary: &Summary| (summary.end, summary.is_informed);
@@ -248,10 +334,13 @@ impl Values {
         let Some(summary) = peer.summary else { return };
         if summary.hash == self.table.hash() {
             peer.read = peer.read.max(summary.end);
+            peer.has = self.table.end();
+            self.shared = peer.has;
         }
 
         if !peer.is_ahead() {
-            cx.send(id, Message::Confirm(summary));
+            peer.note_compared();
+            self.confirm(id, summary, cx);
             if summary.is_informed {
                 self.set_informed(cx);
             }
@@ -263,17 +352,74 @@ impl Values {
         }
     }
 
+    /// Tells a peer that this node has all values of its summary. A peer that leaves relies on that.
+    fn confirm(&mut self, id: NodeId, summary: Summary, cx: &mut Cx<'_>) {
+        let is_leaving = self.peers[&id].is_leaving;
+        if is_leaving {
+            self.extend_hand_over();
+        }
+
+        let keeps = is_leaving && self.hand_over.is_none();
+        cx.send(id, if keeps { Message::Kept(summary) } else { Message::Confirm(summary) });
+    }
+
+    fn on_confirm(&mut self, from: NodeId, summary: Summary, keeps: bool) {
+        let own = self.summary();
+        let Some(peer) = self.peers.get_mut(&from).filter(|_| summary.instance == own.instance)
+        else {
+            return;
+        };
+
+        peer.has = peer.has.max(summary.end);
+        self.shared = self.shared.max(peer.has);
+        if summary == own {
+            peer.confirmed = Some(summary);
+        }
+
+        // An earlier version can promise no more than a confirmation.
+        let is_old = peer.summary.is_some() && !peer.knows_hand_over();
+        if let Some(hand_over) = self.hand_over.as_mut().filter(|_| keeps || is_old) {
+            hand_over.kept = hand_over.kept.max(summary.end);
+        }
+    }
+
+    /// Makes all values that this node has now a part of its hand-over, if there is one.
+    fn extend_hand_over(&mut self) {
+        if let Some(hand_over) = &mut self.hand_over {
+            hand_over.end = self.table.end();
+        }
+    }
+
+    fn note_leaving(&mut self, id: NodeId, is_leaving: bool) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.is_leaving = is_leaving;
+        }
+    }
+
     // ---- Requests ----
+
+    fn compare(&mut self, cx: &mut Cx<'_>) {
+        self.peers.values_mut().for_each(|peer| peer.comparison = Comparison::Again);
+        self.fetch_timeout = FETCH_TIMEOUT;
+
+        // The answer to an open request may be as old as the summaries.
+        if let Some(last) = self.peers.keys().next_back() {
+            self.fetch_after(*last, cx);
+        }
+    }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
-            Message::Summary { summary, answer } => self.on_summary(from, summary, answer, cx),
-            Message::Confirm(summary) => {
-                let is_current = summary == self.summary();
-                if is_current && let Some(peer) = self.peers.get_mut(&from) {
-                    peer.confirmed = Some(summary);
-                }
+            Message::Summary { summary, answer } => {
+                self.note_leaving(from, false);
+                self.on_summary(from, summary, answer, cx);
             }
+            Message::Leaving(summary) => {
+                self.note_leaving(from, true);
+                self.on_summary(from, summary, false, cx);
+            }
+            Message::Confirm(summary) => self.on_confirm(from, summary, false),
+            Message::Kept(summary) => self.on_confirm(from, summary, true),
 
             Message::Ask { request, instance, after } if instance == self.instance => {
                 cx.send(from, fetch::changes(request, after, &self.table));
@@ -309,15 +455,19 @@ impl Values {
         take(fetch);
         self.fetch_timeout = FETCH_TIMEOUT.max(self.fetch_timeout * 7 / 8);
 
+        let peer = self.peers.get_mut(&from).expect("a fetch ends with its link");
         let topics = fetch.wanted(&self.table);
         if !topics.is_empty() {
+            peer.lacks_since.get_or_insert(cx.now());
             fetch.request = cx.random();
             cx.send(from, Message::Want { request: fetch.request, topics });
             return cx.set_timer(Timer::Fetch, self.fetch_timeout);
         }
 
-        let peer = self.peers.get_mut(&from).expect("a fetch ends with its link");
         peer.read = peer.read.max(fetch.last);
+        if fetch.is_final {
+            peer.note_compared();
+        }
 
         // Another peer would list the same changes from the start, so this one continues.
         self.fetch = None;

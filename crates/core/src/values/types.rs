@@ -134,6 +134,10 @@ pub enum Message {
         /// Their values.
         values: Vec<Arc<Value>>,
     },
+    /// Like [`Message::Summary`], from a node that is about to leave.
+    Leaving(Summary),
+    /// Answers [`Message::Leaving`] like [`Message::Confirm`], if the sender is not leaving itself.
+    Kept(Summary),
 }
 
 /// The timers of the protocol. Neither runs while all neighbours have the same values.
@@ -164,6 +168,12 @@ pub enum Command {
         /// The new value. None removes the current one.
         payload: Option<Bytes>,
     },
+    /// Read the tables of all neighbours again, because this node was cut off (K7).
+    Compare,
+    /// Ask the neighbours to keep the values of this node (K8).
+    HandOver,
+    /// Give up the hand-over, because this node stays.
+    Stay,
 }
 
 /// What the protocol reports.

@@ -14,9 +14,12 @@ pub(super) enum CallerKind {
     Guest(Box<Unanswered>),
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("this build has no TLS")]
 pub(super) enum HandshakeError {
     Gone(io::ErrorKind),
     Rejected(String),
+    Clock(&'static str),
 }
 
 pub(super) struct Unanswered;

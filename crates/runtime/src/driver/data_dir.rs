@@ -19,6 +19,7 @@ use crate::{
     storage::{
         Storage, StorageError,
         dir_check::DirCheck,
+        jobs::JobFile,
         log::{self, Batch, Log},
         members::{Members, Roster},
         values::ValueFile,
@@ -49,6 +50,7 @@ pub(super) struct DataDir {
     // Declared before the storage, so that their last saves end while the directory is locked.
     members: Option<Members>,
     values: Option<ValueFile>,
+    jobs: Option<JobFile>,
     storage: Option<Arc<Storage>>,
     holds: Option<HoldSaver>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
@@ -106,13 +108,19 @@ impl DataDir {
             (None, Vec::new())
         };
 
-        let dir_check = DirCheck::new(dir, plan.options.durable)?;
+        let dir_check = DirCheck::new(dir, plan.options.durable);
+        let values = ValueFile::open(dir, dir_check.clone())?;
+        let jobs = JobFile::open(dir, dir_check.clone())?;
+        // Damaged files have been set aside by now.
+        dir_check.check()?;
+
         let lost = dir_check.clone().watch(DriverWaker::clone(driver));
         let holds = HoldSaver::start(Arc::clone(&storage), &plan.name);
 
         Ok(Self {
             members: Some(Members::open(dir).map_err(StartError::System)?),
-            values: Some(ValueFile::open(dir)?),
+            values: Some(values),
+            jobs: Some(jobs),
             storage: Some(storage),
             holds: Some(holds.map_err(StartError::System)?),
             saved: record.map(|record| Saved { record, log }),
@@ -147,6 +155,10 @@ impl DataDir {
 
     pub(super) fn values(&mut self) -> Option<&mut ValueFile> {
         self.values.as_mut()
+    }
+
+    pub(super) fn jobs(&mut self) -> Option<&mut JobFile> {
+        self.jobs.as_mut()
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {

@@ -18,6 +18,7 @@ use roundelay_core::{
     Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, multicast, roles,
     scheduler,
     stack::{self, Command, Message, Stack, Timer},
+    tokenring::LockName,
     values,
     view::Record,
 };
@@ -33,8 +34,6 @@ pub(super) struct Executor {
     links: Links,
     labels: Labels,
     application: Application,
-    /// Declared before the data directory, so that its last save ends while the directory is locked.
-    job_file: Option<JobFile>,
     data_dir: DataDir,
     shared: Arc<Shared>,
     /// The time that the core gets with each input.
@@ -50,7 +49,6 @@ impl Executor {
         machine: Machine,
         links: Links,
         application: Application,
-        job_file: Option<JobFile>,
         data_dir: DataDir,
         shared: Arc<Shared>,
     ) -> Self {
@@ -61,7 +59,6 @@ impl Executor {
             links,
             labels: Labels::new(shared.name.id()),
             application,
-            job_file,
             data_dir,
             shared,
             now: Time::ZERO,
@@ -111,8 +108,11 @@ impl Executor {
             self.command(Command::Holds(holds::Command::Load(Box::new(saved))));
         }
 
-        let jobs = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
-        if !jobs.is_empty() {
+        let jobs = self.data_dir.jobs().map(JobFile::take_saved);
+        self.command(Command::Scheduler(scheduler::Command::Configure {
+            has_disk: jobs.is_some(),
+        }));
+        if let Some(jobs) = jobs.filter(|jobs| !jobs.is_empty()) {
             self.command(Command::Scheduler(scheduler::Command::Restore(jobs)));
         }
 
@@ -223,6 +223,14 @@ impl Executor {
         self.links.send(to, message, &self.labels.for_message(message));
     }
 
+    /// Saves the jobs that have changed in this batch.
+    fn flush_jobs(&mut self) {
+        if let Some((file, scheduler)) = self.data_dir.jobs().zip(self.machine.stack().scheduler())
+        {
+            file.flush(scheduler.changes(), scheduler.jobs());
+        }
+    }
+
     /// Makes a record durable. Returns false if that fails.
     fn save(&mut self, record: &Record) -> bool {
         if self.data_dir.has_failed() {
@@ -288,6 +296,7 @@ impl Executor {
 
         self.flush_recording();
         self.data_dir.flush(self.now);
+        self.flush_jobs();
         self.links.flush();
         self.wake_application();
     }
@@ -415,16 +424,16 @@ impl Executor {
             }
             scheduler::Event::Changed(names) => {
                 self.shared.job_watchers.wake(&names);
-                self.save_jobs();
+                self.save_jobs(names);
             }
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
     }
 
-    fn save_jobs(&self) {
-        let Some(file) = &self.job_file else { return };
-        let jobs = self.stack().scheduler().into_iter().flat_map(scheduler::Scheduler::jobs);
-        file.save(jobs.cloned().collect());
+    fn save_jobs(&mut self, names: Vec<LockName>) {
+        if let Some(file) = self.data_dir.jobs() {
+            file.note_changed(names);
+        }
     }
 
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]

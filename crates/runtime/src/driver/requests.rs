@@ -190,6 +190,7 @@ impl RequestHandler {
             Request::Follow { sequence, reach } => follow(sequence, reach, executor),
             Request::Unfollow { sequence } => unfollow(sequence, executor),
             Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed(executor))),
+            Request::Values(command) => executor.command(Command::Values(command)),
             Request::SaveValues(reply) => match executor.data_dir().values() {
                 Some(file) => file.confirm(reply),
                 None => drop(reply.send(Ok(()))),

@@ -20,7 +20,7 @@ use crate::{
     request::Requests,
     security::tls::Tls,
     shared::Shared,
-    storage::{addresses::AddressFile, jobs::JobFile, members::Roster},
+    storage::{addresses::AddressFile, members::Roster},
     stray::Strays,
     transport::{Identity, admission::Admission},
 };
@@ -112,7 +112,6 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     // The credentials come first, so that a mistake in them does not tie a new directory to this name.
     let tls = open_tls(&plan)?;
     let data_dir = DataDir::open(&plan, &waker)?;
-    let job_file = open_job_file(&plan)?;
     let (listener, address) = sockets::listen(&plan).await?;
     let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
 
@@ -132,8 +131,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
 
     let machine = Machine::new(config, seed, recording);
     let application = Application::new(options.snapshots, Arc::clone(&shared));
-    let executor =
-        Executor::new(machine, links, application, job_file, data_dir, Arc::clone(&shared));
+    let executor = Executor::new(machine, links, application, data_dir, Arc::clone(&shared));
 
     let (requests, incoming) = Requests::new(&shared.driver);
     let handler = RequestHandler::new(incoming, Arc::clone(&shared));
@@ -160,11 +158,6 @@ pub(super) fn random<const N: usize>() -> Result<[u8; N], StartError> {
     getrandom::fill(&mut bytes)
         .map_err(|error| StartError::System(io::Error::other(error.to_string())))?;
     Ok(bytes)
-}
-
-fn open_job_file(plan: &Plan) -> Result<Option<JobFile>, StartError> {
-    let Some(dir) = &plan.options.data_dir else { return Ok(None) };
-    JobFile::open(dir).map(Some).map_err(StartError::System)
 }
 
 fn open_tls(plan: &Plan) -> Result<Option<Arc<Tls>>, StartError> {

@@ -187,7 +187,8 @@ pub struct Empty {}
 pub struct Jobs {
     #[prost(uint64, tag = "1")]
     pub view: u64,
-    /// The number of the exchange, chosen by the member that began it.
+    /// The number of the exchange, chosen by the member that began it. A reply adds 2^61 if the record is not on disk.
+    /// A newcomer uses 2^62, and gets the reply after all records.
     #[prost(uint64, tag = "2")]
     pub exchange: u64,
     #[prost(bool, tag = "3")]
@@ -389,7 +390,7 @@ pub struct Values {
     /// The number of a request, which its answer repeats.
     #[prost(fixed64, tag = "1")]
     pub request: u64,
-    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub body: ::core::option::Option<values::Body>,
 }
 /// Nested message and enum types in `Values`.
@@ -412,6 +413,12 @@ pub mod values {
         /// Answers "want".
         #[prost(message, tag = "7")]
         List(super::ValueList),
+        /// Like "summary", from a node that is about to leave.
+        #[prost(message, tag = "8")]
+        Leaving(super::ValueSummary),
+        /// Answers "leaving" like "confirm", if the sender is not leaving itself.
+        #[prost(message, tag = "9")]
+        Kept(super::ValueSummary),
     }
 }
 /// Describes the table of values of one instance.

@@ -1,12 +1,14 @@
-//! Notices that the data directory of a running node was moved, deleted or replaced.
+//! Notices that the data directory of a running node, or one of its files, was moved, deleted or replaced.
 //!
 //! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
 
-use super::{FILE, Result, StorageError, failed, log::Log};
-use crate::{bounded_queue::DriverWaker, os::identify};
+use super::{OPEN_FILES, REPLACED_FILES, Result, StorageError, log::Log};
+use crate::{bounded_queue::DriverWaker, os::identify, sync::lock};
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
+    sync::{Arc, Mutex},
     thread,
     time::Duration,
 };
@@ -15,15 +17,14 @@ use tokio::sync::oneshot;
 /// How often a thread checks whether the data directory is still there.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-const LOST: &str = "its files were moved or deleted while the node was running; move them back if you can, and \
-                    restart the node. Without them, it joins its group as a new member";
+const REMEDY: &str = "move them back if you can, and restart the node. Without the whole directory, it joins its group as a new member";
 
 /// The identity of the files that a node has opened.
 #[derive(Clone)]
 pub(crate) struct DirCheck {
     dir: PathBuf,
-    /// Identifies the file of the record.
-    record: FileId,
+    /// The files that the checks have found so far.
+    seen: Arc<Mutex<BTreeMap<&'static str, FileId>>>,
     durable: bool,
 }
 
@@ -31,11 +32,8 @@ pub(crate) struct DirCheck {
 type FileId = (u64, u64);
 
 impl DirCheck {
-    /// Remembers the files of a directory that the node has just opened.
-    pub(crate) fn new(dir: &Path, durable: bool) -> Result<Self> {
-        let path = dir.join(FILE);
-        let record = identify(&path).map_err(failed("read", &path))?;
-        Ok(Self { dir: dir.to_owned(), record, durable })
+    pub(crate) fn new(dir: &Path, durable: bool) -> Self {
+        Self { dir: dir.to_owned(), seen: Arc::default(), durable }
     }
 
     /// Checks the files on a thread, because a disk may be slow. If they are lost, the thread sends the error and
@@ -68,18 +66,28 @@ impl DirCheck {
         }
     }
 
-    /// Returns an error if the files are gone, or were replaced.
+    /// Returns an error if a file that an earlier check has found is gone, or if an open one was replaced.
     pub(crate) fn check(&self) -> Result<()> {
-        let is_there = match identify(&self.dir.join(FILE)) {
-            Ok(found) => found == self.record && (!self.durable || Log::is_in(&self.dir)?),
-            // Other errors may be transient. If they persist, the next write reports them.
-            Err(error) => error.kind() != io::ErrorKind::NotFound,
-        };
-        if is_there {
-            return Ok(());
-        }
+        let lost =
+            match OPEN_FILES.into_iter().chain(REPLACED_FILES).find(|name| self.is_lost(name)) {
+                Some(name) => name,
+                None if self.durable && !Log::is_in(&self.dir)? => "the log",
+                None => return Ok(()),
+            };
 
-        let source = io::Error::new(io::ErrorKind::NotFound, LOST);
+        let text = format!(
+            "its files were moved or deleted while the node was running ({lost}); {REMEDY}"
+        );
+        let source = io::Error::new(io::ErrorKind::NotFound, text);
         Err(StorageError::Io { action: "use the data directory", path: self.dir.clone(), source })
+    }
+
+    fn is_lost(&self, name: &'static str) -> bool {
+        let mut seen = lock(&self.seen);
+        match identify(&self.dir.join(name)) {
+            Ok(found) => *seen.entry(name).or_insert(found) != found && OPEN_FILES.contains(&name),
+            // Other errors may be transient. If they persist, the next write reports them.
+            Err(error) => error.kind() == io::ErrorKind::NotFound && seen.contains_key(name),
+        }
     }
 }

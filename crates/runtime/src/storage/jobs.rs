@@ -1,10 +1,14 @@
-//! Keeps the records of jobs in the data directory, for a restart of all members.
+//! Keeps the records of jobs in the data directory (J14).
 //!
-//! A thread writes the file after each change. A lost record merely lets its job run once more.
+//! A thread appends the changed records to a journal, with one `fdatasync` for all that have arrived meanwhile. Some
+//! seconds later, and at the end, it writes a snapshot of all records and empties the journal. Earlier versions read only the
+//! snapshot. Records merge in any order, so a crash between those two steps does no harm.
 
 use super::{
+    Result,
     checksum::{seal, unseal},
-    saver::Saver,
+    dir_check::DirCheck,
+    failed, set_damaged_aside,
 };
 use crate::{
     file,
@@ -14,48 +18,225 @@ use crate::{
     },
 };
 use prost::Message as _;
-use roundelay_core::scheduler::{Job, Message};
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
+use roundelay_core::{
+    scheduler::{Job, Message},
+    tokenring::LockName,
 };
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{self, Write as _},
+    iter, mem,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    },
+    task::{Context, Poll, ready},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+/// The snapshot.
 pub(super) const FILE: &str = "jobs";
+/// Each entry has its length in four bytes, and then the format of the snapshot.
+pub(super) const JOURNAL: &str = "jobs.journal";
 
-/// The file of a running node. Dropping it waits until the last change is written.
+const SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The files of a running node. Dropping them waits until the last change is written.
 pub(crate) struct JobFile {
-    path: PathBuf,
-    saver: Saver<Message>,
+    /// The records of the previous instance, until the driver takes them.
+    saved: Vec<Arc<Job>>,
+    changed: BTreeSet<LockName>,
+    results: UnboundedReceiver<(u64, bool)>,
+    /// None while the files are dropped.
+    thread: Option<(JoinHandle<()>, Sender<Save>)>,
+}
+
+#[derive(Default)]
+struct Save {
+    /// The number of the last change.
+    number: u64,
+    changed: BTreeSet<LockName>,
+    jobs: Vec<Arc<Job>>,
+}
+
+/// The state of the thread.
+struct Writer {
+    dir: PathBuf,
+    dir_check: DirCheck,
+    /// None until the first snapshot, and after an error, because the journal may then end with a part of an entry.
+    journal: Option<File>,
+    last: Save,
+    snapshot_due: Option<Instant>,
 }
 
 impl JobFile {
-    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
-        let path = dir.join(FILE);
-        let what = format!("the job records in {}", path.display());
-
-        let target = path.clone();
-        let saver = Saver::start(what, move |records| file::replace(&target, &encode(records)))?;
-        Ok(Self { path, saver })
-    }
-
-    /// Reads the records of an earlier instance.
-    pub(crate) fn load(&self) -> Vec<Arc<Job>> {
-        let records = match fs::read(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
-            bytes => bytes.ok().and_then(|bytes| decode(&bytes)),
+    pub(crate) fn open(dir: &Path, dir_check: DirCheck) -> Result<Self> {
+        let saved = load(dir)?;
+        let writer = Writer {
+            dir: dir.into(),
+            dir_check,
+            journal: None,
+            last: Save::default(),
+            snapshot_due: None,
         };
 
-        records.unwrap_or_else(|| {
-            let path = self.path.display();
-            tracing::warn!("cannot read the job records in {path}; those of the other members will replace them");
-            Vec::new()
-        })
+        let (saves, queue) = mpsc::channel();
+        let (report, results) = unbounded_channel();
+        let thread = thread::Builder::new().name("roundelay-jobs".into());
+        let thread =
+            thread.spawn(move || writer.run(&queue, &report)).map_err(failed("write", dir))?;
+        Ok(Self { saved, changed: BTreeSet::new(), results, thread: Some((thread, saves)) })
     }
 
-    /// Replaces the file in the background.
-    pub(crate) fn save(&self, records: Vec<Arc<Job>>) {
-        self.saver.save(message(records));
+    pub(crate) fn take_saved(&mut self) -> Vec<Arc<Job>> {
+        mem::take(&mut self.saved)
+    }
+
+    pub(crate) fn note_changed(&mut self, names: Vec<LockName>) {
+        self.changed.extend(names);
+    }
+
+    /// Saves the changes up to this number in the background, if there are any.
+    pub(crate) fn flush<'a>(&mut self, number: u64, jobs: impl Iterator<Item = &'a Arc<Job>>) {
+        if let Some((_, saves)) = self.thread.as_ref().filter(|_| !self.changed.is_empty()) {
+            let save = Save {
+                number,
+                changed: mem::take(&mut self.changed),
+                jobs: jobs.cloned().collect(),
+            };
+            // The thread has reported its own panic.
+            drop(saves.send(save));
+        }
+    }
+
+    /// Returns the number of a save that has ended, and whether it has succeeded.
+    pub(crate) fn poll_saved(&mut self, cx: &mut Context<'_>) -> Poll<(u64, bool)> {
+        ready!(self.results.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Drop for JobFile {
+    fn drop(&mut self) {
+        if let Some((thread, saves)) = self.thread.take() {
+            drop(saves);
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Writer {
+    fn run(mut self, queue: &Receiver<Save>, report: &UnboundedSender<(u64, bool)>) {
+        let mut has_failed = false;
+        loop {
+            let wait = self
+                .snapshot_due
+                .map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
+            let first = queue.recv_timeout(wait);
+            if matches!(first, Err(RecvTimeoutError::Disconnected)) {
+                break;
+            }
+
+            for mut save in first.into_iter().chain(queue.try_iter()) {
+                save.changed.append(&mut self.last.changed);
+                self.last = save;
+            }
+
+            let written = self.write();
+            match &written {
+                Ok(()) if has_failed => tracing::info!("saved the job records"),
+                Err(error) if !has_failed => tracing::warn!(
+                    "cannot save the job records: {error}; trying again every second"
+                ),
+                Ok(()) | Err(_) => {}
+            }
+
+            has_failed = written.is_err();
+            if has_failed {
+                self.snapshot_due = Some(Instant::now() + RETRY_DELAY);
+            }
+            // An error means that the node has stopped.
+            let _ = report.send((self.last.number, !has_failed));
+        }
+
+        if self.snapshot_due.is_some()
+            && let Err(error) = self.write_snapshot()
+        {
+            tracing::warn!("cannot save the job records before the node stops: {error}");
+        }
+    }
+
+    fn write(&mut self) -> Result<()> {
+        let is_due = self.snapshot_due.is_some_and(|due| due <= Instant::now());
+        let journal = match self.journal.take().filter(|_| !is_due) {
+            Some(journal) => self.append(journal)?,
+            None => self.write_snapshot()?,
+        };
+
+        self.dir_check.check()?;
+        self.journal = Some(journal);
+        self.last.changed.clear();
+        Ok(())
+    }
+
+    fn append(&mut self, mut journal: File) -> Result<File> {
+        let Save { changed, jobs, .. } = &self.last;
+        let changed = jobs.iter().filter(|job| changed.contains(&job.name));
+        let body = encode(&message(changed.cloned().collect()));
+
+        let entry = [&(body.len() as u32).to_be_bytes()[..], &body].concat();
+        let written = journal.write_all(&entry).and_then(|()| journal.sync_data());
+        written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
+
+        self.snapshot_due.get_or_insert_with(|| Instant::now() + SNAPSHOT_DELAY);
+        Ok(journal)
+    }
+
+    /// Returns the empty journal.
+    fn write_snapshot(&mut self) -> Result<File> {
+        let path = self.dir.join(FILE);
+        file::replace(&path, &encode(&message(self.last.jobs.clone())))
+            .map_err(failed("write", &path))?;
+
+        let path = self.dir.join(JOURNAL);
+        let journal = file::create(&path).map_err(failed("create", &path))?;
+        file::sync_name(&path).map_err(failed("create", &path))?;
+
+        self.snapshot_due = None;
+        Ok(journal)
+    }
+}
+
+fn load(dir: &Path) -> Result<Vec<Arc<Job>>> {
+    // A journal without a snapshot belongs to a group that an earlier version has set aside.
+    let path = dir.join(FILE);
+    let Some(snapshot) = read(&path)? else { return Ok(Vec::new()) };
+
+    let snapshot = decode(&snapshot);
+    if snapshot.is_none() {
+        set_damaged_aside(&path, "the job records", "their checksum is wrong")?;
+    }
+
+    // A crash can leave a part of an entry at the end. That one was never confirmed.
+    let journal = read(&dir.join(JOURNAL))?.unwrap_or_default();
+    let mut rest = &journal[..];
+    let entries = iter::from_fn(|| {
+        let (length, tail) = rest.split_first_chunk()?;
+        let (entry, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        rest = tail;
+        decode(entry)
+    });
+    Ok(snapshot.into_iter().chain(entries).flatten().collect())
+}
+
+fn read(path: &Path) -> Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        bytes => bytes.map(Some).map_err(failed("read", path)),
     }
 }
 
@@ -78,7 +259,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<Arc<Job>>> {
 mod tests {
     use super::*;
     use crate::wire::tests::random::check;
-    use roundelay_core::{jobs::Record, tokenring::LockName};
+    use roundelay_core::jobs::Record;
 
     #[test]
     fn fuzz_damaged_file_yields_no_other_records() {
@@ -106,24 +287,55 @@ mod tests {
         });
     }
 
+    fn opened(dir: &Path) -> JobFile {
+        JobFile::open(dir, DirCheck::new(dir, false)).unwrap()
+    }
+
+    fn job(name: &str, forgotten: u64) -> Arc<Job> {
+        Arc::new(Record { forgotten, ..Record::new(LockName::new(name).unwrap()) }.into())
+    }
+
+    /// Changes one of two jobs, and returns whether that is saved.
+    fn change(file: &mut JobFile, number: u64) -> bool {
+        let jobs = [job("a", number), job("b", 1)];
+        file.note_changed(vec![jobs[0].name.clone()]);
+        file.flush(number, jobs.iter());
+        iter::from_fn(|| file.results.blocking_recv()).find(|it| it.0 == number).unwrap().1
+    }
+
     #[test]
-    fn last_change_is_saved_and_damage_is_noticed() {
+    fn confirmed_change_survives_a_crash_and_reaches_the_snapshot() {
         let dir = tempfile::tempdir().unwrap();
-        let record = |forgotten| Record { forgotten, ..Record::new(LockName::default_lock()) };
-        let records = |forgotten| vec![Arc::new(Job::from(record(forgotten)))];
+        let mut file = opened(dir.path());
+        assert!(change(&mut file, 1) && change(&mut file, 2));
 
-        let file = JobFile::open(dir.path()).unwrap();
-        for number in 1..=100 {
-            file.save(records(number));
-        }
+        let mut journal = File::options().append(true).open(dir.path().join(JOURNAL)).unwrap();
+        journal.write_all(&[0, 0, 0, 9, 1]).unwrap();
+        assert_eq!(load(dir.path()).unwrap(), [job("a", 1), job("b", 1), job("a", 2)]);
+
         drop(file);
+        assert_eq!(load(dir.path()).unwrap(), [job("a", 2), job("b", 1)]);
+    }
 
-        let file = JobFile::open(dir.path()).unwrap();
-        assert_eq!(file.load(), records(100));
+    #[test]
+    fn failed_save_is_reported_and_repeated() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = opened(dir.path());
+        let obstacle = dir.path().join("jobs.new");
+        fs::create_dir(&obstacle).unwrap();
+        assert!(!change(&mut file, 1));
 
-        let mut bytes = fs::read(&file.path).unwrap();
-        *bytes.last_mut().unwrap() ^= 1;
-        fs::write(&file.path, bytes).unwrap();
-        assert_eq!(file.load(), []);
+        fs::remove_dir(obstacle).unwrap();
+        while file.results.blocking_recv().unwrap() != (1, true) {}
+        assert_eq!(load(dir.path()).unwrap().len(), 2);
+    }
+
+    #[test]
+    fn damaged_file_is_set_aside() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE), "no records").unwrap();
+
+        assert_eq!(opened(dir.path()).take_saved(), []);
+        assert!(dir.path().join("jobs.damaged").exists());
     }
 }

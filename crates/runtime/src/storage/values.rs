@@ -5,8 +5,10 @@
 use super::{
     StorageError, backend,
     checksum::{seal, unseal},
+    dir_check::DirCheck,
     failed,
     holds::RowChanges,
+    set_damaged_aside,
 };
 use crate::{
     file,
@@ -52,23 +54,25 @@ enum Job {
 /// The state of the thread.
 struct Writer {
     path: PathBuf,
+    dir_check: DirCheck,
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
 }
 
 impl ValueFile {
-    pub(crate) fn open(dir: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open(dir: &Path, dir_check: DirCheck) -> Result<Self, StorageError> {
         let path = dir.join(FILE);
         let saved = match load(&path) {
             Err(StorageError::Damaged { reason, .. }) => {
-                set_aside(&path, &reason)?;
+                set_damaged_aside(&path, "the retained values", &reason)?;
                 Vec::new()
             }
             loaded => loaded?,
         };
 
-        let writer = Writer { path: path.clone(), database: None, unsaved: BTreeMap::new() };
+        let writer =
+            Writer { path: path.clone(), dir_check, database: None, unsaved: BTreeMap::new() };
         let (jobs, queue) = mpsc::channel();
         let thread = thread::Builder::new().name("roundelay-values".into());
         let thread = thread.spawn(move || writer.run(&queue)).map_err(failed("write", &path))?;
@@ -159,6 +163,7 @@ impl Writer {
         let database = self.database.take().map_or_else(|| open(&self.path), Ok)?;
         backend::write_values(&database, &self.path, &rows)?;
         self.database = Some(database);
+        self.dir_check.check()?;
         self.unsaved.clear();
         Ok(())
     }
@@ -191,17 +196,6 @@ fn load(path: &Path) -> Result<Vec<Arc<Value>>, StorageError> {
     values.ok_or_else(|| StorageError::Damaged { path: path.to_owned(), reason })
 }
 
-fn set_aside(path: &Path, reason: &str) -> Result<(), StorageError> {
-    let aside = path.with_added_extension("damaged");
-    file::rename(path, &aside).map_err(failed("move", path))?;
-
-    let aside = aside.display();
-    tracing::warn!(
-        "the retained values are damaged ({reason}); moved them to {aside}, and fetching those of other nodes"
-    );
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -216,6 +210,10 @@ mod tests {
         Arc::new(Value::new(topic, version, name("p1"), 5, payload.map(Into::into)))
     }
 
+    fn opened(dir: &Path) -> ValueFile {
+        ValueFile::open(dir, DirCheck::new(dir, false)).unwrap()
+    }
+
     fn confirmed(file: &ValueFile) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         file.confirm(reply);
@@ -225,7 +223,7 @@ mod tests {
     #[test]
     fn last_changes_are_saved() {
         let dir = tempfile::tempdir().unwrap();
-        let file = ValueFile::open(dir.path()).unwrap();
+        let file = opened(dir.path());
         let last = [value("a", 2, None), value("b", 1, Some(""))];
 
         file.save(value("a", 1, Some("old")));
@@ -235,13 +233,13 @@ mod tests {
         file.forget(Topic::new("c").unwrap());
         drop(file);
 
-        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved(), last);
+        assert_eq!(opened(dir.path()).take_saved(), last);
     }
 
     #[test]
     fn failed_save_is_reported_and_repeated() {
         let dir = tempfile::tempdir().unwrap();
-        let file = ValueFile::open(dir.path()).unwrap();
+        let file = opened(dir.path());
         let obstacle = dir.path().join("values.redb.new");
         fs::create_dir(&obstacle).unwrap();
 
@@ -250,7 +248,19 @@ mod tests {
         fs::remove_dir(obstacle).unwrap();
         drop(file);
 
-        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved().len(), 1);
+        assert_eq!(opened(dir.path()).take_saved().len(), 1);
+    }
+
+    #[test]
+    fn write_to_a_deleted_file_is_not_confirmed() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = opened(dir.path());
+        file.save(value("a", 1, Some("x")));
+        assert_eq!(confirmed(&file), Ok(()));
+
+        fs::remove_file(dir.path().join(FILE)).unwrap();
+        file.save(value("a", 2, Some("y")));
+        assert!(confirmed(&file).unwrap_err().contains("moved or deleted"));
     }
 
     #[test]
@@ -258,7 +268,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "not a database").unwrap();
 
-        assert_eq!(ValueFile::open(dir.path()).unwrap().take_saved(), []);
+        assert_eq!(opened(dir.path()).take_saved(), []);
         assert!(dir.path().join("values.redb.damaged").exists());
     }
 }

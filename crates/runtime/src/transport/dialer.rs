@@ -213,12 +213,13 @@ impl Connector {
             return;
         }
 
-        self.failed.note(FailedLink {
+        let link = FailedLink {
             peer: peer.map(str::to_owned),
             address: address.to_owned(),
             reason: reason.to_string(),
             is_refused: reason.is_refusal(),
-        });
+        };
+        self.failed.note(link, matches!(reason, DialError::Clock(_)));
     }
 
     async fn secure(&self, io: GracefulStream) -> Result<Channel, DialError> {
@@ -307,6 +308,8 @@ pub(super) enum DialError {
     Untrusted,
     #[error("{0}")]
     Rejected(String),
+    #[error("{0}")]
+    Clock(String),
     #[error("that is the address of this node itself")]
     Myself,
     #[error("connection lost: {0}")]
@@ -324,7 +327,7 @@ impl DialError {
 
     /// Returns whether one side refuses the other.
     fn is_refusal(&self) -> bool {
-        matches!(self, Self::Refused(_) | Self::Untrusted | Self::Rejected(_))
+        matches!(self, Self::Refused(_) | Self::Untrusted | Self::Rejected(_) | Self::Clock(_))
     }
 
     /// Returns whether the machine answers, but no process listens at the address.
@@ -506,6 +509,7 @@ impl From<HandshakeError> for DialError {
         match failed {
             HandshakeError::Gone(kind) => Self::Broken(kind),
             HandshakeError::Rejected(reason) => Self::Rejected(reason),
+            HandshakeError::Clock(_) => Self::Clock(failed.to_string()),
         }
     }
 }

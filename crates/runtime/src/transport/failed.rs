@@ -17,22 +17,27 @@ pub struct FailedLink {
     pub is_refused: bool,
 }
 
+/// The links, and for each whether it fails because of a clock.
 #[derive(Default)]
-pub(crate) struct FailedLinks(Mutex<Vec<FailedLink>>);
+pub(crate) struct FailedLinks(Mutex<Vec<(FailedLink, bool)>>);
 
 impl FailedLinks {
     pub(crate) fn list(&self) -> Vec<FailedLink> {
-        lock(&self.0).clone()
+        lock(&self.0).iter().map(|(link, _)| link.clone()).collect()
     }
 
-    pub(super) fn note(&self, link: FailedLink) {
+    pub(crate) fn has_clock_failure(&self) -> bool {
+        lock(&self.0).iter().any(|(_, is_clock)| *is_clock)
+    }
+
+    pub(super) fn note(&self, link: FailedLink, is_clock: bool) {
         let mut links = lock(&self.0);
-        links.retain(|other| !other.is_to(link.peer.as_deref(), &link.address));
-        links.push(link);
+        links.retain(|(other, _)| !other.is_to(link.peer.as_deref(), &link.address));
+        links.push((link, is_clock));
     }
 
     pub(super) fn clear(&self, peer: Option<&str>, address: &str) {
-        lock(&self.0).retain(|link| !link.is_to(peer, address));
+        lock(&self.0).retain(|(link, _)| !link.is_to(peer, address));
     }
 }
 

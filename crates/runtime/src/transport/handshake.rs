@@ -53,6 +53,9 @@ pub(super) enum HandshakeError {
     /// One side does not trust the other.
     #[error("{0}")]
     Rejected(String),
+    /// A certificate is not valid at the time of the other side.
+    #[error("{0}; compare the clocks of the two machines")]
+    Clock(&'static str),
 }
 
 /// Secures a connection that this node has dialed.
@@ -164,14 +167,14 @@ fn buffered(io: GracefulStream) -> Buffered {
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         match error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
-            Some(cause) => Self::Rejected(explain(cause)),
+            Some(cause) => explain(cause),
             None => Self::Gone(error.kind()),
         }
     }
 }
 
 /// Explains an error to operators, who may have used the wrong file.
-fn explain(error: &Error) -> String {
+fn explain(error: &Error) -> HandshakeError {
     use AlertDescription as Alert;
     use CertificateError as Bad;
 
@@ -189,14 +192,16 @@ fn explain(error: &Error) -> String {
             | Bad::NotValidYet
             | Bad::NotValidYetContext { .. },
         ) => {
-            "its certificate has expired or is not valid yet; compare the clocks of the two machines"
+            return HandshakeError::Clock("its certificate has expired or is not valid yet");
         }
         Error::AlertReceived(Alert::CertificateExpired) => {
-            "according to its clock, the certificate of this node has expired; compare the clocks of the two machines"
+            return HandshakeError::Clock(
+                "according to its clock, the certificate of this node has expired",
+            );
         }
         Error::InvalidMessage(_) => "it does not speak TLS; it may have no key",
-        error => return error.to_string(),
+        error => return HandshakeError::Rejected(error.to_string()),
     };
 
-    text.to_owned()
+    HandshakeError::Rejected(text.into())
 }

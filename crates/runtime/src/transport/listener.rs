@@ -213,8 +213,8 @@ impl Caller<'_> {
                 return;
             }
             Err(HandshakeError::Gone(_)) => return,
-            Err(HandshakeError::Rejected(reason)) => {
-                self.log_refusal(&reason);
+            Err(refusal) => {
+                self.log_refusal(&refusal.to_string());
                 return;
             }
         };

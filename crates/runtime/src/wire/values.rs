@@ -17,6 +17,8 @@ pub(super) fn from_values(message: &Message) -> v1::Values {
     let (request, body) = match *message {
         Message::Summary { summary, answer } => (0, Body::Summary(from_summary(summary, answer))),
         Message::Confirm(summary) => (0, Body::Confirm(from_summary(summary, false))),
+        Message::Leaving(summary) => (0, Body::Leaving(from_summary(summary, false))),
+        Message::Kept(summary) => (0, Body::Kept(from_summary(summary, false))),
         Message::Ask { request, instance, after } => {
             (request, Body::Ask(v1::AskChanges { instance: from_instance(instance), after }))
         }
@@ -44,6 +46,8 @@ pub(super) fn to_values(message: v1::Values) -> IfKnown<Message> {
     Ok(Some(match body {
         Body::Summary(it) => Message::Summary { summary: to_summary(&it)?, answer: it.answer },
         Body::Confirm(summary) => Message::Confirm(to_summary(&summary)?),
+        Body::Leaving(summary) => Message::Leaving(to_summary(&summary)?),
+        Body::Kept(summary) => Message::Kept(to_summary(&summary)?),
         Body::Ask(v1::AskChanges { instance, after }) => {
             Message::Ask { request, instance: to_instance(&instance)?, after }
         }

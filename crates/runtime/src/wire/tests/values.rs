@@ -13,9 +13,11 @@ impl Random {
         let instance = self.instance();
         let summary = Summary::new(instance, number, hash, self.flag());
 
-        match self.below(6) {
+        match self.below(8) {
             0 => values::Message::Summary { summary, answer: self.flag() },
             1 => values::Message::Confirm(summary),
+            6 => values::Message::Leaving(summary),
+            7 => values::Message::Kept(summary),
             2 => values::Message::Ask { request, instance, after: number },
             3 => {
                 let versions = self.list(0..=5, |random| (random.topic(), random.version()));

@@ -1,0 +1,48 @@
+//! The knowledge of a node about the table of one neighbour.
+
+use super::Summary;
+use crate::{rules, time::Time};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Peer {
+    /// The newest summary of its table.
+    pub(super) summary: Option<Summary>,
+    /// This node has the changes of that table up to this number.
+    pub(super) read: u64,
+    pub(super) comparison: Comparison,
+    /// Since when this node knows that it lacks a value of the peer.
+    pub(super) lacks_since: Option<Time>,
+    /// The last summary of this node that the peer has confirmed.
+    pub(super) confirmed: Option<Summary>,
+    /// The peer has the changes of this node up to this number.
+    pub(super) has: u64,
+    /// Whether the peer hands its values over.
+    pub(super) is_leaving: bool,
+}
+
+/// Whether this node has read the table of a peer to its end (K7).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Comparison {
+    /// The link is new, so its first summary is recent.
+    #[default]
+    First,
+    /// The summaries may have waited in a stalled link, so only the answer to a new request counts.
+    Again,
+    Done,
+}
+
+impl Peer {
+    pub(super) fn is_ahead(&self) -> bool {
+        self.summary.is_some_and(|it| it.end > self.read || self.comparison == Comparison::Again)
+    }
+
+    pub(super) fn note_compared(&mut self) {
+        self.comparison = Comparison::Done;
+        self.lacks_since = None;
+    }
+
+    /// Whether the peer can promise to keep values (K8).
+    pub(super) fn knows_hand_over(&self) -> bool {
+        self.summary.is_some_and(|it| rules::known_to(it.instance) >= rules::DEPARTURES)
+    }
+}
