@@ -9,5 +9,6 @@
 extern crate alloc;
 
 pub mod attempt;
+pub mod readiness;
 pub mod session;
 pub mod timing;

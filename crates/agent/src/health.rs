@@ -4,6 +4,7 @@
 
 mod certificate;
 mod checks;
+mod data;
 pub(crate) mod doctor;
 mod finding;
 mod fleet;

@@ -27,6 +27,7 @@ use feed::Source;
 use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay::Topic;
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1;
 use roundelay_program::Shutdown;
 use serde::Deserialize;
@@ -242,7 +243,7 @@ async fn sent<E: Display>(
     front: &FrontEnd,
     send: impl Future<Output = Result<u64, E>>,
 ) -> Response {
-    if let Err(refusal) = front.messages.stray().pass().await {
+    if let Err(refusal) = front.messages.admit(Need::Publish).await {
         return unavailable(refusal.message());
     }
 

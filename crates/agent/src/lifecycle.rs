@@ -17,7 +17,7 @@ use crate::{
     systemd,
 };
 use bootstrap_plan::Plan;
-use departure::{end_locks, farewell, flush_rumors, hand_over, postpone_kill};
+use departure::{end_locks, farewell, flush_rumors, hand_over, postpone_kill, save_ids};
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
@@ -25,6 +25,7 @@ use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::address::Address;
 use roundelay_program::{
     Shutdown, Usage,
@@ -135,7 +136,7 @@ async fn serve(
         node: node.clone(),
         monitor,
         deliveries,
-        state,
+        state: Arc::clone(&state),
         is_listed: plan.is_listed,
         fence_above: args.fence_above.unwrap_or(0),
         exit: None,
@@ -143,7 +144,7 @@ async fn serve(
     };
     let ran = tokio::select! {
         ran = daemon.run(events, Shutdown::new()) => ran,
-        () = hand_over(&node, context) => Ok(()),
+        () = hand_over(&node, &state, context) => Ok(()),
         () = list_changed_while_waiting(&list, &node, &group), if is_new => {
             daemon.exit = Some(Exit::ListChanged);
             Ok(())
@@ -176,7 +177,7 @@ async fn list_changed_while_waiting(list: &JoinList, node: &Node, group: &GroupS
         _ = node.wait_plan(|_| true) => {}
         // A group with members of an earlier version has no plan.
         () = group.joined() => {}
-        () = list.changed() => if !group.reaches_majority() { return },
+        () = list.changed() => if !group.has(Need::Majority) { return },
     }
     pending::<()>().await;
 }
@@ -403,7 +404,7 @@ impl Daemon<'_> {
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
         let Ok(address) = Address::parse(address) else { return };
 
-        if self.state.group.alone_until.is_some() && is_new && self.state.give_up() {
+        if is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
             self.context.output.line(format!("{name} {text}")).await;
             self.exit = Some(Exit::Rejoin(address));
@@ -470,6 +471,7 @@ impl Daemon<'_> {
         }
 
         state.close_messages();
+        state.calls.messages.earlier_ids.note_group().await;
         if !flush_rumors(&node).await {
             let text =
                 "warning: no other node has confirmed the last messages that were published here";
@@ -480,6 +482,8 @@ impl Daemon<'_> {
             ended = context.leave(&node) => ended,
             never = postpone_kill(&node) => match never {},
         };
+        save_ids(&state, &mut deliveries, !rejoins && winning_branch(&node).is_none(), context)
+            .await;
         state.close();
         if rejoins {
             // The next instance needs the data directory and the port, even if the group has not confirmed the leave.

@@ -1,5 +1,6 @@
 //! Publishes rumors and sends ordered messages for clients, and counts them.
 
+mod earlier_ids;
 pub(crate) mod message_log;
 mod payloads;
 pub(crate) mod publishing;
@@ -11,14 +12,16 @@ pub(crate) mod subscribers;
 pub(crate) mod subscription;
 pub(crate) mod values;
 
-use crate::group::{GroupState, stray::StrayGate};
+use crate::group::GroupState;
 use bytes::Bytes;
+use earlier_ids::EarlierIds;
 use futures_util::TryFutureExt as _;
 use message_log::MessageLog;
 use payloads::Payloads;
 use roundelay::{
     MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
     UNKNOWN, invalid, refused, topic, unavailable, unknown, v1, with_outcome,
 };
@@ -26,6 +29,7 @@ use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
 use std::{
     collections::BTreeSet,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -33,10 +37,7 @@ use std::{
     time::{Duration, Instant},
 };
 use subscribers::Subscribers;
-use tokio::{
-    sync::watch,
-    time::{sleep, sleep_until, timeout, timeout_at},
-};
+use tokio::time::{sleep, timeout, timeout_at};
 use tonic::{Code, Status};
 
 /// How long a publisher waits if delivery tracking is at its limit.
@@ -51,11 +52,9 @@ pub(crate) struct Messages {
     log: Arc<MessageLog>,
     pub(crate) rumors: RumorLog,
     pub(crate) subscribers: Subscribers,
-    shutdown: Shutdown,
+    pub(crate) earlier_ids: EarlierIds,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
-    /// Set when the agent gives up the group that it has created, to rejoin its previous one.
-    is_given_up: watch::Sender<bool>,
     published: AtomicU64,
     sent: AtomicU64,
     rumor_payloads: Payloads,
@@ -68,17 +67,21 @@ impl Messages {
         group: Arc<GroupState>,
         log: Arc<MessageLog>,
         rumors: Rumors,
-        shutdown: Shutdown,
+        data_dir: Option<&Path>,
     ) -> Self {
         Self {
             rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors),
             subscribers: Subscribers::default(),
+            earlier_ids: EarlierIds::open(
+                node.clone(),
+                Arc::clone(&group),
+                Arc::clone(&log),
+                data_dir,
+            ),
             log,
             node,
             group,
-            shutdown,
             closing: Shutdown::new(),
-            is_given_up: watch::Sender::new(false),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             rumor_payloads: Payloads::default(),
@@ -86,9 +89,9 @@ impl Messages {
         }
     }
 
-    /// The gate that every request for a message has to pass first.
-    pub(crate) fn stray(&self) -> &StrayGate {
-        &self.group.stray
+    /// Waits until the agent may accept a message.
+    pub(crate) async fn admit(&self, need: Need) -> Result<(), Status> {
+        self.unless_closed(self.group.admit(need)).await?
     }
 
     /// Refuses further messages of clients.
@@ -180,37 +183,18 @@ impl Messages {
 
     /// Gives up the group that this agent has created, if `is_unused` and no message was sent.
     pub(crate) fn give_up(&self, is_unused: impl FnOnce() -> bool) -> bool {
-        // The flag is set before the counter is read. A sender does the opposite, so one of the two
-        // sees the other.
-        self.is_given_up.send_replace(true);
-        let is_unused = is_unused() && self.sent.load(Ordering::SeqCst) == 0;
-        self.is_given_up.send_replace(is_unused);
-        is_unused
+        // A sender counts its message before it reads the flag, so one of the two sees the other.
+        self.group.give_up(|| is_unused() && self.sent.load(Ordering::SeqCst) == 0)
     }
 
-    /// Whether the agent has given up the group that it has created, and is about to restart.
-    pub(crate) fn is_given_up(&self) -> bool {
-        *self.is_given_up.borrow()
-    }
-
-    /// Runs `send` and counts it. An agent that has created its group alone first gives a
-    /// previous group time to find it, because that group would never receive the message.
+    /// Runs `send` and counts it.
     async fn send_counted<T>(
         &self,
         send: impl Future<Output = Result<T, SendError>>,
     ) -> Result<T, SendError> {
-        if let Some(until) = self.group.alone_until.filter(|until| *until > Instant::now()) {
-            let mut given_up = self.is_given_up.subscribe();
-            tokio::select! {
-                () = sleep_until(until.into()) => {}
-                _ = given_up.wait_for(|given_up| *given_up) => return Err(SendError::Leaving),
-                () = self.shutdown.requested() => return Err(SendError::Leaving),
-            }
-        }
-
         // Counted first, because the message is sent even if the client does not wait.
         self.sent.fetch_add(1, Ordering::SeqCst);
-        let sent = if self.is_given_up() { Err(SendError::Leaving) } else { send.await };
+        let sent = if self.group.is_given_up() { Err(SendError::Leaving) } else { send.await };
         if sent.is_err() {
             self.sent.fetch_sub(1, Ordering::SeqCst);
         }

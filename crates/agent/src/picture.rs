@@ -16,6 +16,7 @@ use events::EventLog;
 use futures_util::future::try_join_all;
 use parts::{Name, Parts, Reading};
 use roundelay_client::api::v1::{self, agent_server::Agent};
+use roundelay_client::api::{readiness::Subject, versions};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 use tonic::{Request, Status};
@@ -137,11 +138,11 @@ impl<A: Agent> Picture<A> {
 
     async fn messages(&self) -> Result<Reading, Status> {
         let subscribers = self.messages.subscribers.list();
+        let doubt =
+            versions::doubt(&self.status().await?, Subject::Values).map(|it| it.to_string());
         let rumors = self.messages.rumors.open().await;
         let rumors = rumors.borrow();
 
-        let is_complete = rumors.catch_up == v1::CatchUp::Complete;
-        let doubt = (!is_complete).then(|| "the agent has not caught up with its group".into());
         let shown = messages::describe(&rumors, &subscribers, self.log.reached());
         Ok(Reading {
             doubt,

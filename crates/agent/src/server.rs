@@ -2,6 +2,7 @@
 
 pub(crate) mod discovery;
 pub(crate) mod entrance;
+mod needs;
 pub(crate) mod router;
 pub(crate) mod service;
 mod socket;

@@ -63,7 +63,8 @@ impl AgentState {
 
         let grants = Arc::new(Grants::new());
         let orphans = Arc::<Orphans>::default();
-        let drain = Arc::new(Drain::new(grants.clone(), orphans.clone(), shutdown.clone()));
+        let drain =
+            Arc::new(Drain::new(grants.clone(), orphans.clone(), group.clone(), shutdown.clone()));
         let table = Arc::new(LockTable {
             node: node.clone(),
             group: group.clone(),
@@ -84,7 +85,7 @@ impl AgentState {
             group.clone(),
             log.clone(),
             rumors,
-            shutdown.clone(),
+            options.data_dir.as_deref(),
         ));
         let status = Arc::new(StatusSource {
             node: node.clone(),
@@ -92,7 +93,6 @@ impl AgentState {
             group: group.clone(),
             drain: drain.clone(),
             holds: holds.clone(),
-            messages: messages.clone(),
             log: log.clone(),
             shutdown: shutdown.clone(),
             joins: options.joins.clone(),
@@ -102,6 +102,7 @@ impl AgentState {
             node: node.clone(),
             group: group.clone(),
             data_dir: options.data_dir.clone(),
+            messages: messages.clone(),
             keys: options.security.keys.clone(),
             lease_ms: options.lease_ms,
         };
@@ -147,6 +148,7 @@ impl AgentState {
                 calls.sessions.run(),
                 calls.drain.exit_when_done(),
                 calls.status.roster.run(),
+                calls.messages.earlier_ids.run(),
                 picture.run()
             );
         });

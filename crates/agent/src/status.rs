@@ -7,10 +7,11 @@ pub(crate) mod roster;
 use crate::{
     group::GroupState,
     locks::{drain::Drain, holds::MemberHolds},
-    messages::{Messages, message_log::MessageLog, repetition::member_without_ids},
+    messages::{message_log::MessageLog, repetition::member_without_ids},
 };
 use roster::Roster;
-use roundelay::{Node, NodeId, PeerState, Standing, Time, core::node};
+use roundelay::{Node, NodeId, PeerState, Time, core::node};
+use roundelay_agent_core::readiness::{Need, Readiness, Reason};
 use roundelay_client::{
     api::{v1, versions::holds_status},
     boot,
@@ -32,7 +33,6 @@ pub(crate) struct StatusSource {
     pub(crate) group: Arc<GroupState>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
-    pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) shutdown: Shutdown,
     /// The addresses of `--join`.
@@ -54,8 +54,11 @@ impl StatusSource {
     /// Like [`Self::agent`], but an observer does not ask its member.
     pub(crate) async fn known_here(&self) -> v1::StatusResponse {
         let node = &self.node;
+        self.group.refresh().await;
         let member = self.group.route.upstream().current();
-        let provisional = self.group.is_provisional() || self.messages.is_given_up();
+        let position = member.as_ref().map_or(0, |it| it.status.position).max(self.log.reached());
+        let readiness = self.group.describe(position);
+        let provisional = self.group.read(Readiness::is_searching);
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = self.missing(&status);
@@ -94,6 +97,7 @@ impl StatusSource {
             provisional,
             features: Some(v1::Features { send_ids }),
             unanswered,
+            readiness: Some(readiness),
             lease_ms: self.group.lease().as_millis() as u64,
         };
 
@@ -142,7 +146,7 @@ impl StatusSource {
         }
     }
 
-    /// Checks that locks and messages can make progress through this agent.
+    /// Checks that locks and messages can make progress through this agent, and that it has the values of its group.
     pub(crate) async fn is_ready(&self) -> Result<(), String> {
         if self.shutdown.is_requested() {
             return Err("leaving the group".into());
@@ -151,43 +155,43 @@ impl StatusSource {
             return Err("draining: leaving the group when the running commands have ended".into());
         }
 
-        let Ok(status) = timeout(NODE_TIMEOUT, self.node.brief_status()).await else {
-            return Err("the node does not respond".into());
-        };
+        self.group.route.upstream().refreshed().await;
+        timeout(NODE_TIMEOUT, self.group.refresh())
+            .await
+            .map_err(|_| "the node does not respond")?;
+        match self.group.check(Need::Serve) {
+            Ok(()) => Ok(()),
+            Err(doubt) => Err(self.explain(doubt.reason).await),
+        }
+    }
 
-        if let Some(upstream) = self.group.route.upstream_if_observing() {
-            let member =
-                upstream.refreshed().await.ok_or("cannot reach any member of the group")?;
-            if !member.status.quorum {
-                return Err("cannot reach a majority of the group".into());
+    /// Says why the agent is not ready.
+    async fn explain(&self, reason: Reason) -> String {
+        let status = self.known_here().await;
+        let absent =
+            self.node.brief_status().await.founding.is_some_and(|it| !it.absent.is_empty());
+
+        match reason {
+            Reason::Stray if let Some(other) = status.joins_other => OtherGroup::from(other)
+                .stops(if status.observer { &status.through } else { &status.node }),
+            Reason::Refused if let Some(link) = self.group.refusing_members().next() => {
+                format!(
+                    "alone in a group, because it cannot join {}: {}",
+                    link.address, link.reason
+                )
             }
-            let Some(other) = member.status.joins_other else { return Ok(()) };
-            return Err(OtherGroup::from(other).stops(&member.status.node));
+            Reason::Outside if status.observer => "cannot reach any member of the group".into(),
+            Reason::Outside if absent => {
+                format!(
+                    "the group starts when these members are running: {}",
+                    status.waiting_for.join(", ")
+                )
+            }
+            Reason::NoMajority => "cannot reach a majority of the group".into(),
+            Reason::Searching => "checking that --join leads to the group of this agent".into(),
+            Reason::Behind => "fetching the values of the group".into(),
+            _ => "not in a group".into(),
         }
-
-        if let Some(problem) = self.group.stray.problem() {
-            return Err(problem);
-        }
-        if self.node.view().is_none() {
-            let absent = status.founding.map(|bootstrap| bootstrap.absent).unwrap_or_default();
-            let names: Vec<String> = absent.iter().map(|id| self.node.name_of(*id)).collect();
-            return Err(if names.is_empty() {
-                "not in a group".into()
-            } else {
-                format!("the group starts when these members are running: {}", names.join(", "))
-            });
-        }
-
-        if !status.change.is_some_and(|change| change.quorum) {
-            return Err("cannot reach a majority of the group".into());
-        }
-        if self.node.standing() == Standing::Checking {
-            return Err("checking that --join leads to the group of this agent".into());
-        }
-
-        // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
-        let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
-        Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
     }
 
     /// The addresses of `--join`, unless a node has connected or has refused the agent.

@@ -4,6 +4,7 @@ pub mod cursor;
 mod errors;
 pub mod grace;
 pub mod jobs;
+pub mod readiness;
 mod topics;
 pub mod versions;
 

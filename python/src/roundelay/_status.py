@@ -1,4 +1,4 @@
-"""Decides whether an agent knows the current state of its group."""
+"""Reads whether an agent vouches for its answers."""
 
 from enum import IntEnum, StrEnum
 
@@ -6,11 +6,6 @@ from ._api import Proto
 
 #: Seconds for which a question without a timeout waits until the agent has found its group.
 SETTLE_TIMEOUT = 5.0
-
-NOT_CAUGHT_UP = (
-    "has not caught up with its group, so messages and values may be missing or out of date; "
-    "`roundelay doctor` shows why"
-)
 
 
 class CatchUp(IntEnum):
@@ -27,11 +22,26 @@ class Doubt(StrEnum):
     OUTSIDE = "is not in a group yet, or reaches none of its members; `roundelay doctor` shows why"
     PROVISIONAL = "has just started, and is still looking for its group"
     NO_MAJORITY = "cannot reach a majority of the group; `roundelay doctor` says what to do"
+    BEHIND = (
+        "has not caught up with its group, so its answer may be out of date; `roundelay doctor` shows why"
+    )
 
 
-def doubt_of(status: Proto) -> Doubt | None:
+#: The numbers of `Reason`. A stray answers for its own group.
+_REASONS = {2: None, 3: Doubt.PROVISIONAL, 4: Doubt.OUTSIDE, 5: Doubt.NO_MAJORITY}
+
+
+def doubt_in(message: Proto, field: str) -> Doubt | None:
+    return _REASONS.get(getattr(message, field).reason, Doubt.BEHIND) if message.HasField(field) else None
+
+
+def doubt_of(status: Proto, subject: str = "group") -> Doubt | None:
+    """Returns the doubt about a field of `Readiness`."""
+    if status.HasField("readiness"):
+        return doubt_in(status.readiness, subject)
+
+    # Up to version 0.1.2, other fields have to tell.
     if status.HasField("joins_other"):
-        # A stray answers for its own group.
         return None
     if status.view == 0 or (status.observer and not status.through):
         return Doubt.OUTSIDE

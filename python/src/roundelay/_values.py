@@ -6,7 +6,7 @@ from . import _api, _calls
 from ._calls import Deadline, Steps
 from ._errors import Refused, Unavailable
 from ._messages import Rumor, to_rumor
-from ._status import NOT_CAUGHT_UP, SETTLE_TIMEOUT, CatchUp, doubt_of
+from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
 
 _log = logging.getLogger("roundelay")
 
@@ -39,20 +39,18 @@ def read(
             raise Refused(f"{status.node} runs a version without values; upgrade it")
 
         answer = yield from page("")
-        while _is_awaited(answer.catch_up, patience):
+        while _is_awaited(answer.catch_up, patience) or answer.doubt.HasField("wait_ms"):
             yield _calls.RETRY
             answer = yield from page("")
-        has_caught_up = answer.catch_up == CatchUp.COMPLETE
+        doubt = doubt_in(answer, "doubt") if answer.catch_up == CatchUp.COMPLETE else Doubt.BEHIND
 
         values = [to_rumor(value.message) for value in answer.values]
         while answer.more:
             answer = yield from page(values[-1].topic)
             values += [to_rumor(value.message) for value in answer.values]
 
-        # Values need no majority, but an agent without one may be cut off from the publisher.
-        doubt = (
-            doubt_of((yield from _calls.read(address, "Status", limit()))) if has_caught_up else NOT_CAUGHT_UP
-        )
+        # Earlier versions have a part of the doubt only in their status.
+        doubt = doubt or doubt_of((yield from _calls.read(address, "Status", limit())), "values")
         if doubt and not values:
             raise Unavailable(f"the agent at {address} {doubt}")
         if doubt:

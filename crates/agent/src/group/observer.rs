@@ -10,6 +10,7 @@ mod follower;
 use crate::messages::message_log::MessageLog;
 use choice::Candidates;
 use roundelay::{Name, Node};
+use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::{
     api::{Failure, unavailable, unknown, v1},
     connection::{Client, MemberTarget},
@@ -40,8 +41,7 @@ pub(crate) struct Upstream {
     /// Receives the ordered messages of the group.
     log: Arc<MessageLog>,
     current: watch::Sender<Option<UpstreamMember>>,
-    /// The group of the last member, and when its wait for the clients of a forgotten group ends.
-    embargo: watch::Sender<Option<(u64, Instant)>>,
+    readiness: watch::Sender<Readiness>,
     /// Makes the follower ask for the status of its member.
     check_wanted: Notify,
     /// Tells the follower that its member has lost the majority.
@@ -66,13 +66,18 @@ pub(crate) struct UpstreamMember {
 }
 
 impl Upstream {
-    pub(crate) fn new(node: Node, joins: Vec<String>, log: Arc<MessageLog>) -> Self {
+    pub(crate) fn new(
+        node: Node,
+        joins: Vec<String>,
+        log: Arc<MessageLog>,
+        readiness: watch::Sender<Readiness>,
+    ) -> Self {
         Self {
             node,
             joins,
             log,
             current: watch::Sender::new(None),
-            embargo: watch::Sender::new(None),
+            readiness,
             check_wanted: Notify::new(),
             majority_lost: Notify::new(),
         }
@@ -144,10 +149,12 @@ impl Upstream {
         self.log.group().map(|group| group.origin)
     }
 
-    /// When this group no longer waits for the clients of a forgotten one, if a member has said so.
-    pub(crate) fn embargo_of(&self, group_id: u64) -> Option<Instant> {
-        let (group, until) = (*self.embargo.borrow())?;
-        (group == group_id).then_some(until)
+    /// Reads the last status of the current member and its age, if there is one.
+    pub(super) fn read_status<T>(
+        &self,
+        read: impl FnOnce(&v1::StatusResponse, Duration) -> T,
+    ) -> Option<T> {
+        self.current.borrow().as_ref().map(|member| read(&member.status, member.checked.elapsed()))
     }
 }
 

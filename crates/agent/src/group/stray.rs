@@ -9,7 +9,7 @@ use roundelay_program::output::{OtherGroup, Output};
 use tokio::sync::watch;
 use tonic::{Code, Status};
 
-/// Refuses the requests of clients while the agent is a stray.
+/// Knows the other groups that this agent meets.
 pub(crate) struct StrayGate {
     node: Node,
     second_group: SecondGroup,
@@ -55,15 +55,6 @@ impl StrayGate {
             if let Some(problem) = self.problem() {
                 return problem;
             }
-        }
-    }
-
-    /// Waits for the first result of the check, and fails if this agent is a stray.
-    pub(crate) async fn pass(&self) -> Result<(), Status> {
-        self.node.wait_standing(|standing| *standing != Standing::Checking).await;
-        match self.problem() {
-            Some(problem) => Err(refusal(problem)),
-            None => Ok(()),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::{
     certificate::certificate,
+    data,
     finding::{Check, Verdict, finding, is_problem},
     fleet, jobs, locks,
     majority::Evidence,
@@ -68,6 +69,7 @@ pub async fn check_all(facts: &Facts, is_brief: bool) -> Vec<Finding> {
         finding(Check::Certificate, "", certificate),
         finding(Check::Disk, "", disk(examined.disk.as_ref())),
     ]);
+    findings.extend(data::check(status, examined));
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
     let lease = locks::ignored_lease(examined.lease_ms, status.lease_ms);
@@ -259,7 +261,7 @@ fn clocks(answers: &[&Probe]) -> Verdict {
 }
 
 fn disk(disk: Option<&v1::Disk>) -> Verdict {
-    let Some(v1::Disk { directory, problem, sync_us, free_bytes }) = disk else {
+    let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
         return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
     };
     let took = Duration::from_micros(*sync_us);
@@ -331,7 +333,8 @@ mod tests {
         let is_ok = |problem: &str, sync_us, free_bytes| {
             let directory = "data".into();
             let problem = problem.into();
-            disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes })).is_ok()
+            disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes, ..<_>::default() }))
+                .is_ok()
         };
         assert!(is_ok("", 2000, 1 << 30) && disk(None).is_ok());
         assert!(!is_ok("", 2_000_000, 1 << 30) && !is_ok("", 2000, 1 << 20) && !is_ok("no", 0, 0));

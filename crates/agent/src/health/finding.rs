@@ -31,6 +31,8 @@ pub(super) enum Check {
     Lock,
     /// A `--lease` that differs from that of the group.
     Lease,
+    /// Values that are missing here, or have versions from the future.
+    Values,
 }
 
 impl Check {
@@ -68,6 +70,7 @@ impl Check {
             Self::Job => "job",
             Self::Lock => "lock",
             Self::Lease => "lease",
+            Self::Values => "values",
         }
     }
 }

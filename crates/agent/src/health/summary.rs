@@ -1,7 +1,11 @@
 //! Reads the state of the group from the status of an agent, without probes.
 
 use super::finding::is_problem;
-use roundelay_client::api::v1::{Finding, Severity, StatusResponse};
+use roundelay_client::api::{
+    readiness::Subject,
+    v1::{Finding, Reason, Severity, StatusResponse},
+    versions,
+};
 use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
 
 /// Says why the agent can neither grant locks nor order messages, and what to do next.
@@ -36,13 +40,9 @@ pub(crate) fn way_in(status: &StatusResponse) -> String {
 
 /// Says why locks and jobs may be other than the agent knows them.
 pub fn doubt(status: &StatusResponse) -> Option<String> {
-    if status.joins_other.is_some() {
-        Some("the agent is in a group of its own, apart from the one that it should join".into())
-    } else if status.provisional && status.quorum {
-        Some("the agent has just started, and is still looking for its group".into())
-    } else {
-        obstacle(status)
-    }
+    let reason = versions::doubt(status, Subject::Group)?;
+    let exact = obstacle(status).filter(|_| reason != Reason::Stray);
+    Some(exact.unwrap_or_else(|| reason.to_string()))
 }
 
 /// Says how long a group that has forgotten its holders grants no locks.

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
-    group::{DISCOVERY_TIME, list::JoinList},
+    group::list::JoinList,
     messages::rumor_log,
     options::Options,
     server::entrance::Entrance,
@@ -16,6 +16,7 @@ use roundelay::{
     Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger,
     core::view::MEMBERS_MAX, remembers_group,
 };
+use roundelay_agent_core::readiness::DISCOVERY_TIME;
 use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
     Usage,

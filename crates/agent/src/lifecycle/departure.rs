@@ -1,13 +1,15 @@
 //! The waits of an agent that leaves its group.
 
-use crate::{group::DISCOVERY_TIME, locks::drain::extend_stop_timeout, state::AgentState};
+use crate::{locks::drain::extend_stop_timeout, state::AgentState};
+use futures_util::FutureExt as _;
 use roundelay::{
     Deliveries, Node,
     roles::{HAND_OVER_TIMEOUT, Storage, storage_of},
 };
+use roundelay_agent_core::readiness::{DATA_TIMEOUT, DISCOVERY_TIME};
 use roundelay_program::{node::Context, output::first_names};
 use std::{convert::Infallible, pin::pin, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a leaving agent waits until another node has its rumors. Together with the time to
 /// leave the group, this stays below the promised 5 s.
@@ -16,13 +18,45 @@ const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// How often a leaving agent checks whether it needs more time.
 const POSTPONE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits for the request to exit, and then until the group can do without this agent (R10). The agent works as usual
+/// Waits for the request to exit, and then until the group can do without this agent (R10, K8). The agent works as usual
 /// meanwhile, so this time is not taken from the holds of its commands.
-pub(super) async fn hand_over(node: &Node, context: &Context) {
+pub(super) async fn hand_over(node: &Node, state: &AgentState, context: &Context) {
     context.shutdown.requested().await;
     context.output.hurry();
-    extend_stop_timeout(HAND_OVER_TIMEOUT);
+    extend_stop_timeout(DATA_TIMEOUT + HAND_OVER_TIMEOUT);
+
+    // The successor needs the job records, too.
+    let began = Instant::now();
+    let data = state.group.begin_hand_over();
     node.hand_over().await;
+
+    if let Err(lack) = data.finish(began).await {
+        let text = format!(
+            "{lack}. The rest is lost, unless this agent starts again with its data directory"
+        );
+        state.calls.drain.note_loss(&text);
+        context.output.stderr_line(format!("warning: {text}")).await;
+    }
+    data.keep();
+}
+
+/// Saves the ids of the ordered messages, including those that the node has delivered while it left.
+pub(super) async fn save_ids(
+    state: &AgentState,
+    deliveries: &mut Deliveries,
+    keeps_history: bool,
+    context: &Context,
+) {
+    while let Some(Some(delivered)) = tokio::task::unconstrained(deliveries.next()).now_or_never() {
+        state.note_delivered(delivered, deliveries.origin(), deliveries.id());
+    }
+
+    if let Err(error) = state.calls.messages.earlier_ids.save(keeps_history) {
+        let text = format!(
+            "warning: cannot save the ids of the last ordered messages, so they may be sent again: {error}"
+        );
+        context.output.stderr_line(text).await;
+    }
 }
 
 /// Says what the operator has to know about the group that a member with a data directory has left behind, if anything.

@@ -18,6 +18,7 @@ use roundelay::{
     holds::HoldId,
     jobs::{JobError, Request, Running, Turn},
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_agent_core::session::Loss;
 use roundelay_client::api::{
     grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
@@ -374,16 +375,16 @@ impl Acquirer {
 
     async fn lock_as_member(&self, call: &LockCall) -> Result<Guard, Status> {
         let request = async {
-            self.group.embargo_ended().await;
-            self.node.lock_as(call.lock.clone(), call.access).await
+            self.group.admit_to_lock().await?;
+            Ok::<_, Status>(self.node.lock_as(call.lock.clone(), call.access).await)
         };
 
         let granted = match call.wait() {
-            None => request.await,
+            None => request.await?,
             Some(Duration::ZERO) => return Box::pin(self.try_lock(call)).await,
             Some(wait) => match timeout(wait, request).await {
-                Ok(granted) => granted,
-                Err(_) if self.group.is_embargoed() || !Box::pin(self.is_taken(call)).await => {
+                Ok(granted) => granted?,
+                Err(_) if !self.group.has(Need::Grant) || !Box::pin(self.is_taken(call)).await => {
                     return Err(self.cannot_know());
                 }
                 Err(_) => Err(LockError::NotAvailable),
@@ -405,15 +406,15 @@ impl Acquirer {
         let mut is_announced = false;
 
         loop {
-            if self.node.view().is_some() && self.group.is_embargoed() {
+            if self.node.view().is_some() && !self.group.has(Need::Grant) {
                 call.announce_delay(limit + 2 * lease);
-                self.group.embargo_ended().await;
+                self.group.admit_to_lock().await?;
             }
 
             let asked = Instant::now();
             let error = match self.node.try_lock_as(call.lock.clone(), call.access).await {
-                // The first view has brought both the lock and an embargo.
-                Ok(guard) if self.group.is_embargoed() => {
+                // The first view has brought both the lock and the wait for a forgotten group.
+                Ok(guard) if !self.group.has(Need::Grant) => {
                     guard.release().await;
                     continue;
                 }
@@ -424,7 +425,7 @@ impl Acquirer {
             if self.is_final(&error, call, asked).await {
                 return Err(self.explain(&error, &call.lock).await);
             }
-            let wait_max = if self.group.is_cut_off() { QUORUM_WAIT } else { limit };
+            let wait_max = if self.group.has(Need::Vote) { limit } else { QUORUM_WAIT };
             if started.elapsed() >= wait_max {
                 return Err(self.cannot_know());
             }
@@ -443,7 +444,8 @@ impl Acquirer {
             return true;
         }
 
-        let is_from_holder = asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await;
+        let is_from_holder =
+            asked.elapsed() < HOLDER_TIMEOUT && self.group.grants_free_locks().await;
         is_from_holder || self.is_taken(call).await
     }
 
@@ -453,7 +455,7 @@ impl Acquirer {
             Usage::Held => true,
             Usage::Free => false,
             // While the group changes, clients also wait for a lock that nobody holds.
-            Usage::Wanted | Usage::Unknown => self.group.is_stable().await,
+            Usage::Wanted | Usage::Unknown => self.group.grants_free_locks().await,
         }
     }
 
@@ -461,7 +463,7 @@ impl Acquirer {
     async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
         let code = match error {
             LockError::NotStarted => return unavailable("the agent is not in a group yet"),
-            LockError::NotAvailable if self.group.is_cut_off() => return self.cannot_know(),
+            LockError::NotAvailable if !self.group.has(Need::Vote) => return self.cannot_know(),
             LockError::NotAvailable => Code::DeadlineExceeded,
             LockError::OtherKind { .. } | LockError::OldMember { .. } | LockError::NoLock => {
                 Code::FailedPrecondition
@@ -490,10 +492,10 @@ impl Acquirer {
     }
 
     fn cannot_know(&self) -> Status {
-        unavailable(if self.group.is_cut_off() {
-            "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
-        } else {
+        unavailable(if self.group.has(Need::Vote) {
             "the group is changing, so the agent does not know yet whether the lock is free"
+        } else {
+            "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
         })
     }
 }

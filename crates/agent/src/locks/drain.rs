@@ -1,9 +1,10 @@
 //! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
 
 use super::{grants::Grants, orphans::Orphans};
+use crate::group::GroupState;
 use crate::systemd;
 use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
-use roundelay_client::api::v1;
+use roundelay_client::api::{UNKNOWN, refused, v1, with_outcome};
 use roundelay_program::{
     Shutdown,
     output::{DrainLine, Output, Report},
@@ -22,6 +23,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
+use tonic::{Code, Status};
 
 /// The most locks that a report names.
 const NAMES_MAX: usize = 100;
@@ -36,7 +38,10 @@ const LEAVE_TIME: Duration = Duration::from_secs(10);
 pub(crate) struct Drain {
     grants: Arc<Grants>,
     orphans: Arc<Orphans>,
+    group: Arc<GroupState>,
     shutdown: Shutdown,
+    /// The failure of the last attempt to leave.
+    failure: watch::Sender<Option<Status>>,
     plan: watch::Sender<Option<Plan>>,
     /// Whether the agent exits for good, so that no later instance continues its holds.
     ends_commands: AtomicBool,
@@ -58,11 +63,18 @@ pub(crate) enum Purpose {
 }
 
 impl Drain {
-    pub(crate) fn new(grants: Arc<Grants>, orphans: Arc<Orphans>, shutdown: Shutdown) -> Self {
+    pub(crate) fn new(
+        grants: Arc<Grants>,
+        orphans: Arc<Orphans>,
+        group: Arc<GroupState>,
+        shutdown: Shutdown,
+    ) -> Self {
         Self {
             grants,
             orphans,
+            group,
             shutdown,
+            failure: watch::Sender::new(None),
             plan: watch::Sender::new(None),
             ends_commands: AtomicBool::new(false),
         }
@@ -71,6 +83,7 @@ impl Drain {
     /// Starts to drain, or changes the purpose and the time limit.
     pub(crate) fn start(&self, purpose: Purpose, limit: Duration) {
         let deadline = Instant::now() + limit.min(LIMIT_MAX);
+        self.failure.send_replace(None);
         self.plan.send_replace(Some(Plan { purpose, deadline }));
     }
 
@@ -90,10 +103,31 @@ impl Drain {
         }
     }
 
-    /// Makes the agent stop all commands and leave its group.
-    pub(crate) fn leave(&self) {
+    /// Fails if the last attempt to leave could not hand over all data.
+    pub(crate) fn result(&self) -> Result<(), Status> {
+        self.failure.borrow().clone().map_or(Ok(()), Err)
+    }
+
+    /// Notes that the agent exits, although the others lack some of its data.
+    pub(crate) fn note_loss(&self, text: &str) {
+        self.failure.send_replace(Some(with_outcome(Code::DataLoss, text, UNKNOWN)));
+    }
+
+    /// Makes the agent stop all commands and leave its group, unless it has the only copy of some data.
+    pub(crate) async fn leave(&self) -> Result<(), Status> {
+        let hand_over = self.group.begin_hand_over();
+        hand_over.finish(Instant::now()).await.map_err(|lack| {
+            let text = format!(
+                "{lack}, so it stays; try again when `roundelay doctor` is content on one of them"
+            );
+            refused(Code::FailedPrecondition, text)
+        })?;
+
+        hand_over.keep();
+        self.failure.send_replace(None);
         self.ends_commands.store(true, Ordering::Release);
         self.shutdown.request();
+        Ok(())
     }
 
     pub(crate) fn ends_commands(&self) -> bool {
@@ -192,10 +226,18 @@ impl Drain {
                 () = sleep_until(deadline) => {}
             }
 
-            return match purpose {
-                Purpose::Restart => self.shutdown.request(),
-                Purpose::Leave => self.leave(),
+            if purpose == Purpose::Restart {
+                return self.shutdown.request();
+            }
+            let left = tokio::select! {
+                biased;
+                _ = plans.changed() => continue,
+                left = self.leave() => left,
             };
+
+            let Err(refusal) = left else { return };
+            self.failure.send_replace(Some(refusal));
+            self.plan.send_replace(None);
         }
     }
 

@@ -20,7 +20,7 @@ use tokio::{
     time::sleep,
 };
 
-const NAME: &str = "local-holds.json";
+const NAME: &str = roundelay::file::LOCAL_HOLDS;
 /// The pause after each write, so that many short holds cause few writes.
 const PAUSE: Duration = Duration::from_millis(500);
 

@@ -11,13 +11,13 @@ use crate::group::{
 use roundelay::{
     Guard, LockName, Name, Node,
     holds::{Hold, HoldError, HoldId, Renewal, State, default_ttl},
-    jobs::Outcome,
+    jobs::{JobError, Outcome},
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_agent_core::{attempt::HoldIds, timing::is_unrenewed};
 use roundelay_client::{
     api::{
-        Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unavailable, unknown, v1,
-        with_outcome,
+        Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unknown, v1, with_outcome,
     },
     boot,
 };
@@ -148,7 +148,10 @@ impl MemberHolds {
 
         // A newcomer may not have the record yet, so another member is worth a try.
         let finish = async { Ok(self.node.finish_job_of(lock, fence, outcome).await) };
-        self.in_group(finish).await?.map_err(unknown)
+        self.in_group(finish).await?.map_err(|error| match error {
+            JobError::Unsaved(_) => with_outcome(Code::DataLoss, error, UNKNOWN),
+            _ => unknown(error),
+        })
     }
 
     pub(crate) async fn switch(&self, is_on: bool) -> Result<v1::SwitchHoldsResponse, Status> {
@@ -162,7 +165,7 @@ impl MemberHolds {
 
     /// Returns whether this member can answer at once.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.group.is_cut_off() && self.group.is_confirmed()
+        self.group.has(Need::Decide)
     }
 
     /// Ends the holds of a lock that `is_meant` selects. The exchange first brings the table up to date.
@@ -194,16 +197,13 @@ impl MemberHolds {
         let ready = async {
             tokio::select! {
                 biased;
-                () = self.group.joined() => self.group.confirmed().await,
-                () = self.node.wait_role(true) => {}
+                verdict = Box::pin(self.group.settle(Need::Decide)) => verdict,
+                () = self.node.wait_role(true) => self.group.check(Need::Vote),
             }
         };
-        if timeout(GROUP_TIMEOUT, ready).await.is_err() {
-            return Err(unavailable("the agent is not in its group yet"));
-        }
-        if self.group.is_cut_off() {
-            return Err(unavailable("the agent cannot reach a majority of the group"));
-        }
+        let verdict =
+            timeout(GROUP_TIMEOUT, ready).await.unwrap_or_else(|_| self.group.check(Need::Decide));
+        verdict.map_err(|doubt| self.group.refusal(doubt))?;
 
         match timeout(GROUP_TIMEOUT, request).await {
             Ok(Ok(answer)) => Ok(answer),

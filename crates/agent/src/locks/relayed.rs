@@ -11,6 +11,7 @@ use crate::group::{
     route::{Dialed, Hop, Policy, RETRY_DELAY, Route, Timed},
 };
 use roundelay::Time;
+use roundelay_agent_core::readiness::Need;
 use roundelay_agent_core::{session::Loss, timing::local_deadline};
 use roundelay_client::{
     api::{
@@ -90,7 +91,7 @@ pub(super) async fn acquire(
 
         let attempt = async {
             let dialed = dial(&group.route, &member, turn).await?;
-            RelayedLock::attempt(dialed, request, call, || group.reaches_majority()).await
+            RelayedLock::attempt(dialed, request, call, || group.has(Need::Majority)).await
         };
         let error = match timeout(limit, attempt).await.map_err(|_| unavailable(SILENT))? {
             Ok(lock) => return Ok(Some(RelayedLock { waited: started.elapsed(), ..lock })),

@@ -9,9 +9,10 @@ use super::payloads::Payloads;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use ids::Ids;
+pub(super) use ids::WINDOW as ID_WINDOW;
 use roundelay::{
     Delivered, Delivery, MessageId, Name, Node,
-    core::{bootstrap::GroupId, roles::Plan, view::EPOCH_VIEWS},
+    core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
 };
 use roundelay_client::api::{
     refused,
@@ -263,6 +264,26 @@ impl MessageLog {
     /// Whether the log knows the id of each message after this position.
     pub(super) fn has_ids_after(&self, position: u64) -> bool {
         self.stored().ids.is_complete_after(position)
+    }
+
+    /// Whether the node has missed messages whose ids would still count.
+    pub(super) fn lacks_ids(&self) -> bool {
+        self.stored().ids.has_gap()
+    }
+
+    /// The ids that count, as far as the log still has their messages.
+    pub(super) fn ids(&self) -> Vec<v1::SentId> {
+        let ids: Vec<MessageId> = self.stored().ids.all().collect();
+        let describe = |id: MessageId| {
+            let (position, payload) = self.find(id)?;
+            Some(v1::SentId {
+                series: id.series,
+                number: id.number,
+                position,
+                content: hash64(&payload?),
+            })
+        };
+        ids.into_iter().filter_map(describe).collect()
     }
 
     /// The position of the message with this id, and its payload unless that has left the log.

@@ -12,6 +12,7 @@ use roundelay::{
     MessageId, Topic,
     values::{RetainError, Value},
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{UNKNOWN, invalid, refused, v1, with_outcome};
 use std::{
     future::ready,
@@ -131,7 +132,7 @@ impl Messages {
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id } = request;
         let topic = to_topic(&topic)?;
-        self.unless_closed(self.stray().pass()).await??;
+        self.admit(Need::Publish).await?;
 
         let mut publisher = Publisher::open(self, id, retention).await?;
         let id = publisher.take_ids(&topic, 1)?;
@@ -174,8 +175,7 @@ impl Messages {
         id: Option<MessageId>,
         retention: Retention,
     ) -> Result<u64, Status> {
-        // The new version has to exceed those from before the start of this agent.
-        self.unless_closed(self.rumors.open_caught_up()).await?;
+        self.admit(Need::Retain).await?;
         if let Some(node) = self.node.node_without_stamps().await {
             let reason =
                 format!("{node} runs an earlier version without retained values; upgrade it first");

@@ -5,7 +5,10 @@
 
 use super::{Messages, POLL};
 use bytes::Bytes;
-use roundelay::{MessageId, Name, Node, core::rules};
+use roundelay::{
+    MessageId, Name, Node,
+    core::{id::hash64, rules},
+};
 use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_outcome};
 use tokio::time::sleep;
 use tonic::{Code, Status};
@@ -69,7 +72,10 @@ impl Messages {
             Some(first) if !self.log.has_ids_after(first.after) => {
                 Err(undecidable("the agent no longer has all messages since the first attempt"))
             }
-            _ => Ok(()),
+            _ => {
+                Box::pin(self.earlier_ids.gather()).await;
+                Ok(())
+            }
         }
     }
 
@@ -101,7 +107,11 @@ impl Messages {
         match id.and_then(|id| self.log.find(id)) {
             Some((_, Some(earlier))) if earlier != payload => Err(other_content()),
             Some((_, None)) => Err(undecidable("the first one with its id is no longer stored")),
-            found => Ok(found.map(|(position, _)| position)),
+            Some((position, _)) => Ok(Some(position)),
+            None => match id.and_then(|id| self.earlier_ids.find(id)) {
+                Some(sent) if sent.content != hash64(payload) => Err(other_content()),
+                found => Ok(found.map(|sent| sent.position)),
+            },
         }
     }
 

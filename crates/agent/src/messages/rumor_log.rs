@@ -8,24 +8,19 @@ pub(crate) use stored::{AGE_MAX, Entry, Now, Retention, Stored, time_of, with_st
 use crate::group::GroupState;
 use futures_util::FutureExt as _;
 use roundelay::{MessageId, Node, Rumor, Rumors, values::ValueChanges};
-use roundelay_client::{api::v1::CatchUp, boot};
+use roundelay_agent_core::readiness::PROGRESS_INTERVAL;
+use roundelay_client::api::v1::CatchUp;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, mpsc, oneshot, watch},
     time::{MissedTickBehavior, interval},
 };
 
-/// How often the node is asked for rumors that it no longer expects, while there are subscribers.
-const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often an agent that has just started checks whether it has caught up.
+/// How often an agent that catches up checks whether it is done.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
-/// How long after the start readers wait for that, and how long if missing rumors or values keep arriving.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-const BUSY_CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
-/// After a pause of this length, as in a suspended process, the agent catches up again.
-const PAUSE_MIN: Duration = Duration::from_secs(3);
-/// The time that the news from such a pause need at least to arrive.
-const RESUME_TIME: Duration = Duration::from_secs(1);
+/// A version counts as one from the future if it is this far ahead. Each change within a millisecond adds one.
+const FUTURE_MS: u64 = 600_000;
+const FUTURE_TOPICS_MAX: usize = 100;
 
 /// Keeps the rumors that the node delivers.
 pub(crate) struct RumorLog {
@@ -39,26 +34,7 @@ pub(crate) struct RumorLog {
 struct Inputs {
     rumors: Rumors,
     values: ValueChanges,
-    progress: Progress,
     requests: mpsc::Receiver<Updated>,
-}
-
-/// The times that decide how long readers wait, on the clock that counts sleep.
-struct Progress {
-    /// When the agent began to catch up, and when it can have done so at the earliest.
-    began: Duration,
-    earliest_end: Duration,
-    /// When the last value has arrived, or else `began`.
-    value_arrived: Duration,
-    /// When the log was last seen running.
-    awake: Duration,
-}
-
-impl Progress {
-    fn new(least_time: Duration) -> Self {
-        let now = boot::now();
-        Self { began: now, earliest_end: now + least_time, value_arrived: now, awake: now }
-    }
 }
 
 /// Notified when the log has caught up with the node.
@@ -67,8 +43,7 @@ type Updated = oneshot::Sender<()>;
 impl RumorLog {
     pub(crate) fn new(node: Node, group: Arc<GroupState>, rumors: Rumors) -> Self {
         let (updates, requests) = mpsc::channel(1);
-        let progress = Progress::new(Duration::ZERO);
-        let inputs = Inputs { rumors, values: node.value_changes(), progress, requests };
+        let inputs = Inputs { rumors, values: node.value_changes(), requests };
 
         let stored = watch::Sender::<Stored>::default();
         stored.send_modify(|stored| stored.catch_up = CatchUp::Running);
@@ -78,7 +53,7 @@ impl RumorLog {
     /// Fills the log until the node stops.
     pub(crate) async fn fill(&self) {
         let inputs = &mut *self.inputs.lock().await;
-        let [mut tick, mut start_tick] = [SETTLE_INTERVAL, CATCH_UP_INTERVAL].map(interval);
+        let [mut tick, mut start_tick] = [PROGRESS_INTERVAL, CATCH_UP_INTERVAL].map(interval);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         start_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -92,13 +67,13 @@ impl RumorLog {
                 }
                 () = inputs.values.changed() => self.copy_values(inputs).await,
                 Some(updated) = inputs.requests.recv() => {
-                    self.check_pause(&mut inputs.progress);
+                    self.check_catch_up(inputs).await;
                     self.settle(inputs).await;
                     // An error means that the subscriber is gone.
                     let _ = updated.send(());
                 }
                 _ = start_tick.tick(), if catch_up == CatchUp::Running => self.check_catch_up(inputs).await,
-                _ = tick.tick() => self.on_tick(catch_up, inputs).await,
+                _ = tick.tick() => self.on_tick(inputs).await,
             }
         }
 
@@ -123,18 +98,25 @@ impl RumorLog {
         stored
     }
 
+    /// Returns some topics whose versions are ahead of the clock of this machine.
+    pub(crate) fn future_topics(&self) -> Vec<String> {
+        let limit_ms = Now::read().wall_ms + FUTURE_MS;
+        let stored = self.stored.borrow();
+
+        let values = stored.values.changes_after(0).map(|(_, value)| value);
+        let future = values.filter(|it| it.payload.is_some() && it.version.counter() > limit_ms);
+        future.take(FUTURE_TOPICS_MAX).map(|value| value.topic.to_string()).collect()
+    }
+
     /// Examines the first rumor with this id.
     pub(super) fn find<T>(&self, id: MessageId, examine: impl FnOnce(&Entry) -> T) -> Option<T> {
         self.stored.borrow().first_with(id, Now::read()).map(examine)
     }
 
-    async fn on_tick(&self, catch_up: CatchUp, inputs: &mut Inputs) {
-        self.check_pause(&mut inputs.progress);
+    async fn on_tick(&self, inputs: &mut Inputs) {
+        self.check_catch_up(inputs).await;
         self.update(|stored| stored.expire(Now::read().boot_ms));
 
-        if catch_up == CatchUp::Overdue {
-            self.check_catch_up(inputs).await;
-        }
         if !self.stored.is_closed() {
             self.settle(inputs).await;
         }
@@ -163,7 +145,6 @@ impl RumorLog {
     /// The rumors with the same values come first, so that subscribers get each change.
     async fn copy_values(&self, inputs: &mut Inputs) {
         let values = inputs.values.take().await;
-        inputs.progress.value_arrived = boot::now();
         self.add_waiting(None, &mut inputs.rumors);
 
         self.update(|stored| {
@@ -190,36 +171,17 @@ impl RumorLog {
         });
     }
 
-    fn check_pause(&self, progress: &mut Progress) {
-        let now = boot::now();
-        if now > progress.awake + PAUSE_MIN {
-            *progress = Progress::new(RESUME_TIME);
-            self.update(|stored| stored.catch_up = CatchUp::Running);
-        }
-        progress.awake = now;
-    }
-
     async fn check_catch_up(&self, inputs: &mut Inputs) {
-        let Progress { began, earliest_end, value_arrived, .. } = inputs.progress;
-        let now = boot::now();
-        if now < earliest_end {
-            return;
-        }
-
-        let gets_values = now < value_arrived + CATCH_UP_TIMEOUT;
-        let gets_rumors =
-            async || self.node.brief_status().await.gossip.is_some_and(|it| it.missing > 0);
-        let has_time = now < began + BUSY_CATCH_UP_TIMEOUT;
-
-        let catch_up = if self.node.has_caught_up().await && !self.group.is_provisional() {
-            CatchUp::Complete
-        } else if has_time && (gets_values || gets_rumors().await) {
-            return;
-        } else {
-            CatchUp::Overdue
+        self.group.refresh().await;
+        let catch_up = match self.group.read(|readiness, facts| readiness.caught_up(facts.now)) {
+            Ok(()) => CatchUp::Complete,
+            Err(doubt) if doubt.until.is_some() => CatchUp::Running,
+            Err(_) => CatchUp::Overdue,
         };
 
-        self.settle(inputs).await;
-        self.update(|stored| stored.catch_up = catch_up);
+        if catch_up != self.stored.borrow().catch_up {
+            self.settle(inputs).await;
+            self.update(|stored| stored.catch_up = catch_up);
+        }
     }
 }

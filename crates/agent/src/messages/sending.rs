@@ -15,6 +15,7 @@ use crate::group::{
 use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, future::Either, stream};
 use roundelay::{MessageId, Name, SendError};
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{Failure, invalid, unknown, v1};
 use std::{
     collections::VecDeque,
@@ -318,7 +319,7 @@ impl Messages {
     pub(crate) async fn send(self: &Arc<Self>, request: v1::SendRequest) -> Result<u64, Status> {
         let v1::SendRequest { payload, machine, id } = request;
         let sender = self.sender(&machine)?;
-        self.stray().pass().await?;
+        self.admit(Need::Write).await?;
 
         if !self.node.observes() && id.as_ref().is_none_or(|id| id.is_new) {
             let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
@@ -379,7 +380,7 @@ impl Messages {
         tokio::select! {
             biased;
             hop = hop => Ok(hop),
-            () = self.shutdown.requested() => Err(send_error(SendError::Leaving)),
+            () = self.closing.requested() => Err(send_error(SendError::Leaving)),
         }
     }
 

@@ -10,6 +10,7 @@ use super::{
 };
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roundelay::MessageId;
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{refused, unknown, v1};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -28,7 +29,7 @@ pub(crate) fn publish(
         while let Some(batch) =
             messages.unless_closed(batches.message()).await?.map_err(unreadable)?
         {
-            messages.stray().pass().await?;
+            messages.admit(Need::Publish).await?;
             let topic = to_topic(&batch.topic)?;
             let publisher = match &mut opened {
                 Some(publisher) => publisher,
@@ -54,7 +55,7 @@ pub(crate) fn send(
     let gate = Arc::clone(&messages);
     let batches = batches.map_err(unreadable).and_then(move |batch| {
         let gate = Arc::clone(&gate);
-        async move { gate.stray().pass().await.map(|()| batch) }
+        async move { gate.admit(Need::Write).await.map(|()| batch) }
     });
 
     let pipe = Pipe::new(messages, batches.boxed());

@@ -1,6 +1,7 @@
 //! Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
 
 use super::{
+    needs,
     service::{Calls, Service},
     waiting::Waiting,
 };
@@ -12,6 +13,7 @@ use axum::Router;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
+use roundelay_agent_core::readiness::Reaction;
 use roundelay_client::api::{
     ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, refused, v1::agent_server::AgentServer,
 };
@@ -102,6 +104,10 @@ impl ConnectionRouter {
             return answer.map(Body::new);
         }
 
+        if let Err(refusal) = check(&calls, request.uri().path()) {
+            return refusal.into_http();
+        }
+
         let mut agent = AgentServer::new(Service { calls, closed_by_agent: self.closed_by_agent })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(ANSWER_BYTES_MAX);
@@ -142,6 +148,18 @@ impl Stage {
             Self::Starting => None,
             started => Some(started.clone()),
         }
+    }
+}
+
+/// Refuses a call whose need the agent cannot meet.
+fn check(calls: &Calls, path: &str) -> Result<(), Status> {
+    let need = path.rsplit('/').next().and_then(needs::of);
+    let need =
+        need.ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
+
+    match calls.group.check(need) {
+        Err(doubt) if need.reaction(doubt) == Reaction::Refuse => Err(calls.group.refusal(doubt)),
+        _ => Ok(()),
     }
 }
 

@@ -29,6 +29,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay::{ForgetError, Name, Node};
+use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
     api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1, versions},
     connection::Client,
@@ -81,7 +82,7 @@ impl Service {
 
     /// Like [`Self::member`], but also while the agent retires. It still answers for the locks that it has granted.
     async fn granter(&self) -> Result<&MemberHolds, Status> {
-        self.calls.group.stray.pass().await?;
+        self.calls.group.admit(Need::Write).await?;
         Ok(&self.calls.holds)
     }
 
@@ -94,7 +95,7 @@ impl Service {
         let cut_off = async {
             // The observer may find a member with a majority meanwhile.
             sleep(ANSWER_TIMEOUT).await;
-            while self.calls.group.reaches_majority() {
+            while self.calls.group.has(Need::Majority) {
                 sleep(ANSWER_TIMEOUT).await;
             }
         };
@@ -158,33 +159,38 @@ impl Service {
         v1::MembersResponse { view: 0, ..self.calls.status.members().await }
     }
 
-    /// The refusal of an agent without a view, which does not know `what`.
-    async fn outside(&self, what: &str) -> Status {
-        let remedy = health::way_in(&self.calls.status.known_here().await);
-        unavailable(format!(
-            "the agent is not in a group yet, so it does not know {what}; {remedy}"
-        ))
+    /// Waits briefly for the tables of the group. Without them, all locks would look free, and no job would exist.
+    async fn require_tables(&self, need: Need, what: &str) -> Result<(), Status> {
+        let group = &self.calls.group;
+        group.refresh().await;
+        if group.check(need).is_err_and(|doubt| doubt.reason == Reason::Behind) {
+            let _ = timeout(ANSWER_TIMEOUT, Box::pin(group.settle(need))).await;
+        }
+
+        match group.check(need) {
+            Err(doubt) if doubt.reason == Reason::Behind => Err(group.refusal(doubt)),
+            Err(doubt) if doubt.reason == Reason::Outside => {
+                let remedy = health::way_in(&self.calls.status.known_here().await);
+                Err(unavailable(format!(
+                    "the agent is not in a group yet, so it does not know {what}; {remedy}"
+                )))
+            }
+            // The last known state helps the operator, and the status has the doubt.
+            _ => Ok(()),
+        }
     }
 
     async fn jobs_here(&self, request: v1::JobsRequest) -> Result<v1::JobsResponse, Status> {
-        let Calls { node, group, table, .. } = &*self.calls;
-
-        if node.view().is_none() && group.stray.problem().is_none() {
-            return Err(self.outside("the jobs").await);
-        }
-        jobs::list::answer(request, table).await
+        self.require_tables(Need::Jobs, "the jobs").await?;
+        jobs::list::answer(request, &self.calls.table).await
     }
 
     async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
-        let Calls { node, group, table, .. } = &*self.calls;
-
-        // An agent outside of its group knows no holds, so all locks would look free. A stray answers for its own group.
-        if !request.own && node.view().is_none() && group.stray.problem().is_none() {
-            return Err(self.outside("who holds locks").await);
-        }
+        let Calls { group, table, .. } = &*self.calls;
         if request.own {
             return Ok(table.own(&request).await);
         }
+        self.require_tables(Need::Group, "who holds locks").await?;
 
         let mut answer = if request.unrenewed {
             table.unrenewed().await
@@ -197,7 +203,7 @@ impl Service {
         }
 
         for lock in &mut answer.locks {
-            lock.obstacle = stuck::in_group(lock, &absent, !group.is_cut_off());
+            lock.obstacle = stuck::in_group(lock, &absent, group.has(Need::Vote));
         }
         Ok(answer)
     }
@@ -377,6 +383,7 @@ impl v1::agent_server::Agent for Service {
         let lock = &lock_name(&request.get_ref().lock).map_err(invalid)?;
 
         let own = |_| async {
+            self.require_tables(Need::Group, "who holds locks").await?;
             let listed = self.calls.table.holders(lock).await.map_err(unavailable)?;
             let unlisted_ms = self.calls.table.unlisted_ms(lock).await.map_err(unavailable)?;
             Ok(v1::HoldersResponse { unlisted_ms, ..listed })
@@ -396,7 +403,7 @@ impl v1::agent_server::Agent for Service {
         request: Request<v1::ForgetJobRequest>,
     ) -> Reply<v1::ForgetJobResponse> {
         let own = |request: v1::ForgetJobRequest| async move {
-            self.calls.group.stray.pass().await?;
+            self.calls.group.admit(Need::Write).await?;
             self.calls.sessions.acquirer.forget_job(&request.lock).await?;
             Ok(v1::ForgetJobResponse {})
         };
@@ -448,9 +455,14 @@ impl v1::agent_server::Agent for Service {
         let Calls { drain, left, .. } = &*self.calls;
         drain.start(Purpose::Leave, Duration::from_millis(request.get_ref().limit_ms));
 
-        let cancelled = stream::iter([Err(refused(Code::Aborted, "the drain was cancelled"))]);
-        let changes = Arc::clone(drain).changes().map(Ok).chain(cancelled);
-        Ok(Response::new(left.end_stream(changes).boxed()))
+        let changes = left.end_stream(Arc::clone(drain).changes().map(Ok));
+        let calls = Arc::clone(&self.calls);
+        let failure = stream::once(async move {
+            let cancelled = (!calls.left.is_requested())
+                .then(|| refused(Code::Aborted, "the drain was cancelled"));
+            stream::iter(calls.drain.result().err().or(cancelled).map(Err))
+        });
+        Ok(Response::new(changes.chain(failure.flatten()).boxed()))
     }
 
     async fn cancel_drain(
@@ -506,7 +518,13 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
-        values::page(&self.calls.messages.rumors, request.into_inner()).await.map(Response::new)
+        let Calls { group, messages, .. } = &*self.calls;
+        group.route.upstream().refreshed().await;
+        group.refresh().await;
+
+        let doubt = group.describe(0).values;
+        let page = values::page(&messages.rumors, request.into_inner()).await?;
+        Ok(Response::new(v1::ValuesResponse { doubt, ..page }))
     }
 
     async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {
@@ -565,6 +583,12 @@ impl v1::agent_server::Agent for Service {
         recovery::force(&self.calls.node, request.into_inner()).await.map(Response::new)
     }
 
+    async fn sent_ids(&self, _: Request<v1::SentIdsRequest>) -> Reply<v1::SentIdsResponse> {
+        let ids = &self.calls.messages.earlier_ids;
+        ids.note_group().await;
+        Ok(Response::new(ids.all()))
+    }
+
     async fn last_view(&self, _: Request<v1::LastViewRequest>) -> Reply<v1::LastViewResponse> {
         Ok(Response::new(recovery::last_view(&self.calls.node).await))
     }
@@ -595,7 +619,7 @@ impl v1::agent_server::Agent for Service {
 
     async fn resize(&self, request: Request<v1::ResizeRequest>) -> Reply<v1::ResizeResponse> {
         let own = |request: v1::ResizeRequest| async move {
-            self.calls.group.stray.pass().await?;
+            self.calls.group.admit(Need::Write).await?;
             membership::resize(&self.calls.node, request.size).await
         };
         let relayed = |mut member: Client, request| async move { member.resize(request).await };
@@ -603,14 +627,15 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn join(&self, _: Request<v1::JoinRequest>) -> Reply<v1::JoinResponse> {
-        self.calls.messages.stray().request_join().await?;
+        self.calls.group.stray.request_join().await?;
         self.calls.left.requested().await;
         Ok(Response::new(v1::JoinResponse {}))
     }
 
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {
-        self.calls.drain.leave();
+        self.calls.drain.leave().await?;
         self.calls.left.requested().await;
+        self.calls.drain.result()?;
         Ok(Response::new(v1::LeaveResponse { unsupervised: self.calls.sessions.unsupervised() }))
     }
 }

@@ -5,8 +5,10 @@ use crate::group::{
     GroupState,
     recovery::{ASKED_AT_ONCE, Inquiry, last_view},
 };
+use crate::messages::Messages;
 use futures_util::future::OptionFuture;
 use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1;
 use roundelay_program::args::Keys;
 use rustix::fs::statvfs;
@@ -29,6 +31,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 pub(crate) struct Examiner {
     pub(crate) node: Node,
     pub(crate) group: Arc<GroupState>,
+    pub(crate) messages: Arc<Messages>,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) keys: Keys,
     pub(crate) lease_ms: Option<u64>,
@@ -49,13 +52,21 @@ impl Examiner {
         let disk =
             OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
         let certificate = self.read_certificate().await;
-        v1::ExamineResponse { disk, certificate, failed_links, lease_ms: self.lease_ms, ..group }
+        let future_topics = self.messages.rumors.future_topics();
+        v1::ExamineResponse {
+            future_topics,
+            disk,
+            certificate,
+            failed_links,
+            lease_ms: self.lease_ms,
+            ..group
+        }
     }
 
     /// Names the last members. Without a majority, it asks the other agents for them and for their data.
     async fn examine_group(&self) -> v1::ExamineResponse {
         let own = last_view(&self.node).await;
-        if self.group.reaches_majority() {
+        if self.group.has(Need::Majority) {
             let is_member = self.node.view().is_some();
             return v1::ExamineResponse {
                 last_members: own.members,
@@ -138,11 +149,22 @@ pub(crate) fn unused_disk(dir: &Path) -> v1::Disk {
 fn disk(dir: &Path, files: io::Result<()>) -> v1::Disk {
     let directory = dir.display().to_string();
     match files.and_then(|()| probe(dir)) {
-        Ok((took, free_bytes)) => {
-            v1::Disk { directory, sync_us: took.as_micros() as u64, free_bytes, ..<_>::default() }
-        }
+        Ok((took, free_bytes)) => v1::Disk {
+            directory,
+            sync_us: took.as_micros() as u64,
+            free_bytes,
+            set_aside: damaged_files(dir),
+            ..<_>::default()
+        },
         Err(error) => v1::Disk { directory, problem: error.to_string(), ..v1::Disk::default() },
     }
+}
+
+fn damaged_files(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let damaged =
+        entries.filter(|it| it.path().extension().is_some_and(|it| it == roundelay::file::DAMAGED));
+    damaged.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
 /// Removes the name of the directory from an error, because the finding has it already.

@@ -1,8 +1,12 @@
-//! Decides whether an agent knows the current locks, jobs and ordered messages of its group.
+//! Waits until an agent vouches for its answers, and tells the user if it does not.
 
 use super::calls::POLL;
 use roundelay_client::{
-    api::v1,
+    api::{
+        readiness::Subject,
+        v1::{self, Reason},
+        versions,
+    },
     connection::NoAgent,
     link::{Link, Patience},
 };
@@ -15,51 +19,28 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The part of a time limit that is left for the answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-pub(super) const NOT_CAUGHT_UP: &str = "the agent has not caught up with its group, so messages and values may be \
-                                        missing or out of date; `roundelay doctor` shows why";
-
-/// The reason why the answer of an agent may be empty or old.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Doubt {
-    #[error(
-        "the agent is not in a group yet, or reaches none of its members; `roundelay doctor` shows why"
-    )]
-    Outside,
-    #[error("the agent has just started, and is still looking for its group; try again")]
-    Provisional,
-    #[error(
-        "the agent cannot reach a majority of the group, so its answer may be out of date; `roundelay doctor` says \
-         what to do"
-    )]
-    NoMajority,
-}
-
 /// Tells a user who follows the group when the output may be out of date, and when it is current again.
 #[derive(Default)]
 pub(super) struct Warning {
     shown: Option<String>,
 }
 
-impl Doubt {
-    pub(super) fn of(status: &v1::StatusResponse) -> Option<Self> {
-        let lacks_member = status.observer && status.through.is_empty();
+/// Returns the reason why an answer may be empty or old. A stray answers for its own group.
+pub(super) fn doubt_of(status: &v1::StatusResponse, subject: Subject) -> Option<Reason> {
+    versions::doubt(status, subject).filter(|reason| *reason != Reason::Stray)
+}
 
-        if status.joins_other.is_some() {
-            // A stray answers for its own group.
-            None
-        } else if status.view == 0 || lacks_member {
-            Some(Self::Outside)
-        } else if status.provisional {
-            Some(Self::Provisional)
-        } else {
-            (!status.quorum).then_some(Self::NoMajority)
-        }
-    }
-
-    /// Whether the agent has no state of its group, not even an old one.
-    pub(super) fn lacks_state(self) -> bool {
-        self != Self::NoMajority
-    }
+/// Returns the doubt that has come with some values or messages. Earlier versions have a part of it only in their status.
+pub(super) async fn doubt_in(
+    catch_up: v1::CatchUp,
+    doubt: Option<v1::Doubt>,
+    link: &mut Link,
+) -> anyhow::Result<Option<Reason>> {
+    Ok(match doubt {
+        _ if catch_up != v1::CatchUp::Complete => Some(Reason::Behind),
+        Some(doubt) if doubt.reason() != Reason::Stray => Some(doubt.reason()),
+        _ => doubt_of(&link.status().await?, Subject::Values),
+    })
 }
 
 impl Warning {
@@ -89,10 +70,10 @@ pub(super) async fn settle(
         None => (now + SETTLE_TIMEOUT, now),
     };
     let is_awaited =
-        |doubt: Doubt| Instant::now() < if doubt.lacks_state() { group_by } else { majority_by };
+        |doubt| Instant::now() < if doubt == Reason::NoMajority { majority_by } else { group_by };
 
     let mut status = link.status().await?;
-    while Doubt::of(&status).is_some_and(is_awaited) {
+    while doubt_of(&status, Subject::Group).is_some_and(is_awaited) {
         sleep(POLL).await;
         match link.status().await {
             // An agent restarts to return to its previous group.

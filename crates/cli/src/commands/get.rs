@@ -2,7 +2,7 @@
 
 use super::{
     calls::{POLL, with_link},
-    doubt::{Doubt, NOT_CAUGHT_UP, settle},
+    doubt::{doubt_in, settle},
 };
 use crate::{
     args::client::Get,
@@ -11,7 +11,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_client::{
-    api::v1::{self, CatchUp},
+    api::v1::{self, CatchUp, Reason},
     link::{Link, Patience},
 };
 use roundelay_program::output::Output;
@@ -70,9 +70,9 @@ async fn read(
 async fn read_pages(
     link: &mut Link,
     request: &v1::ValuesRequest,
-) -> anyhow::Result<(Vec<v1::Value>, Option<String>)> {
+) -> anyhow::Result<(Vec<v1::Value>, Option<Reason>)> {
     let mut page = first_page(link, request).await?;
-    let is_complete = page.catch_up() == CatchUp::Complete;
+    let doubt = doubt_in(page.catch_up(), page.doubt, link).await?;
     let mut values = page.values;
 
     while page.more {
@@ -82,12 +82,6 @@ async fn read_pages(
         values.append(&mut page.values);
     }
 
-    // Values need no majority, but an agent without one may be cut off from the publisher.
-    let doubt = if is_complete {
-        Doubt::of(&link.status().await?).map(|doubt| doubt.to_string())
-    } else {
-        Some(NOT_CAUGHT_UP.into())
-    };
     Ok((values, doubt))
 }
 
@@ -101,10 +95,13 @@ async fn first_page(
 
     loop {
         let page = ask(link, request.clone()).await?;
-        match page.catch_up() {
-            CatchUp::Running => {}
-            CatchUp::Overdue if Instant::now() < patient_until => {}
-            CatchUp::Overdue | CatchUp::Complete => return Ok(page),
+        let is_running = page.catch_up() == CatchUp::Running
+            || page.doubt.is_some_and(|it| it.wait_ms.is_some());
+        let is_overdue = page.catch_up() == CatchUp::Overdue
+            || page.doubt.is_some_and(|it| it.reason() == Reason::Behind);
+        let waits = is_running || (is_overdue && Instant::now() < patient_until);
+        if !waits {
+            return Ok(page);
         }
 
         // An agent restarts to return to its previous group.

@@ -3,7 +3,7 @@
 use super::{
     calls::{self, POLL, with_link},
     doctor::lost_majority,
-    doubt::{Doubt, Warning, settle},
+    doubt::{Warning, doubt_of, settle},
 };
 use crate::{
     args::client::{Call, WatchArgs},
@@ -11,6 +11,7 @@ use crate::{
 };
 use roundelay_agent::health::embargo;
 use roundelay_client::{
+    api::{readiness::Subject, v1::Reason},
     connection::Agent,
     link::{Link, Patience},
 };
@@ -61,7 +62,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
     /// Fails if the agent cannot know that the report is current.
     async fn print_once(&self, link: &mut Link) -> anyhow::Result<()> {
         let doubt = match self.scope {
-            Scope::Group => Doubt::of(&settle(link, link.patience()).await?),
+            Scope::Group => doubt_of(&settle(link, link.patience()).await?, Subject::Group),
             Scope::Status | Scope::Members => None,
         };
 
@@ -74,7 +75,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         self.warn(&link.agent).await?;
 
         // The last known state helps the operator to recover the group.
-        if !doubt.is_some_and(Doubt::lacks_state) {
+        if !doubt.is_some_and(Reason::lacks_state) {
             self.output.report(report).await;
         }
 
@@ -94,12 +95,12 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 
         loop {
             let doubt = match self.scope {
-                Scope::Group => Doubt::of(&link.status().await?),
+                Scope::Group => doubt_of(&link.status().await?, Subject::Group),
                 Scope::Status | Scope::Members => None,
             };
             self.warning.update(doubt.map(|doubt| doubt.to_string()), self.output).await;
 
-            if !doubt.is_some_and(Doubt::lacks_state) {
+            if !doubt.is_some_and(Reason::lacks_state) {
                 self.print_change(link).await?;
             }
 
@@ -112,7 +113,10 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         let report = match (self.read)(&link.agent).await {
             Ok(report) => without_times(report),
             // An observer has just lost its member.
-            Err(_) if Doubt::of(&link.status().await?).is_some_and(Doubt::lacks_state) => {
+            Err(_)
+                if doubt_of(&link.status().await?, Subject::Group)
+                    .is_some_and(Reason::lacks_state) =>
+            {
                 return Ok(());
             }
             Err(error) => return Err(error),

@@ -134,7 +134,7 @@ fn failed_saves_are_repeated() {
     let mut group = Group::new(2);
     group.dir.shell("mkdir -p web1/jobs.new web1/members.txt.new");
     (0..2).for_each(|index| group.join(index, "--data-dir $NAME"));
-    group.ok(0, "lock nightly --every 1h -- true");
+    group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
     group[0].wait_stderr("cannot save the job records");
 
     group.dir.shell("rmdir web1/*.new");
@@ -146,7 +146,7 @@ fn failed_saves_are_repeated() {
 fn job_record_is_saved_at_the_stop() {
     let mut group = Group::joined(1, "");
     group.dir.shell("mkdir web1/jobs.new");
-    group.ok(0, "lock nightly --every 1h -- true");
+    group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
     group[0].wait_stderr("cannot save the job records");
     group.dir.shell("rmdir web1/jobs.new");
     group.stop();

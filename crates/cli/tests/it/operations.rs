@@ -5,6 +5,7 @@ mod background;
 mod bootstrap;
 mod certificates;
 mod crowd;
+mod current;
 mod deploy;
 mod doctor;
 mod drain;

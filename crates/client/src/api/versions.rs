@@ -1,6 +1,6 @@
 //! Recognizes the answers of earlier versions. No other code may depend on the text of an error.
 
-use super::{Failure, v1};
+use super::{Failure, readiness::Subject, v1};
 use tonic::{Code, Status};
 
 /// Whether an agent would ignore `grace_ms`.
@@ -22,6 +22,29 @@ pub fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
 /// Whether a member, or that of an observer, would ignore the id of a take and the question for unrenewed holds.
 pub fn is_before_0_1_3(agent: &v1::StatusResponse) -> bool {
     agent.lease_ms == 0
+}
+
+/// Returns the reason why an agent cannot vouch for an answer. Up to version 0.1.2, other fields have to tell.
+pub fn doubt(agent: &v1::StatusResponse, subject: Subject) -> Option<v1::Reason> {
+    if let Some(readiness) = agent.readiness {
+        let doubt = if subject == Subject::Values { readiness.values } else { readiness.group };
+        return doubt.map(|doubt| doubt.reason());
+    }
+
+    if agent.joins_other.is_some() {
+        Some(v1::Reason::Stray)
+    } else if agent.view == 0 || (agent.observer && agent.through.is_empty()) {
+        Some(v1::Reason::Outside)
+    } else if agent.provisional {
+        Some(v1::Reason::Searching)
+    } else {
+        (!agent.quorum).then_some(v1::Reason::NoMajority)
+    }
+}
+
+/// Returns the last position that the group of an agent is known to have.
+pub fn current_position(agent: &v1::StatusResponse) -> u64 {
+    agent.readiness.map_or(agent.position, |readiness| readiness.position)
 }
 
 /// Whether a valid job was refused by version 0.1.1, which finds no period in a call without `period_ms`.

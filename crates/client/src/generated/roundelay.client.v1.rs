@@ -854,6 +854,36 @@ pub struct StatusResponse {
     /// The lease of the group in milliseconds, or 0 if it is unknown.
     #[prost(uint64, tag = "36")]
     pub lease_ms: u64,
+    /// Not set by version 0.1.2 and earlier, nor by an agent that waits for its list of machines.
+    #[prost(message, optional, tag = "37")]
+    pub readiness: ::core::option::Option<Readiness>,
+}
+/// The things that an agent vouches for. It has no doubt about those that are not set.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Readiness {
+    /// It can take the place of another machine, unless it is leaving. /readyz reports this.
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<Doubt>,
+    /// It may change values.
+    #[prost(message, optional, tag = "2")]
+    pub retain: ::core::option::Option<Doubt>,
+    /// Its values and published messages are current.
+    #[prost(message, optional, tag = "3")]
+    pub values: ::core::option::Option<Doubt>,
+    /// Its locks, jobs and ordered messages are current.
+    #[prost(message, optional, tag = "4")]
+    pub group: ::core::option::Option<Doubt>,
+    /// A reader is current once it has the ordered messages up to this position. An observer may still be copying them.
+    #[prost(uint64, tag = "5")]
+    pub position: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Doubt {
+    #[prost(enumeration = "Reason", tag = "1")]
+    pub reason: i32,
+    /// How long a caller should wait at most, if that is known.
+    #[prost(uint64, optional, tag = "2")]
+    pub wait_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Features {
@@ -986,6 +1016,9 @@ pub struct ExamineResponse {
     /// Whether the agent cannot ask all former members, so that Force needs `anyway`.
     #[prost(bool, tag = "10")]
     pub needs_anyway: bool,
+    /// Some topics whose versions are ahead of the clock of the agent.
+    #[prost(string, repeated, tag = "11")]
+    pub future_topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1013,6 +1046,9 @@ pub struct Disk {
     /// Free space in bytes.
     #[prost(uint64, tag = "4")]
     pub free_bytes: u64,
+    /// The damaged files that the agent has set aside.
+    #[prost(string, repeated, tag = "5")]
+    pub set_aside: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Certificate of the agent, read from its current files.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1111,6 +1147,9 @@ pub struct ValuesResponse {
     pub more: bool,
     #[prost(enumeration = "CatchUp", tag = "3")]
     pub catch_up: i32,
+    /// As "values" in Readiness, just before the values were read.
+    #[prost(message, optional, tag = "4")]
+    pub doubt: ::core::option::Option<Doubt>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Value {
@@ -1523,6 +1562,31 @@ pub struct Draining {
     #[prost(uint64, tag = "2")]
     pub left_ms: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SentIdsRequest {}
+/// The file "ids" of a data directory has this format, too.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SentIdsResponse {
+    /// As in StatusResponse.
+    #[prost(fixed64, tag = "1")]
+    pub group: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<SentId>,
+}
+/// The id of an ordered message.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SentId {
+    /// The hash of the name of its series.
+    #[prost(fixed64, tag = "1")]
+    pub series: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(uint64, tag = "3")]
+    pub position: u64,
+    /// The hash of its payload.
+    #[prost(fixed64, tag = "4")]
+    pub content: u64,
+}
 /// Whether an observer can become a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1558,6 +1622,57 @@ impl Promotion {
             "PROMOTION_NEVER" => Some(Self::Never),
             "PROMOTION_NEEDS_DATA_DIR" => Some(Self::NeedsDataDir),
             "PROMOTION_NEEDS_DURABLE" => Some(Self::NeedsDurable),
+            _ => None,
+        }
+    }
+}
+/// The reason why an agent cannot vouch for something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Reason {
+    Other = 0,
+    /// It is about to exit or to restart.
+    Leaving = 1,
+    /// It has a group of its own, although it should join another one.
+    Stray = 2,
+    /// It has just started, and may still find that it belongs to another group.
+    Searching = 3,
+    /// It is not in its group, or is an observer without a member.
+    Outside = 4,
+    NoMajority = 5,
+    /// It lacks data of its group, or may lack some.
+    Behind = 6,
+    /// Other agents refuse it because of its clock.
+    Clock = 7,
+}
+impl Reason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Other => "REASON_OTHER",
+            Self::Leaving => "REASON_LEAVING",
+            Self::Stray => "REASON_STRAY",
+            Self::Searching => "REASON_SEARCHING",
+            Self::Outside => "REASON_OUTSIDE",
+            Self::NoMajority => "REASON_NO_MAJORITY",
+            Self::Behind => "REASON_BEHIND",
+            Self::Clock => "REASON_CLOCK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REASON_OTHER" => Some(Self::Other),
+            "REASON_LEAVING" => Some(Self::Leaving),
+            "REASON_STRAY" => Some(Self::Stray),
+            "REASON_SEARCHING" => Some(Self::Searching),
+            "REASON_OUTSIDE" => Some(Self::Outside),
+            "REASON_NO_MAJORITY" => Some(Self::NoMajority),
+            "REASON_BEHIND" => Some(Self::Behind),
+            "REASON_CLOCK" => Some(Self::Clock),
             _ => None,
         }
     }
@@ -1601,7 +1716,7 @@ impl Severity {
 #[repr(i32)]
 pub enum CatchUp {
     Complete = 0,
-    /// The agent has just started. This takes at most five seconds, or a minute while messages keep arriving.
+    /// The agent has just started, or was cut off. This takes at most five seconds, or a minute while messages keep arriving.
     Running = 1,
     /// That time is over, and the agent keeps trying. Its answers may be old or incomplete.
     Overdue = 2,
@@ -2745,6 +2860,31 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "WithdrawRun"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the ids of the last ordered messages, for a member that lacks these messages after a restart of the group.
+        pub async fn sent_ids(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SentIdsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SentIdsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/SentIds",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3085,6 +3225,11 @@ pub mod agent_server {
             tonic::Response<super::FinishJobResponse>,
             tonic::Status,
         >;
+        /// Returns the ids of the last ordered messages, for a member that lacks these messages after a restart of the group.
+        async fn sent_ids(
+            &self,
+            request: tonic::Request<super::SentIdsRequest>,
+        ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status>;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -4973,6 +5118,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WithdrawRunSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/SentIds" => {
+                    #[allow(non_camel_case_types)]
+                    struct SentIdsSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::SentIdsRequest>
+                    for SentIdsSvc<T> {
+                        type Response = super::SentIdsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SentIdsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::sent_ids(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SentIdsSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -70,7 +70,7 @@ class Order:
         while True:
             status = self._await_order(link, is_named=inbox.bookmark is not None)
             if self._once and self._end is None:
-                self._end = max(status.position, status.stable)
+                self._end = max(status.position, status.stable, status.readiness.position)
                 if doubt := doubt_of(status):
                     self._watch.warn(doubt)
 

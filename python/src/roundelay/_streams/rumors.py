@@ -12,7 +12,7 @@ from .. import _api
 from .._calls import check_seconds
 from .._errors import NoAgent, Refused, Unavailable
 from .._messages import Rumor, to_rumor
-from .._status import NOT_CAUGHT_UP, CatchUp
+from .._status import CatchUp, Doubt, doubt_of
 from .inbox import Inbox
 from .link import Link
 from .place import Position
@@ -97,6 +97,9 @@ class Rumors:
 
         for event in chain([first] if first else [], events):
             self._check_catch_up(event, link)
+            is_checked = self._once and event is first and event.catch_up == CatchUp.COMPLETE
+            if is_checked and (doubt := doubt_of(link.status(), "values")):
+                _log.warning("the agent at %s %s", link.address, doubt)
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
@@ -124,10 +127,10 @@ class Rumors:
 
         if self._once and not self._has_message:
             if event.is_last:
-                raise Unavailable(f"the agent at {link.address} {NOT_CAUGHT_UP}")
+                raise Unavailable(f"the agent at {link.address} {Doubt.BEHIND}")
         elif self._wants_earlier or any(rumor.version for rumor in event.rumors):
             self._has_warned = True
-            _log.warning("the agent at %s %s", link.address, NOT_CAUGHT_UP)
+            _log.warning("the agent at %s %s", link.address, Doubt.BEHIND)
 
     def _read_without_cursor(self, link: Link, inbox: Inbox[Rumor]) -> None:
         """Reads from an agent of the first release. Reconnecting would lose or repeat messages."""

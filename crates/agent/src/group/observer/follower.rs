@@ -6,11 +6,7 @@
 use super::{ANSWER_TIMEOUT, Upstream, UpstreamMember, choice::Candidates};
 use crate::{group::status_at, messages::message_log::GroupOfLog, systemd};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use roundelay::{
-    Name, Standing,
-    core::{gossip::Member, time::longest_elsewhere},
-    roles::Plan,
-};
+use roundelay::{Name, Standing, core::gossip::Member, roles::Plan};
 use roundelay_client::{
     api::v1::{self, delivery::Kind},
     connection::{Agent, Client, MemberTarget},
@@ -314,8 +310,9 @@ impl Upstream {
         }
 
         if let Some(wait_ms) = status.holds.as_ref().and_then(|holds| holds.wait_ms) {
-            let until = member.checked + longest_elsewhere(Duration::from_millis(wait_ms));
-            self.embargo.send_replace(Some((status.group, until)));
+            let left = Duration::from_millis(wait_ms);
+            self.readiness
+                .send_modify(|it| it.on_wait_of_group(status.group, left, self.node.now()));
         }
         self.current.send_replace(Some(member));
     }

@@ -20,10 +20,11 @@ impl Policy {
         match self {
             Self::Read => failure.is_temporary(),
             Self::Write => failure == Failure::RefusedForNow,
-            // Only these refusals are about the hold, so that every member would give them.
+            // Only these failures are about the hold, so that every member would give them.
             Self::Idempotent => !matches!(
                 failure,
                 Failure::Refused(Code::NotFound | Code::Aborted | Code::InvalidArgument)
+                    | Failure::Unknown(Code::DataLoss)
             ),
         }
     }
@@ -42,6 +43,7 @@ mod tests {
             (Failure::Disconnected, [true, false, true]),
             (Failure::Unknown(Code::Unavailable), [true, false, true]),
             (Failure::Unknown(Code::Unknown), [false, false, true]),
+            (Failure::Unknown(Code::DataLoss), [false, false, false]),
             (Failure::Unsupported, [false, false, true]),
             (Failure::Refused(Code::FailedPrecondition), [false, false, true]),
             (Failure::Refused(Code::NotFound), [false, false, false]),

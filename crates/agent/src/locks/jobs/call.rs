@@ -12,9 +12,9 @@ use roundelay::{
     jobs::{Attempt, Job, JobError, Request, Skip, Timing},
 };
 use roundelay_client::api::{
-    invalid,
+    UNKNOWN, invalid,
     jobs::{self, Withheld},
-    refused, v1,
+    refused, v1, with_outcome,
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -108,6 +108,7 @@ pub(crate) fn explain(error: JobError) -> Status {
     let code = match error {
         JobError::Lost => Code::Unavailable,
         JobError::TooLate => Code::DeadlineExceeded,
+        JobError::Unsaved(_) => return with_outcome(Code::DataLoss, error, UNKNOWN),
         JobError::Unknown => {
             return refused(Code::NotFound, format!("{error}; `roundelay jobs` lists them"));
         }

@@ -6,7 +6,7 @@ use std::collections::{HashMap, VecDeque, hash_map::Entry};
 
 /// A message repeats another one only within this many positions, and this many bytes of payload. A member that joins
 /// gets as many earlier messages, so all members come to the same result.
-const WINDOW: u64 = 10_000;
+pub(crate) const WINDOW: u64 = 10_000;
 const WINDOW_BYTES: u64 = 64 << 20;
 
 /// The ids that the own node has delivered.
@@ -19,6 +19,8 @@ pub(super) struct Ids {
     bytes: u64,
     /// The ids of all messages after this position are known, up to `last`.
     known_after: u64,
+    /// The last position that the node has missed, or 0.
+    missed: u64,
     pub(super) last: u64,
     /// The position before the current view. The node delivers up to there after it has joined.
     pub(super) view_position: u64,
@@ -33,6 +35,15 @@ struct Seen {
 impl Ids {
     pub(super) fn position_of(&self, id: MessageId) -> Option<u64> {
         self.positions.get(&id).map(|(first, _)| *first)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = MessageId> {
+        self.positions.keys().copied()
+    }
+
+    /// Whether a message within the window is missing.
+    pub(super) fn has_gap(&self) -> bool {
+        self.missed > self.last.saturating_sub(WINDOW)
     }
 
     /// Whether this knows the id of each message after this position.
@@ -68,6 +79,7 @@ impl Ids {
     /// Continues after a position, although messages up to there are missing.
     pub(super) fn skip_to(&mut self, position: u64) {
         self.known_after = self.known_after.max(position);
+        self.missed = position;
         self.last = position;
         self.expire();
     }

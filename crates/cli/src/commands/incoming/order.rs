@@ -5,11 +5,12 @@ use crate::{
     args::client::Deliveries,
     commands::{
         calls::CHECK_DELAY,
-        doubt::{Doubt, Warning, settle},
+        doubt::{Warning, doubt_of, settle},
     },
 };
 use futures_util::FutureExt as _;
 use roundelay::core::view::EPOCH_VIEWS;
+use roundelay_client::api::{readiness::Subject, versions::current_position};
 use roundelay_client::{
     api::{
         FROM,
@@ -104,7 +105,7 @@ impl Reader<'_> {
 
         if self.args.once && self.last.is_none() {
             let status = settle(link, self.patience).await?;
-            if let Some(doubt) = Doubt::of(&status) {
+            if let Some(doubt) = doubt_of(&status, Subject::Group) {
                 let has_message = Some(status.position) >= self.next;
                 anyhow::ensure!(has_message || !doubt.lacks_state(), doubt);
                 self.output.stderr_line(format!("warning: {doubt}")).await;
@@ -115,7 +116,7 @@ impl Reader<'_> {
             self.check_length(link).await?;
         }
         if self.args.once && self.last.is_none() {
-            self.last = Some(link.status().await?.position);
+            self.last = Some(current_position(&link.status().await?));
         }
         Ok(())
     }
@@ -131,7 +132,7 @@ impl Reader<'_> {
             status = link.status().await?;
         }
         // An agent without a majority may be far behind, and the reader warns of that.
-        if status.position >= seen || Doubt::of(&status).is_some() {
+        if status.position >= seen || doubt_of(&status, Subject::Group).is_some() {
             return Ok(());
         }
 
@@ -315,7 +316,9 @@ async fn warn_of_doubts(mut calls: Client, warning: &mut Warning, output: &Outpu
         sleep(CHECK_DELAY).await;
         let problem =
             match timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await {
-                Ok(Ok(status)) => Doubt::of(status.get_ref()).map(|doubt| doubt.to_string()),
+                Ok(Ok(status)) => {
+                    doubt_of(status.get_ref(), Subject::Group).map(|doubt| doubt.to_string())
+                }
                 // The reader reports a lost connection.
                 Ok(Err(_)) => continue,
                 Err(_) => Some(SILENT.to_owned()),

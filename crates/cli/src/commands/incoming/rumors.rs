@@ -1,7 +1,8 @@
 //! Reads published messages from the agent.
 
 use super::batch::{Batch, Item, Position, batch_max};
-use crate::{args::client::Subscribe, commands::doubt::NOT_CAUGHT_UP};
+use crate::{args::client::Subscribe, commands::doubt::doubt_of};
+use roundelay_client::api::readiness::Subject;
 use roundelay_client::{
     api::{
         Failure,
@@ -15,6 +16,7 @@ use roundelay_client::{
 };
 use roundelay_program::{Usage, output::Output};
 use std::collections::BTreeSet;
+use std::mem::take;
 use tokio::sync::mpsc;
 
 /// Whether the subscription covers more than one topic.
@@ -66,10 +68,21 @@ pub(super) async fn read(
 
         let mut events = link.check(answer)?.into_inner();
         link.confirm();
+
+        let mut is_first = true;
         loop {
             let room = batches.reserve().await?;
             let event = link.stream_item(events.message().await)?;
             doubt.check(&event, args.once, output).await?;
+
+            // The first event fixes the end of `--once`. A slow consumer gets the last one much later.
+            if take(&mut is_first)
+                && args.once
+                && event.catch_up() == v1::CatchUp::Complete
+                && let Some(reason) = doubt_of(&link.status().await?, Subject::Values)
+            {
+                output.stderr_line(format!("warning: {reason}")).await;
+            }
 
             let v1::ListenEvent { gaps, rumors, cursor, is_last, .. } = event;
             let gaps = gaps.iter().map(|gap| gap_notice(gap, args.fifo));
@@ -105,10 +118,10 @@ impl Doubt {
         }
 
         if is_once && !self.has_message {
-            anyhow::ensure!(!event.is_last, NOT_CAUGHT_UP);
+            anyhow::ensure!(!event.is_last, v1::Reason::Behind);
         } else if self.wants_earlier || event.rumors.iter().any(|it| !it.version.is_empty()) {
             self.is_shown = true;
-            output.stderr_line(format!("warning: {NOT_CAUGHT_UP}")).await;
+            output.stderr_line(format!("warning: {}", v1::Reason::Behind)).await;
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB
                      `roundelay doctor` shows which nodes are missing";
 const UNCONFIRMED: &str =
     "the other nodes have not yet received all data of this agent; a link may be slow";
+const SEARCHING: &str = "the agent has just started, and is still looking for its group";
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
     "too few nodes have received it; `roundelay members` shows the nodes that are up";
@@ -86,6 +87,7 @@ impl Delay {
             },
             Awaited::Value => is_long.then_some(UNSAVED),
             Awaited::Audience => is_long.then_some(TOO_FEW),
+            Awaited::Room if status(agent).await?.provisional => is_long.then_some(SEARCHING),
             Awaited::Room => {
                 let members = members(agent).await?.members;
                 let connected = members.iter().filter(|it| it.state() == v1::member::State::Up);

@@ -56,6 +56,7 @@ fn timeout_names_the_lines_under_way() {
 fn publish_warns_of_an_empty_input() {
     let group = agents(1, 0);
     group.run(0, "publish forgotten-topic").reports(0, "nothing was published");
+    group.ok(0, "publish news first");
     assert_eq!(group.spawn(0, "publish news").pipe("text\n").reports(0, "").stderr, "");
 }
 

@@ -1,0 +1,158 @@
+//! Gives the facts about this agent to its [`Readiness`], and makes calls wait for the answer.
+
+use super::{GroupState, stray};
+use roundelay::Standing;
+use roundelay_agent_core::readiness::{
+    Doubt, Facts, JoinCheck, Need, Path, Reaction, Readiness, Reason, Verdict,
+};
+use roundelay_client::api::{readiness::Subject, refused, unavailable, v1, versions};
+use std::time::Duration;
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+/// How often a waiting call asks the node for its progress.
+const POLL: Duration = Duration::from_millis(20);
+
+impl GroupState {
+    /// Returns whether this agent vouches for a need, with the last progress of the node.
+    pub(crate) fn check(&self, need: Need) -> Verdict {
+        self.read(|readiness, facts| readiness.check(need, facts))
+    }
+
+    pub(crate) fn has(&self, need: Need) -> bool {
+        self.check(need).is_ok()
+    }
+
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Readiness, &Facts) -> T) -> T {
+        let facts = self.facts();
+        read(&self.readiness.borrow(), &facts)
+    }
+
+    /// Asks the node for its progress.
+    pub(crate) async fn refresh(&self) {
+        // A progress from before the request to compare must not arrive after it.
+        let _turn = self.refreshing.lock().await;
+        let progress = self.node.progress().await;
+        let facts = self.facts();
+
+        // The calls that wait for a progress ask for it themselves, so nobody is woken.
+        self.readiness.send_if_modified(|readiness| {
+            if readiness.on_progress(progress, &facts) {
+                self.node.compare_values();
+            }
+            false
+        });
+    }
+
+    /// Waits while the doubt about a need is one to wait for, and returns the verdict then.
+    pub(crate) async fn settle(&self, need: Need) -> Verdict {
+        let needs_progress = matches!(need, Need::Retain | Need::Values | Need::Group | Need::Jobs);
+        let mut changes = self.readiness.subscribe();
+
+        loop {
+            if needs_progress {
+                self.refresh().await;
+            }
+
+            let standing = self.node.standing();
+            let doubt = match self.check(need) {
+                Err(doubt) if need.reaction(doubt) == Reaction::Wait => doubt,
+                verdict => return verdict,
+            };
+
+            let left = doubt.until.map_or(Duration::MAX, |until| until.since(self.node.now()));
+            tokio::select! {
+                () = sleep(if needs_progress { POLL } else { left }) => {}
+                _ = changes.changed() => {}
+                _ = self.node.wait_standing(|now| *now != standing) => {}
+            }
+        }
+    }
+
+    /// Like [`Self::settle`], with the error for a client.
+    pub(crate) async fn admit(&self, need: Need) -> Result<(), Status> {
+        if need != Need::Retain && self.has(need) {
+            return Ok(());
+        }
+        Box::pin(self.settle(need)).await.map_err(|doubt| self.refusal(doubt))
+    }
+
+    /// Waits until locks may be granted. The callers pass in the order of their arrival.
+    pub(crate) async fn admit_to_lock(&self) -> Result<(), Status> {
+        let _turn = self.lock_queue.lock().await;
+        self.admit(Need::Grant).await
+    }
+
+    pub(crate) fn refusal(&self, doubt: Doubt) -> Status {
+        match doubt.reason {
+            Reason::Stray if let Some(problem) = self.stray.problem() => stray::refusal(problem),
+            Reason::Clock => refused(Code::FailedPrecondition, to_api(doubt.reason)),
+            Reason::NoMajority => unavailable("the agent cannot reach a majority of the group"),
+            reason => unavailable(to_api(reason)),
+        }
+    }
+
+    /// Returns the verdicts for clients. `position` is the last one that the group is known to have.
+    pub(crate) fn describe(&self, position: u64) -> v1::Readiness {
+        self.read(|readiness, facts| {
+            let doubt = |need| {
+                let Doubt { reason, until } = readiness.check(need, facts).err()?;
+                let wait_ms = until.map(|until| until.since(facts.now).as_millis() as u64);
+                Some(v1::Doubt { reason: to_api(reason).into(), wait_ms })
+            };
+
+            v1::Readiness {
+                service: doubt(Need::Serve),
+                retain: doubt(Need::Retain),
+                values: doubt(Need::Values),
+                group: doubt(Need::Group),
+                position,
+            }
+        })
+    }
+
+    fn facts(&self) -> Facts {
+        let join_check = match self.node.standing() {
+            Standing::Clear => JoinCheck::Passed,
+            Standing::Stray(_) => JoinCheck::Failed,
+            _ => JoinCheck::Running,
+        };
+        let path = match self.route.upstream_if_observing() {
+            Some(upstream) => upstream.read_status(path_through).unwrap_or(Path::NoMember),
+            None => Path::Own,
+        };
+
+        Facts {
+            now: self.node.now(),
+            members: self.node.view().map_or(0, |view| view.len()),
+            join_check,
+            path,
+            is_refused: self.refusing_members().next().is_some(),
+            has_clock_failure: self.node.is_refused_for_clock(),
+        }
+    }
+}
+
+fn path_through(member: &v1::StatusResponse, age: Duration) -> Path {
+    let doubt = versions::doubt(member, Subject::Group).map(|reason| match reason {
+        v1::Reason::Stray => Reason::Stray,
+        v1::Reason::Searching => Reason::Searching,
+        v1::Reason::Outside => Reason::Outside,
+        v1::Reason::NoMajority => Reason::NoMajority,
+        _ => Reason::Behind,
+    });
+    Path::Member { has_majority: member.quorum, doubt, age }
+}
+
+fn to_api(reason: Reason) -> v1::Reason {
+    match reason {
+        Reason::Leaving => v1::Reason::Leaving,
+        Reason::Stray => v1::Reason::Stray,
+        Reason::Searching => v1::Reason::Searching,
+        Reason::Outside | Reason::Refused => v1::Reason::Outside,
+        Reason::NoMajority => v1::Reason::NoMajority,
+        Reason::Forgotten => v1::Reason::Other,
+        Reason::Behind => v1::Reason::Behind,
+        Reason::Clock => v1::Reason::Clock,
+    }
+}

@@ -1,0 +1,26 @@
+//! Says what each call needs of the agent. The router serves no call that is missing here, and refuses one whose need
+//! cannot be met. The waiting is left to the call, which has its own time limit and must read its request first.
+
+use roundelay_agent_core::readiness::Need;
+
+/// Returns the need of the call with this name.
+pub(super) fn of(call: &str) -> Option<Need> {
+    Some(match call {
+        "Lock" | "Detach" => Need::Grant,
+        "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "SwitchHolds"
+        | "TakeHold" | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob"
+        | "PauseJob" | "Resize" => Need::Write,
+        "Publish" | "PublishStream" => Need::Publish,
+        "Retain" => Need::Retain,
+        "Values" | "Listen" | "Subscribe" => Need::Values,
+        "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
+        "Jobs" => Need::Jobs,
+        "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Force" | "Join"
+        | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock"
+        | "ReportLeftover" | "ReportProgress" => Need::Nothing,
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests;

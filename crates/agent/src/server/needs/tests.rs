@@ -1,0 +1,263 @@
+//! Every call in every state of the agent.
+
+use roundelay::{Time, core::stack::Progress};
+use roundelay_agent_core::readiness::{Facts, JoinCheck, Need, Path, Reaction, Readiness, Reason};
+use std::{collections::BTreeSet, time::Duration};
+
+/// The calls of each column. The last column of the table is `/readyz`.
+const COLUMNS: [&str; 8] = [
+    "Lock Detach",
+    "Send SendStream Renew Release Break BreakHolder SwitchHolds TakeHold RenewHolds EndHold FinishJob WithdrawRun ForgetJob PauseJob Resize",
+    "Publish PublishStream",
+    "Retain",
+    "Values Listen Subscribe",
+    "Locks Holders Members Deliveries",
+    "Jobs",
+    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock ReportLeftover ReportProgress",
+];
+
+/// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.
+type Row = (fn(&mut Agent), &'static str);
+
+const REASONS: [Reason; 9] = [
+    Reason::Leaving,
+    Reason::Stray,
+    Reason::Searching,
+    Reason::Outside,
+    Reason::Refused,
+    Reason::NoMajority,
+    Reason::Forgotten,
+    Reason::Behind,
+    Reason::Clock,
+];
+
+/// Returns the states that have this reason. A new reason does not compile without its rows.
+#[rustfmt::skip]
+fn rows(reason: Option<Reason>) -> Vec<Row> {
+    match reason {
+        //                           lock   write  publish retain values group  jobs   other  ready
+        None => vec![
+            (|_| {},                "-      -      -       -      -      -      -      -      yes"),
+            (Agent::observes,       "-      -      -       -      -      -      -      -      yes"),
+            (Agent::meets_bad_clock,"-      -      -       -      -      -      -      -      yes"),
+        ],
+        Some(Reason::Leaving) => vec![
+            (Agent::hands_over,     "-      -      -       refuse -      -      -      -      yes"),
+            (Agent::gives_up,       "refuse refuse refuse  refuse wait   wait   wait   -      yes"),
+        ],
+        Some(Reason::Stray) => vec![
+            (Agent::strays,         "refuse refuse refuse  refuse warn   warn   warn   -      no"),
+        ],
+        Some(Reason::Searching) => vec![
+            (Agent::creates_alone,  "wait   wait   wait    wait   wait   wait   wait   -      yes"),
+            (Agent::checks_join,    "wait   wait   wait    wait   wait   wait   wait   -      no"),
+        ],
+        Some(Reason::Outside) => vec![
+            (Agent::starts,         "wait   -      -       wait   wait   warn   warn   -      no"),
+            (Agent::loses_member,   "-      -      -       -      warn   warn   warn   -      no"),
+        ],
+        Some(Reason::Refused) => vec![
+            (Agent::is_refused,     "-      -      -       -      -      -      -      -      no"),
+        ],
+        Some(Reason::NoMajority) => vec![
+            (Agent::is_cut_off,     "-      -      -       -      warn   warn   warn   -      no"),
+            (Agent::has_minority,   "-      -      -       -      warn   warn   warn   -      no"),
+        ],
+        Some(Reason::Forgotten) => vec![
+            (Agent::forgets,        "wait   -      -       -      -      -      -      -      yes"),
+        ],
+        Some(Reason::Behind) => vec![
+            (Agent::returns,        "-      -      -       -      wait   -      -      -      no"),
+            (Agent::returns_slowly, "-      -      -       -      warn   -      -      -      no"),
+            (Agent::lags,           "-      -      -       -      warn   -      -      -      yes"),
+            (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      yes"),
+            (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
+            (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
+            (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),
+        ],
+        Some(Reason::Clock) => vec![
+            (Agent::has_bad_clock,  "-      -      -       refuse warn   warn   warn   -      no"),
+        ],
+    }
+}
+
+#[test]
+fn each_call_meets_each_state() {
+    for reason in REASONS.map(Some).into_iter().chain([None]) {
+        for (enter, row) in rows(reason) {
+            let mut agent = Agent::joined(false, false);
+            enter(&mut agent);
+            agent.pass(0);
+
+            let check = |need| agent.readiness.check(need, &agent.facts).err();
+            let expected: Vec<&str> = row.split_whitespace().collect();
+            let mut doubts = vec![check(Need::Serve)];
+            assert_eq!(doubts[0].is_none(), expected[COLUMNS.len()] == "yes", "{reason:?}: {row}");
+
+            for (calls, expected) in COLUMNS.iter().zip(expected) {
+                for call in calls.split(' ') {
+                    let need = super::of(call).unwrap();
+                    let found = match check(need).map(|doubt| need.reaction(doubt)) {
+                        None => "-",
+                        Some(Reaction::Wait) => "wait",
+                        Some(Reaction::Warn) => "warn",
+                        Some(Reaction::Refuse) => "refuse",
+                    };
+                    assert_eq!(found, expected, "{call} in {reason:?}: {row}");
+                    doubts.push(check(need));
+                }
+            }
+            assert!(
+                doubts.iter().any(|doubt| doubt.map(|it| it.reason) == reason),
+                "{reason:?}: {row}"
+            );
+        }
+    }
+}
+
+#[test]
+fn each_call_has_a_column() {
+    let lines = include_str!("../../../../client/proto/client.proto").lines();
+    let declared = lines.filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
+
+    let listed = COLUMNS.iter().flat_map(|calls| calls.split(' '));
+    assert_eq!(declared.collect::<BTreeSet<_>>(), listed.collect());
+}
+
+struct Agent {
+    readiness: Readiness,
+    facts: Facts,
+    progress: Progress,
+}
+
+impl Agent {
+    fn joined(creates_alone: bool, is_stateless: bool) -> Self {
+        let mut readiness = Readiness::new(Time::ZERO, creates_alone, is_stateless);
+        readiness.on_view(1, Duration::from_secs(5), None, Time::ZERO);
+
+        let mut progress = Progress::default();
+        progress.is_informed = true;
+        progress.has_compared = true;
+        progress.has_rumors = true;
+        progress.has_jobs = true;
+
+        let facts = Facts { members: if creates_alone { 1 } else { 3 }, ..Facts::default() };
+        let mut agent = Self { readiness, facts, progress };
+        agent.pass(0);
+        agent
+    }
+
+    /// Reports the progress after some seconds. A comparison never ends.
+    fn pass(&mut self, seconds: u64) {
+        self.facts.now = self.facts.now + Duration::from_secs(seconds);
+        self.progress.has_compared &= !self.readiness.on_progress(self.progress, &self.facts);
+    }
+
+    fn observes(&mut self) {
+        self.facts.members = 0;
+        self.facts.path = Path::Member { has_majority: true, doubt: None, age: Duration::ZERO };
+        self.progress.has_jobs = false;
+    }
+
+    fn has_minority(&mut self) {
+        self.observes();
+        self.facts.path = Path::Member {
+            has_majority: false,
+            doubt: Some(Reason::NoMajority),
+            age: Duration::ZERO,
+        };
+    }
+
+    fn loses_member(&mut self) {
+        self.observes();
+        self.facts.path = Path::NoMember;
+    }
+
+    fn starts(&mut self) {
+        self.readiness = Readiness::new(Time::ZERO, false, true);
+        self.facts.members = 0;
+        self.progress = Progress::default();
+    }
+
+    fn creates_alone(&mut self) {
+        *self = Self::joined(true, false);
+    }
+
+    fn gives_up(&mut self) {
+        self.creates_alone();
+        assert!(self.readiness.give_up());
+    }
+
+    fn forgets(&mut self) {
+        *self = Self::joined(false, true);
+    }
+
+    fn hands_over(&mut self) {
+        self.readiness.on_hand_over(true);
+    }
+
+    fn strays(&mut self) {
+        self.facts.join_check = JoinCheck::Failed;
+    }
+
+    fn checks_join(&mut self) {
+        self.facts.join_check = JoinCheck::Running;
+    }
+
+    fn is_refused(&mut self) {
+        self.facts.is_refused = true;
+    }
+
+    fn is_cut_off(&mut self) {
+        self.readiness.on_quorum(false);
+    }
+
+    fn returns(&mut self) {
+        self.is_cut_off();
+        self.readiness.on_quorum(true);
+        self.pass(0);
+        self.pass(2);
+    }
+
+    fn returns_slowly(&mut self) {
+        self.returns();
+        self.pass(3);
+    }
+
+    fn lags(&mut self) {
+        self.progress.lacks_since = Some(self.facts.now);
+        self.pass(2);
+    }
+
+    fn resumes(&mut self) {
+        self.pass(60);
+    }
+
+    fn starts_cut_off(&mut self) {
+        self.readiness = Readiness::new(Time::ZERO, false, false);
+        self.loses_member();
+        (0..2).for_each(|_| self.pass(1));
+
+        self.observes();
+        self.pass(0);
+        self.pass(2);
+    }
+
+    fn has_slow_member(&mut self) {
+        self.facts.path =
+            Path::Member { has_majority: true, doubt: None, age: Duration::from_secs(4) };
+    }
+
+    fn lacks_jobs(&mut self) {
+        self.progress.has_jobs = false;
+    }
+
+    fn meets_bad_clock(&mut self) {
+        self.facts.has_clock_failure = true;
+    }
+
+    fn has_bad_clock(&mut self) {
+        self.meets_bad_clock();
+        self.is_cut_off();
+    }
+}
