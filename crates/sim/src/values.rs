@@ -4,6 +4,7 @@
 //! `ledger` checks the safety properties after every step. Once the faults are over, all nodes must have the newest value
 //! of each topic, and then fall silent.
 
+pub mod agents;
 mod ledger;
 mod machines;
 

@@ -1,6 +1,9 @@
 //! Retained values converge under partitions, restarts and wrong clocks.
 
-use roundelay_sim::values::run;
+use roundelay_sim::values::{
+    agents::{self, Omission},
+    run,
+};
 use std::env;
 
 #[test]
@@ -20,4 +23,27 @@ fn values_converge() {
 fn rumors_alone_are_not_enough() {
     let failures = (0..20).filter_map(|seed| run(seed, false).err());
     assert!(failures.filter(|why| why.contains("different values")).count() > 2);
+}
+
+#[test]
+fn agents_vouch_only_for_what_they_have() {
+    let seeds = env::var("AGENT_SEEDS").unwrap_or("0..500".into());
+    let (first, end) = seeds.split_once("..").unwrap();
+
+    let seeds = first.parse().unwrap()..end.parse().unwrap();
+    let failures: Vec<_> =
+        seeds.filter_map(|seed| Some((seed, agents::run(seed, None).err()?))).collect();
+    assert_eq!(failures, []);
+}
+
+#[test]
+fn each_rule_of_agents_is_needed() {
+    for (omission, failure) in [
+        (Omission::Comparison, "lacks"),
+        (Omission::HandOver, "is lost"),
+        (Omission::WaitForHolders, "grants"),
+    ] {
+        let mut failures = (0..100).filter_map(|seed| agents::run(seed, Some(omission)).err());
+        assert!(failures.any(|why| why.contains(failure)), "{omission:?}");
+    }
 }

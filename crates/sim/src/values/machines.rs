@@ -1,4 +1,4 @@
-//! The machines of a run, with their disks and links. They have gossip, but no group: values need no majority.
+//! The machines of a run, with their disks and links.
 
 use crate::{
     dice::{Dice, ms},
@@ -7,12 +7,15 @@ use crate::{
 };
 use core::time::Duration;
 use roundelay_core::{
-    detector,
+    bootstrap::{self, Trigger},
+    change, detector,
     gossip::{self, Neighbors, Strategy, Topic},
     id::{InstanceId, Name, NodeId},
     protocol::Input,
-    stack::{Command, Config, Event, Stack},
+    scheduler,
+    stack::{Command, Config, Event, GroupConfig, Stack},
     time::Time,
+    tokenring::Mode,
     values::{self, Table, Value},
 };
 use std::{
@@ -21,6 +24,8 @@ use std::{
     rc::Rc,
     sync::Arc,
 };
+
+pub(super) const LEASE: Duration = ms(5000);
 
 type Rows = BTreeMap<Topic, Arc<Value>>;
 
@@ -53,7 +58,23 @@ struct Machine {
 }
 
 impl Machines {
+    /// Starts machines that have gossip, but no group: values need no majority.
     pub(super) fn new(mut dice: Dice) -> Self {
+        let count = dice.pick(&[2, 3, 5, 12]);
+        let mut machines = Self::off(count, dice);
+
+        for machine in 0..count {
+            let stack = Stack::new(machines.new_config(machine));
+            let clock =
+                Clock { epoch: Duration::ZERO, slow_ppm: machines.dice.below(50_000) as u32 };
+            machines.sim.add(machines.id(machine), stack, clock, Time::ZERO);
+            machines.load(machine);
+        }
+        machines
+    }
+
+    /// Creates machines that have yet to be [added](Self::add_member).
+    pub(super) fn off(count: usize, mut dice: Dice) -> Self {
         let machine = |number| Machine {
             name: Name::new(&format!("p{number}")).expect("a short name without blanks"),
             island: 0,
@@ -62,21 +83,45 @@ impl Machines {
             saved: Rows::new(),
             backup: Rows::new(),
         };
-        let list = (1..=dice.pick(&[2, 3, 5, 12])).map(machine).collect();
+        let list = (1..=count).map(machine).collect();
 
         let mut sim = Simulator::new(dice.split(), Settings::default());
         sim.network.latency = (ms(1), ms(dice.pick(&[2, 100])));
         let mut machines = Self { sim, list, links: Rc::default(), instances: 0, dice };
-
-        for machine in 0..machines.count() {
-            let stack = machines.new_stack(machine);
-            let clock =
-                Clock { epoch: Duration::ZERO, slow_ppm: machines.dice.below(50_000) as u32 };
-            machines.sim.add(machines.id(machine), stack, clock, Time::ZERO);
-            machines.load(machine);
-        }
         machines.require_links();
         machines
+    }
+
+    /// Starts a machine that joins the group of its contact, or creates one.
+    pub(super) fn add_member(&mut self, machine: usize, contact: Option<usize>) {
+        let mut config = self.new_config(machine);
+        let neighbors = Neighbors::Joined {
+            address: config.name.to_string(),
+            in_group: true,
+            known: Vec::new(),
+        };
+        config.gossip = config.gossip.map(|gossip| gossip::Config { neighbors, ..gossip });
+        config.group = Some(group_config(&config, contact.is_none()));
+
+        let clock = Clock { epoch: Duration::ZERO, slow_ppm: 0 };
+        self.sim.add(self.id(machine), Stack::new(config), clock, self.sim.now());
+        self.load(machine);
+        self.command(
+            machine,
+            Command::Scheduler(scheduler::Command::Configure { has_disk: false }),
+        );
+
+        if let Some(name) = contact.map(|contact| self.list[contact].name.clone()) {
+            self.command(
+                machine,
+                Command::Gossip(gossip::Command::Join { address: name.to_string(), name }),
+            );
+        }
+    }
+
+    /// Closes the links of one machine.
+    pub(super) fn isolate(&mut self, machine: usize) {
+        self.list[machine].island = 1;
     }
 
     pub(super) fn count(&self) -> usize {
@@ -135,7 +180,7 @@ impl Machines {
             Disk::Empty => saved.clear(),
         }
 
-        let stack = self.new_stack(machine);
+        let stack = Stack::new(self.new_config(machine));
         self.sim.restart(self.id(machine), stack, false);
         self.load(machine);
         true
@@ -169,15 +214,14 @@ impl Machines {
     /// Opens the links that one end wants and that work, and closes all others.
     pub(super) fn update_links(&mut self) {
         let mut links = self.links.borrow_mut();
+        let ids: Vec<NodeId> = self.list.iter().map(|machine| machine.name.id()).collect();
+        let all = || self.list.iter().zip(ids.iter().copied());
 
-        for (one, other) in
-            self.list.iter().flat_map(|one| self.list.iter().map(move |it| (one, it)))
-        {
-            let (from, to) = (one.name.id(), other.name.id());
+        for ((one, from), (other, to)) in all().flat_map(|one| all().map(move |it| (one, it))) {
             let is_wanted = one.wanted.contains(&to) || other.wanted.contains(&from);
-            let works = one.island == other.island && self.sim.runs(from) && self.sim.runs(to);
+            let works = || one.island == other.island && self.sim.runs(from) && self.sim.runs(to);
 
-            if is_wanted && works {
+            if is_wanted && works() {
                 if links.insert((from, to)) {
                     self.sim.input(from, Input::LinkUp(to));
                 }
@@ -195,7 +239,7 @@ impl Machines {
         })]);
     }
 
-    fn id(&self, machine: usize) -> NodeId {
+    pub(super) fn id(&self, machine: usize) -> NodeId {
         self.list[machine].name.id()
     }
 
@@ -204,7 +248,7 @@ impl Machines {
         self.command(machine, Command::Values(values::Command::Load(saved)));
     }
 
-    fn new_stack(&mut self, machine: usize) -> Stack {
+    fn new_config(&mut self, machine: usize) -> Config {
         self.instances += 1;
         let life = InstanceId(self.instances);
         let name = self.list[machine].name.clone();
@@ -227,6 +271,30 @@ impl Machines {
         };
 
         let detector = detector::Config { heartbeat: ms(1000), suspect_min: ms(3000) };
-        Stack::new(Config { name, life, detector, group: None, gossip: Some(gossip) })
+        Config { name, life, detector, group: None, gossip: Some(gossip) }
     }
+}
+
+fn group_config(&Config { ref name, life, .. }: &Config, creates: bool) -> GroupConfig {
+    let founding = bootstrap::Config {
+        name: name.clone(),
+        life,
+        list: vec![name.clone()],
+        next: None,
+        trigger: if creates { Trigger::FirstOfList } else { Trigger::Command },
+        mode: Mode::Rest,
+        lease: LEASE,
+        first_view: 1,
+        open: true,
+    };
+    let change = change::Config {
+        name: name.clone(),
+        life,
+        next: None,
+        grace: ms(1000),
+        patience: ms(3000),
+        repeat: ms(250),
+        evict_slow: None,
+    };
+    GroupConfig { founding, change, lock: None, order: None }
 }
