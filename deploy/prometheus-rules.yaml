@@ -70,8 +70,8 @@ groups:
         annotations:
           summary: The data directory of {{ $labels.instance }} has less than 64 MiB left
           description: >-
-            An agent that cannot save a change of its group ends immediately. Free some space before the next member
-            starts or stops.
+            On a full disk, the agent exits at the next change of its members, its holds or its durable messages. Until then, it
+            confirms no changes of values. Pauses and results of jobs fail if half of the members cannot save them. Free some space.
       - alert: RoundelayViewsApart
         expr: max(roundelay_view_number > 0) - min(roundelay_view_number > 0) > 0
         for: 5m
