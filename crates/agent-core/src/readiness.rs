@@ -310,7 +310,8 @@ impl Readiness {
         let Some(CatchUp { began, .. }) = self.catch_up else { return Ok(()) };
         let Progress { is_informed, has_member_without_values, has_compared, lacks_since, .. } =
             self.progress;
-        let is_comparing = !has_compared && facts.now.since(began) > LAG_MAX;
+        let has_resumed = began < self.resumes_until;
+        let is_comparing = !has_compared && (has_resumed || facts.now.since(began) > LAG_MAX);
         Reason::Behind.when(
             !(is_informed || has_member_without_values) || lacks_since.is_some() || is_comparing,
         )

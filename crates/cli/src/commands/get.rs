@@ -92,6 +92,8 @@ async fn first_page(
 ) -> anyhow::Result<v1::ValuesResponse> {
     let now = Instant::now();
     let patient_until = link.patience().deadline().map_or(now, |limit| now + (limit - now) / 2);
+    // The rest of the time is for the answer, or for the reason why there is none.
+    let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
 
     loop {
         let page = ask(link, request.clone()).await?;
@@ -99,7 +101,8 @@ async fn first_page(
             || page.doubt.is_some_and(|it| it.wait_ms.is_some());
         let is_overdue = page.catch_up() == CatchUp::Overdue
             || page.doubt.is_some_and(|it| it.reason() == Reason::Behind);
-        let waits = is_running || (is_overdue && Instant::now() < patient_until);
+        let has_time = running_until.is_none_or(|until| Instant::now() < until);
+        let waits = (is_running && has_time) || (is_overdue && Instant::now() < patient_until);
         if !waits {
             return Ok(page);
         }

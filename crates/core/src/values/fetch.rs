@@ -16,13 +16,15 @@ pub(super) struct Fetch {
     pub(super) last: u64,
     /// Whether that list has reached the end of the table.
     pub(super) is_final: bool,
+    /// Whether it has named a value that this node lacked.
+    pub(super) had_news: bool,
     /// The topics of that list whose values have yet to arrive.
     wanted: VecDeque<(Topic, Version)>,
 }
 
 impl Fetch {
     pub(super) fn new(peer: NodeId, request: u64) -> Self {
-        Self { peer, request, last: 0, is_final: false, wanted: VecDeque::new() }
+        Self { peer, request, last: 0, is_final: false, had_news: false, wanted: VecDeque::new() }
     }
 
     pub(super) fn on_changes(&mut self, last: u64, versions: Vec<(Topic, Version)>) {

@@ -49,6 +49,8 @@ pub struct Values {
     /// The last change that this node has made itself, and the last one that any peer has had.
     written: u64,
     shared: u64,
+    /// The last change that is on disk. None without a disk.
+    saved: Option<u64>,
 }
 
 impl Values {
@@ -66,6 +68,7 @@ impl Values {
             hand_over: None,
             written: 0,
             shared: 0,
+            saved: None,
         }
     }
 
@@ -177,6 +180,7 @@ impl Protocol for Values {
             Input::Command(Command::Set { ticket, topic, payload }) => {
                 self.on_set(ticket, &topic, payload, cx);
             }
+            Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
             Input::Command(Command::HandOver) => {
                 self.hand_over.get_or_insert(HandOver {
@@ -339,7 +343,8 @@ impl Values {
         }
 
         if !peer.is_ahead() {
-            peer.note_compared();
+            peer.comparison = Comparison::Done;
+            peer.lacks_since = None;
             self.confirm(id, summary, cx);
             if summary.is_informed {
                 self.set_informed(cx);
@@ -354,13 +359,18 @@ impl Values {
 
     /// Tells a peer that this node has all values of its summary. A peer that leaves relies on that.
     fn confirm(&mut self, id: NodeId, summary: Summary, cx: &mut Cx<'_>) {
-        let is_leaving = self.peers[&id].is_leaving;
-        if is_leaving {
-            self.extend_hand_over();
+        cx.send(id, Message::Confirm(summary));
+        let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.is_leaving) else { return };
+        if self.hand_over.is_some() {
+            return self.extend_hand_over();
         }
 
-        let keeps = is_leaving && self.hand_over.is_none();
-        cx.send(id, if keeps { Message::Kept(summary) } else { Message::Confirm(summary) });
+        // The peer repeats its request, so this only has to remember which save it waits for.
+        let (promised, end) = *peer.promise.get_or_insert((summary, self.table.end()));
+        if self.saved.is_none_or(|saved| saved >= end) {
+            peer.promise = None;
+            cx.send(id, Message::Kept(promised));
+        }
     }
 
     fn on_confirm(&mut self, from: NodeId, summary: Summary, keeps: bool) {
@@ -459,6 +469,7 @@ impl Values {
         let topics = fetch.wanted(&self.table);
         if !topics.is_empty() {
             peer.lacks_since.get_or_insert(cx.now());
+            fetch.had_news = true;
             fetch.request = cx.random();
             cx.send(from, Message::Want { request: fetch.request, topics });
             return cx.set_timer(Timer::Fetch, self.fetch_timeout);
@@ -466,7 +477,9 @@ impl Values {
 
         peer.read = peer.read.max(fetch.last);
         if fetch.is_final {
-            peer.note_compared();
+            peer.comparison = Comparison::Done;
+            // More may have changed during a transfer, so only a list without news ends the lack.
+            peer.lacks_since.take_if(|_| !fetch.had_news);
         }
 
         // Another peer would list the same changes from the start, so this one continues.

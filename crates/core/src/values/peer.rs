@@ -18,6 +18,8 @@ pub(super) struct Peer {
     pub(super) has: u64,
     /// Whether the peer hands its values over.
     pub(super) is_leaving: bool,
+    /// This node promises to keep that summary once it has saved its own changes up to that number.
+    pub(super) promise: Option<(Summary, u64)>,
 }
 
 /// Whether this node has read the table of a peer to its end (K7).
@@ -34,11 +36,6 @@ pub(super) enum Comparison {
 impl Peer {
     pub(super) fn is_ahead(&self) -> bool {
         self.summary.is_some_and(|it| it.end > self.read || self.comparison == Comparison::Again)
-    }
-
-    pub(super) fn note_compared(&mut self) {
-        self.comparison = Comparison::Done;
-        self.lacks_since = None;
     }
 
     /// Whether the peer can promise to keep values (K8).

@@ -169,3 +169,22 @@ fn only_an_informed_neighbour_informs() {
         assert_eq!(group.machines[&node].table().topics(), 3);
     }
 }
+
+#[test]
+fn values_are_kept_only_on_disk_and_by_a_node_that_stays() {
+    let keeps = |node: &mut Driver<Values>| {
+        let summary = Summary::new(instance_id(9), 3, node.machine.table().hash(), true);
+        let effects =
+            node.handle(Input::Message { from: name(9).id(), message: Message::Leaving(summary) });
+        effects.iter().any(|it| matches!(it, Effect::Send { message: Message::Kept(_), .. }))
+    };
+    let mut node = loaded(small_values(3));
+    node.link_up([9]);
+
+    node.command(Command::Saved(2));
+    assert!(!keeps(&mut node));
+    node.command(Command::Saved(3));
+    assert!(keeps(&mut node));
+    node.command(Command::HandOver);
+    assert!(!keeps(&mut node));
+}

@@ -136,7 +136,7 @@ pub enum Message {
     },
     /// Like [`Message::Summary`], from a node that is about to leave.
     Leaving(Summary),
-    /// Answers [`Message::Leaving`] like [`Message::Confirm`], if the sender is not leaving itself.
+    /// Answers [`Message::Leaving`] once the sender has saved those values, unless it is leaving itself.
     Kept(Summary),
 }
 
@@ -174,6 +174,8 @@ pub enum Command {
     HandOver,
     /// Give up the hand-over, because this node stays.
     Stay,
+    /// The changes up to this number are on disk. A driver with a disk says so first after [`Command::Load`].
+    Saved(u64),
 }
 
 /// What the protocol reports.

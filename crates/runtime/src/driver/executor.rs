@@ -120,6 +120,10 @@ impl Executor {
             let saved = self.data_dir.values().map(ValueFile::take_saved).unwrap_or_default();
             self.command(Command::Values(values::Command::Load(saved)));
             self.announce_values();
+
+            if self.data_dir.values().is_some() {
+                self.command(Command::Values(values::Command::Saved(self.values_end())));
+            }
         }
 
         self.note_group();
@@ -291,6 +295,7 @@ impl Executor {
         for timer in self.timers.take_end_of_batch() {
             self.input(Input::Timer(timer));
         }
+        self.note_saved_values();
         self.inputs = 0;
         self.labels.trim(self.machine.stack().order());
 
@@ -504,8 +509,20 @@ impl Executor {
         }
     }
 
+    /// Only a peer that leaves waits for this, and its repetitions wake the driver.
+    fn note_saved_values(&mut self) {
+        let end = self.values_end();
+        if let Some(saved) = self.data_dir.values().and_then(|file| file.mark(end)) {
+            self.command(Command::Values(values::Command::Saved(saved)));
+        }
+    }
+
+    fn values_end(&self) -> u64 {
+        self.stack().values().map_or(0, |values| values.table().end())
+    }
+
     fn announce_values(&self) {
-        let end = self.stack().values().map_or(0, |values| values.table().end());
+        let end = self.values_end();
         self.shared.values_end.send_if_modified(|known| std::mem::replace(known, end) != end);
     }
 

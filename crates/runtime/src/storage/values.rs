@@ -25,6 +25,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
+        atomic::{AtomicU64, Ordering},
         mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
     thread::{self, JoinHandle},
@@ -40,6 +41,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(crate) struct ValueFile {
     /// The values of the previous instance, until the driver takes them.
     saved: Vec<Arc<Value>>,
+    /// The last mark that was set, and the last one that is on disk, until the driver takes it.
+    marked: u64,
+    durable: Arc<AtomicU64>,
     /// None while the file is dropped.
     thread: Option<(JoinHandle<()>, Sender<Job>)>,
 }
@@ -47,6 +51,8 @@ pub(crate) struct ValueFile {
 enum Job {
     /// Replaces the row of a topic, or removes it.
     Change(Topic, Option<Arc<Value>>),
+    /// The number of the last change so far.
+    Mark(u64),
     /// Answers when all earlier changes are on disk, or with the reason why they are not.
     Confirm(Reply<(), String>),
 }
@@ -73,10 +79,13 @@ impl ValueFile {
 
         let writer =
             Writer { path: path.clone(), dir_check, database: None, unsaved: BTreeMap::new() };
+        let durable = Arc::<AtomicU64>::default();
+        let report = Arc::clone(&durable);
         let (jobs, queue) = mpsc::channel();
         let thread = thread::Builder::new().name("roundelay-values".into());
-        let thread = thread.spawn(move || writer.run(&queue)).map_err(failed("write", &path))?;
-        Ok(Self { saved, thread: Some((thread, jobs)) })
+        let thread =
+            thread.spawn(move || writer.run(&queue, &report)).map_err(failed("write", &path))?;
+        Ok(Self { saved, marked: 0, durable, thread: Some((thread, jobs)) })
     }
 
     pub(crate) fn take_saved(&mut self) -> Vec<Arc<Value>> {
@@ -90,6 +99,14 @@ impl ValueFile {
 
     pub(crate) fn forget(&self, topic: Topic) {
         self.send(Job::Change(topic, None));
+    }
+
+    /// Takes the number of the last change so far. Returns an earlier such number if that has reached the disk since.
+    pub(crate) fn mark(&mut self, change: u64) -> Option<u64> {
+        if std::mem::replace(&mut self.marked, change) != change {
+            self.send(Job::Mark(change));
+        }
+        Some(self.durable.swap(0, Ordering::Relaxed)).filter(|durable| *durable > 0)
     }
 
     /// Answers when all earlier changes are on disk.
@@ -114,7 +131,8 @@ impl Drop for ValueFile {
 
 impl Writer {
     /// The jobs that arrive during one transaction form the next one. A failed one is repeated.
-    fn run(mut self, queue: &Receiver<Job>) {
+    fn run(mut self, queue: &Receiver<Job>, durable: &AtomicU64) {
+        let mut mark = 0;
         loop {
             let has_failed = !self.unsaved.is_empty();
             let first = queue.recv_timeout(if has_failed { RETRY_DELAY } else { Duration::MAX });
@@ -124,6 +142,7 @@ impl Writer {
             for job in first.into_iter().chain(queue.try_iter()) {
                 match job {
                     Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
+                    Job::Mark(change) => mark = change,
                     Job::Confirm(reply) => waiting.push(reply),
                 }
             }
@@ -137,6 +156,9 @@ impl Writer {
                 Ok(()) | Err(_) => {}
             }
 
+            if written.is_ok() {
+                durable.store(mark, Ordering::Relaxed);
+            }
             for reply in waiting {
                 drop(reply.send(written.clone()));
             }

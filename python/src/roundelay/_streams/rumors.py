@@ -97,7 +97,7 @@ class Rumors:
 
         for event in chain([first] if first else [], events):
             self._check_catch_up(event, link)
-            is_checked = self._once and event is first and event.catch_up == CatchUp.COMPLETE
+            is_checked = self._once and event.catch_up == CatchUp.COMPLETE and event is first
             if is_checked and (doubt := doubt_of(link.status(), "values")):
                 _log.warning("the agent at %s %s", link.address, doubt)
             for gap in event.gaps:

@@ -70,7 +70,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::returns,        "-      -      -       -      wait   -      -      -      no"),
             (Agent::returns_slowly, "-      -      -       -      warn   -      -      -      no"),
             (Agent::lags,           "-      -      -       -      warn   -      -      -      yes"),
-            (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      yes"),
+            (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      no"),
             (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
             (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),

@@ -65,6 +65,17 @@ fn agent_stays_with_the_only_copy() {
 }
 
 #[test]
+fn agent_stays_while_the_others_cannot_save_its_values() {
+    let group = Group::listed(2, DISK);
+    group.dir.shell("mkdir web2/values.redb.new");
+    group.ok(0, "publish config --retain one --wait all");
+    group.run(0, "leave --drain 1m").reports(1, "have not got all values");
+
+    group.dir.shell("rmdir web2/values.redb.new");
+    group.ok(0, "leave");
+}
+
+#[test]
 fn deleted_file_stops_the_agent_and_damaged_file_is_reported() {
     let mut group = Group::joined(1, "");
     let file = group.dir.join("web1/values.redb");
