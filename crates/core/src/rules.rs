@@ -57,6 +57,9 @@ pub const SAVED_JOBS: u8 = 8;
 /// The first rules under which a node can join through the contact that it has just given up.
 pub(crate) const SAME_CONTACT: u8 = 8;
 
+/// The first rules under which a running member does not wait for a restarted one to propose (V10).
+pub(crate) const RUNNING_FIRST: u8 = 8;
+
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 

@@ -412,6 +412,7 @@ impl Stack {
             Message::Bootstrap(message) => self.on_bootstrap_message(from, message, cx),
             Message::Change(message) if let Some(group) = &mut self.group => {
                 group.on_change_message(from, message, cx);
+                self.follow_planned_view(cx);
             }
             Message::Lock(message) if let Some(group) = &mut self.group => {
                 group.on_lock_message(from, message, cx);

@@ -23,7 +23,7 @@ impl ViewChange {
         }
     }
 
-    /// Returns the number of the last view in which this node was a member of its group, or 0.
+    /// Returns the number of this node's last view as a member, or 0.
     pub(crate) fn stored_view(&self) -> u64 {
         let saved = self.node.saved.as_ref().filter(|_| self.newest_value().is_some());
         saved.map_or(0, |record| record.installed.view.number)

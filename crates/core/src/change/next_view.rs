@@ -82,7 +82,7 @@ impl NextView<'_> {
         self.with_history(Value { lineage: Some(recovery), ..value }, cx)
     }
 
-    /// The value with which a former member continues alone after this position (V14).
+    /// Computes the value that lets a former member continue alone after this position (V14).
     pub(super) fn force_alone(
         &self,
         me: Member,

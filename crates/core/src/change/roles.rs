@@ -6,26 +6,40 @@ use super::{
     types::{Body, JoinRefusal},
 };
 use crate::{
-    id::NodeId,
+    id::{InstanceId, NodeId},
     multicast,
     roles::{Places, Plan},
+    rules,
     time::Time,
-    view::{MEMBERS_MAX, positions::each},
+    view::{MEMBERS_MAX, Value, positions::each},
 };
 use alloc::vec::Vec;
 
 impl ViewChange {
-    /// The group id and the number of the view that lists this instance or an earlier one.
-    pub(crate) fn installed_view(&self) -> Option<(u64, u64)> {
-        self.member().map(|member| (member.group_id, member.view().number))
+    /// The value of the view that lists this instance or an earlier one. For a member that has retired, it is the view
+    /// that goes on without it: by its old plan, it would ask for its place again (R7).
+    fn planned_value(&self, observes: bool) -> Option<&Value> {
+        let has_retired = observes && rules::known_to(self.node.config.life) >= rules::DEPARTURES;
+        match &self.role {
+            Role::Member(member) => Some(&member.installed),
+            Role::Outside(outside) if has_retired && outside.is_released => {
+                outside.decided.as_deref()
+            }
+            Role::Outside(_) | Role::None => None,
+        }
+    }
+
+    /// The group id and the number of that view.
+    pub(crate) fn planned_view(&self, observes: bool) -> Option<(u64, u64)> {
+        self.planned_value(observes).map(|value| (self.node.group_id, value.view.number))
     }
 
     /// The plan of that view.
-    pub(crate) fn plan(&self) -> Option<Plan> {
-        self.member().map(|member| member.plan(&self.node))
+    pub(crate) fn plan(&self, observes: bool) -> Option<Plan> {
+        self.planned_value(observes).map(|value| self.node.places.plan(self.node.group_id, value))
     }
 
-    /// Whether that view lists this peer.
+    /// Whether the view of this member lists this peer.
     pub(crate) fn lists(&self, peer: NodeId) -> bool {
         self.member().is_some_and(|member| member.view().position(peer).is_some())
     }
@@ -107,12 +121,20 @@ impl MemberState {
         }
 
         let plan = self.plan(node);
-        let staying = each(keep & !self.ending.leavers).map(|p| &self.view().members[p]);
+        let staying = each(keep & !self.ending.leavers)
+            .map(|p| (&self.view().members[p].name, self.latest_instance(p)));
         let asking = joiners.iter().map(|joiner| (&joiner.name, joiner.instance));
 
         // Members that wait for their successors are still in the next view.
         let room = MEMBERS_MAX - (keep & !self.ending.leavers).count_ones() as usize;
         let admitted = node.places.admit(&plan, staying, asking).take(room);
         admitted.filter_map(|id| self.joiners.asking.get(&id)).collect()
+    }
+
+    /// The instance that would continue at this position. A restarted one keeps a place that its predecessor had offered (R10).
+    fn latest_instance(&self, position: usize) -> InstanceId {
+        let proposer = self.paxos.proposer.as_ref();
+        let reported = proposer.and_then(|it| it.reports(self.view())[position]?.life);
+        reported.unwrap_or(self.view().members[position].life)
     }
 }

@@ -135,6 +135,8 @@ pub(super) struct Ending {
     pub(super) is_postponed: bool,
     /// The members that want to leave.
     pub(super) leavers: u64,
+    /// The members that were wedged before they had promised anything, which shows a restart (V6).
+    pub(super) restarted: u64,
     /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).
     pub(super) rival_view: u64,
     /// The largest view number in any received beat.

@@ -11,6 +11,7 @@ use crate::{
     id::Name,
     multicast::Pace,
     mutation::Mutation,
+    rules,
     view::positions::{contains, each},
     view::{Ballot, MEMBERS_MAX},
 };
@@ -44,12 +45,21 @@ impl MemberState {
         }
 
         // The first member starts at once, unless another is proposing.
-        let rank = (keep & ((1 << self.me) - 1)).count_ones();
+        let rank = self.rank(keep, node);
         if rank == 0 && !self.is_other_proposing(keep) && self.ending.failures == 0 {
             self.start_ballot(node, cx);
         } else if self.ending.turn.is_none() {
             self.wait_for_turn(rank, node.config.patience, cx);
         }
+    }
+
+    /// Counts the members of `keep` whose turn comes first. A running member does not count restarted ones: they
+    /// wait before they propose, and no hold can be renewed meanwhile.
+    fn rank(&self, keep: u64, node: &Local) -> u32 {
+        let goes_first = !self.mute && rules::known_to(node.config.life) >= rules::RUNNING_FIRST;
+        let skipped = if goes_first { self.ending.restarted } else { 0 };
+
+        (keep & !skipped & ((1 << self.me) - 1)).count_ones()
     }
 
     /// Reports when this member loses or regains its quorum.
@@ -227,6 +237,9 @@ impl MemberState {
         if let Some(ballot) = wedged {
             self.ending.is_due = true;
             self.paxos.note(ballot);
+            if ballot.round == 0 {
+                self.ending.restarted |= 1 << from;
+            }
         }
 
         if self.connectivity.on_beat(from, hears) {

@@ -24,7 +24,7 @@ pub(super) struct Departure {
     wait: Option<Wait>,
     /// Whether [`Event::HandedOver`] is still to be emitted.
     pub(super) owes_answer: bool,
-    /// The view and the position at which each member is ready to stop, including this one.
+    /// The view and the position of each member that is ready to stop, including this one.
     ends: BTreeMap<NodeId, (u64, u64)>,
     /// Until this time, a missing member may have stopped with all others, and must not cause a view change.
     pub(super) keeps_view_until: Time,
@@ -41,7 +41,7 @@ enum Wait {
     CommonEnd,
 }
 
-/// The way in which a node goes.
+/// How a node goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
     /// It asks for a view without it.

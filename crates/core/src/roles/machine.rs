@@ -204,11 +204,11 @@ impl Roles {
         self.resize_until = now + RESIZE_TIMEOUT;
     }
 
-    /// Takes the plan of a view that lists this instance or an earlier one.
+    /// Takes the plan of a view that this node has decided or restored.
     pub(crate) fn on_view(&mut self, plan: Plan, gossip: &Gossip, cx: &mut Cx<'_>) {
         let plan = Arc::new(plan);
         if !plan.lists(&self.me.name, self.me.instance) {
-            // The record of the earlier instance may be much older than the plans of the peers.
+            // The peers may have much newer plans.
             return self.spreading.consider(&plan, Fleet(gossip), cx);
         }
 

@@ -67,7 +67,7 @@ impl Places {
     pub(crate) fn admit<'a>(
         &self,
         current: &Plan,
-        staying: impl Iterator<Item = &'a Member>,
+        staying: impl Iterator<Item = (&'a Name, InstanceId)>,
         joiners: impl Iterator<Item = (&'a Name, InstanceId)>,
     ) -> impl Iterator<Item = NodeId> {
         let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
@@ -77,7 +77,8 @@ impl Places {
 
     /// Returns the stored form of the plan of the next view. It is empty if the group has no size.
     pub(crate) fn encode(&self, current: &Plan, next: &View) -> Vec<u8> {
-        let Plan { size, voters, .. } = self.next(current, next.members.iter());
+        let members = next.members.iter().map(|member| (&member.name, member.life));
+        let Plan { size, voters, .. } = self.next(current, members);
         let Some(size) = size else { return Vec::new() };
 
         let mut out = PLAN_MARK.to_vec();
@@ -91,8 +92,12 @@ impl Places {
     }
 
     /// Returns the plan that follows the current one with these members.
-    fn next<'a>(&self, current: &Plan, members: impl Iterator<Item = &'a Member>) -> Plan {
-        let voters = members.map(|it| self.voter(&it.name, it.life, current)).collect();
+    fn next<'a>(
+        &self,
+        current: &Plan,
+        members: impl Iterator<Item = (&'a Name, InstanceId)>,
+    ) -> Plan {
+        let voters = members.map(|(name, instance)| self.voter(name, instance, current)).collect();
         Plan { size: self.wanted_size.or(current.size), voters, ..*current }
     }
 

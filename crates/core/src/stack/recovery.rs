@@ -21,7 +21,7 @@ pub struct LastView {
     pub number: u64,
     /// The members, in the order of the view.
     pub members: Vec<(Name, InstanceId)>,
-    /// The last view in which the node was a member, or 0.
+    /// The node's last view as a member, or 0.
     pub stored: u64,
     /// Whether the node knows of a later view without it, or has agreed to one. Its data may then lack any later change.
     pub has_left: bool,
@@ -42,7 +42,7 @@ impl Stack {
             })
         });
 
-        // An observer may follow another group than the one in which it was a member (V13).
+        // An observer may have changed its group since it was a member (V13).
         let Some(plan) = self.plan().filter(|_| self.view().is_none()) else { return own };
         match own.filter(|own| own.origin == plan.origin) {
             Some(own) if own.number >= plan.view => Some(own),

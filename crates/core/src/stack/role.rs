@@ -132,6 +132,15 @@ impl Stack {
         self.follow_peers(cx);
     }
 
+    /// Reacts to a message that may have released a retired member. That causes no event.
+    pub(super) fn follow_planned_view(&mut self, cx: &mut Cx<'_>) {
+        if let (Some(role), Some(group)) = (&self.role, &self.group)
+            && role.planned != group.change.machine.planned_view(role.roles.machine.observes())
+        {
+            self.update_role(cx);
+        }
+    }
+
     /// Does the work of the roles that is repeated with each heartbeat.
     pub(super) fn on_roles_beat(&mut self, cx: &mut Cx<'_>) {
         let standing = self.standing();
@@ -202,12 +211,13 @@ impl Stack {
         let standing = self.standing();
         let (Some(role), Some(gossip)) = (&mut self.role, &self.gossip) else { return };
         let change = self.group.as_ref().map(|group| &group.change.machine);
-        let installed = change.and_then(ViewChange::installed_view);
-        let is_new_view = core::mem::replace(&mut role.planned, installed) != installed;
+        let observes = role.roles.machine.observes();
+        let planned = change.and_then(|change| change.planned_view(observes));
+        let is_new_view = core::mem::replace(&mut role.planned, planned) != planned;
 
         let mut action = None;
         role.roles.step(cx, |roles, cx| {
-            if is_new_view && let Some(plan) = change.and_then(ViewChange::plan) {
+            if is_new_view && let Some(plan) = change.and_then(|change| change.plan(observes)) {
                 roles.on_view(plan, &gossip.machine, cx);
             }
             action = roles.update(standing, &gossip.machine, cx);

@@ -34,6 +34,17 @@ fn full_restart_loses_nothing() {
     }
 }
 
+/// V10: the first member usually proposes, but after a restart it would first wait for the time of the patience.
+#[test]
+fn running_member_proposes_before_a_restarted_one() {
+    let mut group = group_with(3, 1, true);
+
+    group.kill(0);
+    group.restart(config(0, 3, 100, true));
+    group.run(100 * MS);
+    assert_eq!(group.view_size(1), Some((2, 3)));
+}
+
 /// Members restart at any time, sometimes all at once, always with their disks.
 #[test]
 fn random_restarts_lose_nothing() {
