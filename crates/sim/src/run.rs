@@ -287,7 +287,8 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 if waited > self.scenario.patience {
                     let record = |node| self.sim.disk(node).record();
                     let is_stuck =
-                        self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
+                        self.goals.is_stuck(&self.running(), self.scenario.is_durable(), record)
+                            && self.may_be_stuck();
                     if !is_stuck || self.has_incidents {
                         return Err(Failure::Unreached(unmet));
                     }

@@ -15,6 +15,7 @@ impl Goals {
     pub(crate) fn is_stuck<'a>(
         &self,
         running: &[Instance],
+        is_durable: bool,
         record: impl Fn(NodeId) -> Option<&'a Record>,
     ) -> bool {
         let number = |who: &Instance| record(who.node).map(|record| record.installed.view.number);
@@ -25,7 +26,7 @@ impl Goals {
         // A later view may be decided although none of its members has saved it.
         let later = self.newest.as_ref().filter(|view| view.number > newest);
         let mut views = self.decided.get(&newest).into_iter().chain(later);
-        views.any(|view| self.is_stuck_in(view, running, &record))
+        views.any(|view| self.is_stuck_in(view, running, is_durable, &record))
     }
 
     /// Whether these members can decide on the next view: they must be a quorum, and enough of them
@@ -54,6 +55,7 @@ impl Goals {
         &self,
         view: &View,
         running: &[Instance],
+        is_durable: bool,
         record: impl Fn(NodeId) -> Option<&'a Record>,
     ) -> bool {
         let stays = |who: Instance| running.contains(&who) && !self.left.contains(&who);
@@ -66,19 +68,27 @@ impl Goals {
         };
         let decides = |who: Instance| stays(who) || restarted(who);
 
-        // A loss is announced unless the absent members could still prevent it (V5).
+        // A restarted majority continues from its logs, or announces a loss (V5). The log of a newcomer that had
+        // not caught up does not count (T9), so the other logs wait for an absent member.
         let all_decide = view.members.iter().map(Instance::of).all(decides);
-        let has_forgotten = |who: Instance| {
+        let has_returned = |who: Instance| {
             !stays(who)
                 && restarted(who)
                 && record(who.node).is_some_and(|it| has_taken_part(it, view))
         };
-        let is_lost = count_members(view, has_forgotten) >= view.majority()
+        let returned = if is_durable {
+            self.count_caught_up(view, has_returned)
+        } else {
+            count_members(view, has_returned)
+        };
+        let majority_continues = returned >= view.majority()
             && rules::known_to_all(
                 view.members.iter().map(|it| it.life).chain(running.iter().map(|it| it.id)),
             ) >= rules::EARLY_LOSS;
-        let remembers =
-            all_decide || is_lost || !self.has_messages || self.is_remembered(view, stays);
+        let remembers = all_decide
+            || majority_continues
+            || !self.has_messages
+            || self.is_remembered(view, stays);
 
         !(self.can_begin(view, running, decides) && is_quorum(view, decides) && remembers)
     }

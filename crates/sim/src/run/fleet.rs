@@ -3,7 +3,7 @@
 //! * This file starts its machines, and acts for the operator during the faults.
 //! * `goals` says when the roles are right.
 //! * `incidents` come one at a time after the faults, and the group must overcome each of them.
-//! * `shutdown` has the incidents in which machines stop in order, or all at once.
+//! * `shutdown` stops machines one by one, or all at once.
 
 mod goals;
 mod incidents;

@@ -1,4 +1,4 @@
-//! The incidents in which members hand over their places, or a whole fleet stops and a part of it starts again.
+//! Planned stops: members hand over their places, or a whole fleet stops and a part of it starts again.
 
 use super::incidents::Outcome;
 use crate::{
@@ -23,6 +23,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let first = self.view_number();
+        let storage = self.newest_plan().map(|plan| plan.storage());
         let mut leavers = dice.shuffled(self.members());
         let size = self.newest_plan().and_then(|plan| plan.size).unwrap_or(0).min(leavers.len());
         leavers.truncate(self.candidates().len().min(3));
@@ -33,6 +34,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
             self.pass(dice.up_to(ms(500)))?;
         }
         self.await_exit(&leavers)?;
+
+        // A successor with better storage can make the other observers unfit (R2).
+        if self.newest_plan().map(|plan| plan.storage()) > storage {
+            return Ok(());
+        }
 
         let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
