@@ -1,6 +1,6 @@
 //! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
 
-use super::route::RETRY_DELAY;
+use super::{route::RETRY_DELAY, stray::refusal};
 use futures_util::{StreamExt as _, stream};
 use roundelay::{
     FailedLink, ForceError, Group, Name, Node,
@@ -8,16 +8,16 @@ use roundelay::{
     roles::storage_of,
 };
 use roundelay_client::{
-    api::{invalid, refused, v1},
+    api::{invalid, v1},
     connection::{Agent, Client, MemberTarget},
 };
 use roundelay_program::{node::refusing_link, output::first_names};
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time in which restarted members find each other, and decide a view.
+/// Restarted members need up to this time to find each other and decide a view.
 const DECISION_TIME: Duration = Duration::from_secs(8);
 /// The number of agents that are asked at once.
 pub(crate) const ASKED_AT_ONCE: usize = 64;
@@ -32,7 +32,7 @@ pub(crate) struct Inquiry {
     pub(crate) last: v1::LastViewResponse,
     /// The agent with the newest data.
     best: Source,
-    /// For each agent that has answered, the last view in which it was a member, or 0.
+    /// For each agent that has answered, its last view as a member, or 0.
     stored: BTreeMap<Name, u64>,
     /// The running agents that may have been members, and that have not answered or were not asked.
     unknown: Vec<Name>,
@@ -43,7 +43,7 @@ pub(crate) struct Inquiry {
 /// An agent whose data could continue the group.
 struct Source {
     name: Name,
-    /// The last view in which it was a member, or 0.
+    /// Its last view as a member, or 0.
     stored: u64,
     /// Whether it has agreed to a later view without it.
     has_left: bool,
@@ -51,16 +51,17 @@ struct Source {
     calls: Option<Client>,
 }
 
+impl Source {
+    fn new(name: Name, last: &v1::LastViewResponse, calls: Option<Client>) -> Self {
+        Self { name, stored: last.stored, has_left: last.has_left, calls }
+    }
+}
+
 impl Inquiry {
     /// Asks the members of the last view. If none of them has its data, asks up to `others_max` further agents.
     pub(crate) async fn run(node: &Node, mut others_max: usize) -> Self {
         let last = last_view(node).await;
-        let best = Source {
-            name: node.name().clone(),
-            stored: last.stored,
-            has_left: last.has_left,
-            calls: None,
-        };
+        let best = Source::new(node.name().clone(), &last, None);
         let stored = [(best.name.clone(), best.stored)].into();
 
         let mut unasked = node.members().await;
@@ -154,15 +155,7 @@ impl Inquiry {
 
         while let Some((name, answer)) = answers.next().await {
             if let Some((calls, last)) = answer {
-                self.add(
-                    Source {
-                        name,
-                        stored: last.stored,
-                        has_left: last.has_left,
-                        calls: Some(calls),
-                    },
-                    last,
-                );
+                self.add(Source::new(name, &last, Some(calls)), last);
             } else {
                 self.has_silent |= self.unknown.contains(&name) && !self.lists(&name);
             }
@@ -259,8 +252,4 @@ async fn force_here(node: &Node, request: v1::ForceRequest) -> Result<v1::ForceR
 
     let former_member = if had_left { node.name().to_string() } else { String::new() };
     Ok(v1::ForceResponse { view: view.number, former_member })
-}
-
-fn refusal(reason: String) -> Status {
-    refused(Code::FailedPrecondition, reason)
 }

@@ -450,7 +450,7 @@ fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage
     search(args, own, join_targets(args)?, expected, "DNS".into()).map(Some)
 }
 
-/// The search for so many agents at these hosts, which `list` has named.
+/// Prepares a search for `expected` agents at these hosts. Messages call their source `list`.
 fn search(
     args: &Agent,
     own: &Peer,

@@ -4,7 +4,10 @@
 //! is never used again, and a client that has stopped does not start again.
 
 use crate::os::Boot;
-use roundelay::{file, holds::HoldId};
+use roundelay::{
+    file::{self, LOCAL_HOLDS},
+    holds::HoldId,
+};
 use roundelay_agent_core::attempt::HoldIds;
 use roundelay_program::log::TARGET;
 use serde::{Deserialize, Serialize};
@@ -20,7 +23,6 @@ use tokio::{
     time::sleep,
 };
 
-const NAME: &str = roundelay::file::LOCAL_HOLDS;
 /// The pause after each write, so that many short holds cause few writes.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -59,7 +61,7 @@ struct Content {
 impl HoldFile {
     /// Reads the records of the previous instance, if there is a data directory.
     pub(crate) fn open(dir: Option<&Path>, boot: Option<Boot>) -> Self {
-        let path = dir.map(|dir| dir.join(NAME));
+        let path = dir.map(|dir| dir.join(LOCAL_HOLDS));
         let mut content = path.as_deref().map(read).unwrap_or_default();
 
         match (&content.boot, &boot) {
@@ -127,7 +129,7 @@ impl HoldFile {
         let content = Content { boot: self.boot.clone(), holds: saved.borrow_and_update().clone() };
         let write = move || file::replace(&path, &serde_json::to_vec(&content)?);
         if let Ok(Err(error)) = spawn_blocking(write).await {
-            tracing::warn!(target: TARGET, %error, "cannot save {NAME}; check the data directory");
+            tracing::warn!(target: TARGET, %error, "cannot save {LOCAL_HOLDS}; check the data directory");
         }
     }
 }
@@ -138,7 +140,7 @@ fn read(path: &Path) -> Content {
 
     read.unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
-            tracing::warn!(target: TARGET, %error, "cannot read {NAME}; holds that no command resumes will expire");
+            tracing::warn!(target: TARGET, %error, "cannot read {LOCAL_HOLDS}; holds that no command resumes will expire");
         }
         Content::default()
     })
@@ -176,7 +178,7 @@ mod tests {
         assert_eq!(states(boot("web2", "second")), [ABANDONED]);
         assert_eq!(states(None), [ABANDONED]);
 
-        fs::write(dir.join(NAME), "{").unwrap();
+        fs::write(dir.join(LOCAL_HOLDS), "{").unwrap();
         assert_eq!(states(boot("web1", "second")), []);
         fs::remove_dir_all(dir).unwrap();
     }
