@@ -65,7 +65,7 @@ THREADS ?= 6
 
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
 .PHONY: build-tests python-env test-units test-docs test-simulator test-processes test-dashboard test-lecture test-python
-.PHONY: test-older test-packages test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
+.PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
 .PHONY: python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
@@ -95,7 +95,7 @@ ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
 ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
 ci-full: BEFORE = $(RELEASES)
-ci-full: WAITING += test-older
+ci-full: WAITING += test-older test-many-members
 ci-full: export SWEEP = 0..100000
 
 ci-tools:
@@ -150,6 +150,9 @@ test-older: before python-env build-tests ## groups and clients with the program
 
 test-packages: program python-env    ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST) -m 'not older_release'
+
+test-many-members:                   ## follows the advice of `doctor` in a group of 34 members
+	$(call run_tests,--test it) --ignored too_many_members
 
 test-slow-links:                     ## the largest messages on 10 Mbit/s links with delay and loss (as root, 25 minutes)
 	$(CARGO) test --workspace --locked --test it -- --ignored --nocapture --test-threads 1 links::busy

@@ -59,6 +59,20 @@ fn doctor_names_each_problem() {
 }
 
 #[test]
+#[ignore = "34 members would slow down the other tests (make test-many-members)"]
+fn doctor_shrinks_a_group_of_too_many_members() {
+    let mut group = Group::new(34);
+    group.list(34);
+    for index in 0..34 {
+        group.start_listed(index, "--data-dir $NAME");
+    }
+    group.wait_ok(0, "resize 34");
+
+    group.follow_doctor(0, "resize");
+    group.wait_output(0, "doctor", "3 of its 7 members may still fail");
+}
+
+#[test]
 fn doctor_accepts_every_name() {
     let mut group = Group::new(3);
     let names = [r#"a"b\c"#, "version=", r#"-é}"$x"#];
