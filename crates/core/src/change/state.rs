@@ -135,7 +135,7 @@ pub(super) struct Ending {
     pub(super) is_postponed: bool,
     /// The members that want to leave.
     pub(super) leavers: u64,
-    /// The members that were wedged before they had promised anything, which shows a restart (V6).
+    /// The members that are wedged without a promise. They have restarted (V6), unless the view is decided already.
     pub(super) restarted: u64,
     /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).
     pub(super) rival_view: u64,

@@ -22,6 +22,8 @@ pub(super) struct Admission {
     observers: BTreeMap<Instance, bool>,
     /// The instances that their last plan accepts.
     accepted: BTreeSet<Instance>,
+    /// The instances that have asked to join since they were last in a view. They cannot take that back when they observe.
+    joiners: BTreeSet<Instance>,
     /// The instances that were asked to leave. Their places are open (R10).
     leavers: BTreeSet<Instance>,
     /// Each instance with the members that it has seen alone in a plan. They may hand over to it in any case (R8).
@@ -41,11 +43,11 @@ impl Invariant for Admission {
             )) => {
                 self.leavers.insert(who);
             }
-            Seen::Sent(_, stack::Message::Change(message)) => {
-                if let Body::Accept { value, .. } = &message.body {
-                    self.on_proposed(who, &value.view);
-                }
-            }
+            Seen::Sent(_, stack::Message::Change(message)) => match &message.body {
+                Body::Accept { value, .. } => self.on_proposed(who, &value.view),
+                Body::Join { .. } => _ = self.joiners.insert(who),
+                _ => {}
+            },
             Seen::Saved(record) => {
                 if let Some((_, value)) = &record.accepted {
                     self.on_proposed(who, &value.view);
@@ -53,12 +55,14 @@ impl Invariant for Admission {
             }
             Seen::Emitted(stack::Event::View { view, joins, .. }) => {
                 self.on_view(who, view, *joins, facts.views.get(view.number - 1))?;
+                self.joiners.remove(&who);
             }
             Seen::Emitted(stack::Event::Roles(roles::Event::Plan(plan))) => {
                 self.on_plan(who, plan, facts.views.get(plan.view.saturating_sub(1)))?;
             }
             Seen::Emitted(stack::Event::Roles(roles::Event::Role { observes: true })) => {
-                self.observers.insert(who, self.accepted.contains(&who));
+                let may_join = self.accepted.contains(&who) || self.joiners.contains(&who);
+                self.observers.insert(who, may_join);
             }
             Seen::Emitted(stack::Event::Roles(roles::Event::Role { observes: false })) => {
                 self.observers.remove(&who);

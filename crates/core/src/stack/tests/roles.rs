@@ -143,6 +143,27 @@ fn member_retires_after_its_guard() {
 }
 
 #[test]
+fn retired_member_takes_its_plan_from_the_decision() {
+    let mut fleet = fleet(4, 1);
+    let last = fleet.members(0)[3];
+    fleet.command(0, Command::Roles(roles::Command::Resize(3)));
+    fleet.run_until(|fleet| fleet.node(last).view().is_none());
+
+    let body = change::Body::Beat {
+        hears: 0b111,
+        joiners: <_>::default(),
+        wedged: None,
+        pace: <_>::default(),
+    };
+    let cluster = fleet.records[&last].cluster;
+    let view = fleet.records[&last].installed.view.number + 1;
+    let message = Message::Change(change::Message { cluster, view, body });
+    fleet.input(last, Input::Message { from: name(0).id(), message });
+
+    assert_eq!(fleet.node(last).plan().map(|plan| plan.view), Some(view));
+}
+
+#[test]
 fn retired_member_returns_without_repeating_deliveries() {
     let mut fleet = fleet(5, 1);
     fleet.send(0, 1);

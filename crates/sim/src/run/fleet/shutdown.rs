@@ -35,12 +35,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
         self.await_exit(&leavers)?;
 
-        // A successor with better storage can make the other observers unfit (R2).
-        if self.newest_plan().map(|plan| plan.storage()) > storage {
-            return Ok(());
-        }
+        // The first successor may have better storage, which makes the other observers unfit (R2).
+        let has_better_storage = self.newest_plan().map(|plan| plan.storage()) > storage;
+        let unreplaced = if has_better_storage { leavers.len().saturating_sub(1) } else { 0 };
 
-        let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
+        let is_redundant =
+            self.goals.views_since(first).all(|view| view.len() + unreplaced >= size);
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
     }
 
