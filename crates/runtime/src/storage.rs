@@ -9,6 +9,7 @@
 pub(crate) mod addresses;
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
+mod batch_writer;
 mod checksum;
 pub(crate) mod dir_check;
 mod envelope;

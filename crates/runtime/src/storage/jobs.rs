@@ -6,6 +6,7 @@
 
 use super::{
     Result,
+    batch_writer::{BatchWriter, Store},
     checksum::{seal, unseal},
     dir_check::DirCheck,
     failed, set_damaged_aside,
@@ -28,12 +29,8 @@ use std::{
     io::{self, Write as _},
     iter, mem,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        mpsc::{self, Receiver, RecvTimeoutError, Sender},
-    },
+    sync::Arc,
     task::{Context, Poll, ready},
-    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -44,7 +41,6 @@ pub(super) const FILE: &str = "jobs";
 pub(super) const JOURNAL: &str = "jobs.journal";
 
 const SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The files of a running node. Dropping them waits until the last change is written.
 pub(crate) struct JobFile {
@@ -52,8 +48,7 @@ pub(crate) struct JobFile {
     saved: Vec<Arc<Job>>,
     changed: BTreeSet<LockName>,
     results: UnboundedReceiver<(u64, bool)>,
-    /// None while the files are dropped.
-    thread: Option<(JoinHandle<()>, Sender<Save>)>,
+    writer: BatchWriter<Save>,
 }
 
 #[derive(Default)]
@@ -72,25 +67,24 @@ struct Writer {
     journal: Option<File>,
     last: Save,
     snapshot_due: Option<Instant>,
+    report: UnboundedSender<(u64, bool)>,
 }
 
 impl JobFile {
     pub(crate) fn open(dir: &Path, dir_check: DirCheck) -> Result<Self> {
         let saved = load(dir)?;
+        let (report, results) = unbounded_channel();
         let writer = Writer {
             dir: dir.into(),
             dir_check,
             journal: None,
             last: Save::default(),
             snapshot_due: None,
+            report,
         };
 
-        let (saves, queue) = mpsc::channel();
-        let (report, results) = unbounded_channel();
-        let thread = thread::Builder::new().name("roundelay-jobs".into());
-        let thread =
-            thread.spawn(move || writer.run(&queue, &report)).map_err(failed("write", dir))?;
-        Ok(Self { saved, changed: BTreeSet::new(), results, thread: Some((thread, saves)) })
+        let writer = BatchWriter::start("roundelay-jobs", writer).map_err(failed("write", dir))?;
+        Ok(Self { saved, changed: BTreeSet::new(), results, writer })
     }
 
     pub(crate) fn take_saved(&mut self) -> Vec<Arc<Job>> {
@@ -103,14 +97,9 @@ impl JobFile {
 
     /// Saves the changes up to this number in the background, if there are any.
     pub(crate) fn flush<'a>(&mut self, number: u64, jobs: impl Iterator<Item = &'a Arc<Job>>) {
-        if let Some((_, saves)) = self.thread.as_ref().filter(|_| !self.changed.is_empty()) {
-            let save = Save {
-                number,
-                changed: mem::take(&mut self.changed),
-                jobs: jobs.cloned().collect(),
-            };
-            // The thread has reported its own panic.
-            drop(saves.send(save));
+        if !self.changed.is_empty() {
+            let changed = mem::take(&mut self.changed);
+            self.writer.send(Save { number, changed, jobs: jobs.cloned().collect() });
         }
     }
 
@@ -120,58 +109,22 @@ impl JobFile {
     }
 }
 
-impl Drop for JobFile {
-    fn drop(&mut self) {
-        if let Some((thread, saves)) = self.thread.take() {
-            drop(saves);
-            let _ = thread.join();
-        }
-    }
-}
+impl Store for Writer {
+    type Change = Save;
 
-impl Writer {
-    fn run(mut self, queue: &Receiver<Save>, report: &UnboundedSender<(u64, bool)>) {
-        let mut has_failed = false;
-        loop {
-            let wait = self
-                .snapshot_due
-                .map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
-            let first = queue.recv_timeout(wait);
-            if matches!(first, Err(RecvTimeoutError::Disconnected)) {
-                break;
-            }
+    const CONTENT: &str = "the job records";
 
-            for mut save in first.into_iter().chain(queue.try_iter()) {
-                save.changed.append(&mut self.last.changed);
-                self.last = save;
-            }
-
-            let written = self.write();
-            match &written {
-                Ok(()) if has_failed => tracing::info!("saved the job records"),
-                Err(error) if !has_failed => tracing::warn!(
-                    "cannot save the job records: {error}; trying again every second"
-                ),
-                Ok(()) | Err(_) => {}
-            }
-
-            has_failed = written.is_err();
-            if has_failed {
-                self.snapshot_due = Some(Instant::now() + RETRY_DELAY);
-            }
-            // An error means that the node has stopped.
-            let _ = report.send((self.last.number, !has_failed));
-        }
-
-        if self.snapshot_due.is_some()
-            && let Err(error) = self.write_snapshot()
-        {
-            tracing::warn!("cannot save the job records before the node stops: {error}");
-        }
+    fn add(&mut self, mut save: Save) {
+        save.changed.append(&mut self.last.changed);
+        self.last = save;
     }
 
-    fn write(&mut self) -> Result<()> {
-        let is_due = self.snapshot_due.is_some_and(|due| due <= Instant::now());
+    fn write(&mut self, is_last: bool) -> Result<()> {
+        if self.last.changed.is_empty() && self.snapshot_due.is_none() {
+            return Ok(());
+        }
+
+        let is_due = is_last || self.snapshot_due.is_some_and(|due| due <= Instant::now());
         let journal = match self.journal.take().filter(|_| !is_due) {
             Some(journal) => self.append(journal)?,
             None => self.write_snapshot()?,
@@ -183,6 +136,17 @@ impl Writer {
         Ok(())
     }
 
+    fn report(&mut self, written: &Result<()>) {
+        // An error means that the node has stopped.
+        let _ = self.report.send((self.last.number, written.is_ok()));
+    }
+
+    fn due(&self) -> Option<Instant> {
+        self.snapshot_due
+    }
+}
+
+impl Writer {
     fn append(&mut self, mut journal: File) -> Result<File> {
         let Save { changed, jobs, .. } = &self.last;
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
@@ -218,7 +182,7 @@ fn load(dir: &Path) -> Result<Vec<Arc<Job>>> {
 
     let snapshot = decode(&snapshot);
     if snapshot.is_none() {
-        set_damaged_aside(&path, "the job records", "their checksum is wrong")?;
+        set_damaged_aside(&path, Writer::CONTENT, "their checksum is wrong")?;
     }
 
     // A crash can leave a part of an entry at the end. That one was never confirmed.

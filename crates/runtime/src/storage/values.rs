@@ -4,6 +4,7 @@
 
 use super::{
     StorageError, backend,
+    batch_writer::{BatchWriter, Store},
     checksum::{seal, unseal},
     dir_check::DirCheck,
     failed,
@@ -26,16 +27,11 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
-        mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
-    thread::{self, JoinHandle},
-    time::Duration,
 };
 
 /// The file exists once a topic has had a value. Earlier versions ignore it.
 pub(super) const FILE: &str = "values.redb";
-
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The file of a running node. Dropping it waits until the last change is written.
 pub(crate) struct ValueFile {
@@ -44,8 +40,7 @@ pub(crate) struct ValueFile {
     /// The last mark that was set, and the last one that is on disk, until the driver takes it.
     marked: u64,
     durable: Arc<AtomicU64>,
-    /// None while the file is dropped.
-    thread: Option<(JoinHandle<()>, Sender<Job>)>,
+    writer: BatchWriter<Job>,
 }
 
 enum Job {
@@ -64,6 +59,9 @@ struct Writer {
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
+    mark: u64,
+    durable: Arc<AtomicU64>,
+    waiting: Vec<Reply<(), String>>,
 }
 
 impl ValueFile {
@@ -71,21 +69,26 @@ impl ValueFile {
         let path = dir.join(FILE);
         let saved = match load(&path) {
             Err(StorageError::Damaged { reason, .. }) => {
-                set_damaged_aside(&path, "the retained values", &reason)?;
+                set_damaged_aside(&path, Writer::CONTENT, &reason)?;
                 Vec::new()
             }
             loaded => loaded?,
         };
 
-        let writer =
-            Writer { path: path.clone(), dir_check, database: None, unsaved: BTreeMap::new() };
         let durable = Arc::<AtomicU64>::default();
-        let report = Arc::clone(&durable);
-        let (jobs, queue) = mpsc::channel();
-        let thread = thread::Builder::new().name("roundelay-values".into());
-        let thread =
-            thread.spawn(move || writer.run(&queue, &report)).map_err(failed("write", &path))?;
-        Ok(Self { saved, marked: 0, durable, thread: Some((thread, jobs)) })
+        let writer = Writer {
+            path: path.clone(),
+            dir_check,
+            database: None,
+            unsaved: BTreeMap::new(),
+            mark: 0,
+            durable: Arc::clone(&durable),
+            waiting: Vec::new(),
+        };
+
+        let writer =
+            BatchWriter::start("roundelay-values", writer).map_err(failed("write", &path))?;
+        Ok(Self { saved, marked: 0, durable, writer })
     }
 
     pub(crate) fn take_saved(&mut self) -> Vec<Arc<Value>> {
@@ -94,81 +97,41 @@ impl ValueFile {
 
     /// Saves a value or its removal in the background.
     pub(crate) fn save(&self, value: Arc<Value>) {
-        self.send(Job::Change(value.topic.clone(), Some(value)));
+        self.writer.send(Job::Change(value.topic.clone(), Some(value)));
     }
 
     pub(crate) fn forget(&self, topic: Topic) {
-        self.send(Job::Change(topic, None));
+        self.writer.send(Job::Change(topic, None));
     }
 
     /// Takes the number of the last change so far. Returns an earlier such number if that has reached the disk since.
     pub(crate) fn mark(&mut self, change: u64) -> Option<u64> {
         if std::mem::replace(&mut self.marked, change) != change {
-            self.send(Job::Mark(change));
+            self.writer.send(Job::Mark(change));
         }
         Some(self.durable.swap(0, Ordering::Relaxed)).filter(|durable| *durable > 0)
     }
 
     /// Answers when all earlier changes are on disk.
     pub(crate) fn confirm(&self, reply: Reply<(), String>) {
-        self.send(Job::Confirm(reply));
-    }
-
-    fn send(&self, job: Job) {
-        // The thread has reported its own panic.
-        let _ = self.thread.as_ref().map(|(_, jobs)| jobs.send(job));
+        self.writer.send(Job::Confirm(reply));
     }
 }
 
-impl Drop for ValueFile {
-    fn drop(&mut self) {
-        if let Some((thread, jobs)) = self.thread.take() {
-            drop(jobs);
-            let _ = thread.join();
-        }
-    }
-}
+impl Store for Writer {
+    type Change = Job;
 
-impl Writer {
-    /// The jobs that arrive during one transaction form the next one. A failed one is repeated.
-    fn run(mut self, queue: &Receiver<Job>, durable: &AtomicU64) {
-        let mut mark = 0;
-        loop {
-            let has_failed = !self.unsaved.is_empty();
-            let first = queue.recv_timeout(if has_failed { RETRY_DELAY } else { Duration::MAX });
-            let is_last = matches!(first, Err(RecvTimeoutError::Disconnected));
+    const CONTENT: &str = "the retained values";
 
-            let mut waiting = Vec::new();
-            for job in first.into_iter().chain(queue.try_iter()) {
-                match job {
-                    Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
-                    Job::Mark(change) => mark = change,
-                    Job::Confirm(reply) => waiting.push(reply),
-                }
-            }
-
-            let written = self.write().map_err(|error| error.to_string());
-            match &written {
-                Ok(()) if has_failed => tracing::info!("saved the retained values"),
-                Err(error) if !has_failed || is_last => {
-                    tracing::warn!("cannot save the retained values: {error}");
-                }
-                Ok(()) | Err(_) => {}
-            }
-
-            if written.is_ok() {
-                durable.store(mark, Ordering::Relaxed);
-            }
-            for reply in waiting {
-                drop(reply.send(written.clone()));
-            }
-            if is_last {
-                return;
-            }
+    fn add(&mut self, job: Job) {
+        match job {
+            Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
+            Job::Mark(change) => self.mark = change,
+            Job::Confirm(reply) => self.waiting.push(reply),
         }
     }
 
-    fn write(&mut self) -> Result<(), StorageError> {
+    fn write(&mut self, _is_last: bool) -> Result<(), StorageError> {
         if self.unsaved.is_empty() {
             return Ok(());
         }
@@ -188,6 +151,15 @@ impl Writer {
         self.dir_check.check()?;
         self.unsaved.clear();
         Ok(())
+    }
+
+    fn report(&mut self, written: &Result<(), StorageError>) {
+        if written.is_ok() {
+            self.durable.store(self.mark, Ordering::Relaxed);
+        }
+        for reply in self.waiting.drain(..) {
+            drop(reply.send(written.as_ref().copied().map_err(ToString::to_string)));
+        }
     }
 }
 
