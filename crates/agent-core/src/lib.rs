@@ -9,6 +9,7 @@
 extern crate alloc;
 
 pub mod attempt;
+pub mod id_survey;
 pub mod readiness;
 pub mod session;
 pub mod timing;

@@ -3,17 +3,18 @@
 //! An agent saves the ids that it knows when it stops. Members stop at different times, so each asks the others for theirs.
 //! These ids only keep a repetition from being sent. They never hide a message, because members may know different ones.
 
-use super::message_log::{ID_WINDOW, MessageLog};
-use crate::group::{
-    GroupState,
-    route::{GROUP_TIMEOUT, RETRY_DELAY},
+use super::{
+    POLL,
+    message_log::{ID_WINDOW, MessageLog},
 };
+use crate::group::{GroupState, route::GROUP_TIMEOUT};
 use futures_util::future::join_all;
 use prost::Message as _;
-use roundelay::{InstanceId, MessageId, Name, Node, file};
+use roundelay::{MessageId, Node, core::view::Member, file};
+use roundelay_agent_core::id_survey::IdSurvey;
 use roundelay_client::api::v1;
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::HashMap,
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
@@ -23,7 +24,6 @@ use tokio::time::{sleep, timeout};
 
 /// The interval between checks for new members to ask.
 const INTERVAL: Duration = Duration::from_secs(1);
-const ATTEMPTS: usize = 5;
 
 pub(crate) struct EarlierIds {
     node: Node,
@@ -31,14 +31,13 @@ pub(crate) struct EarlierIds {
     log: Arc<MessageLog>,
     path: Option<PathBuf>,
     known: Mutex<Known>,
-    /// The members that were asked.
-    asked: tokio::sync::Mutex<BTreeSet<InstanceId>>,
 }
 
 #[derive(Default)]
 struct Known {
     group: u64,
     ids: HashMap<MessageId, v1::SentId>,
+    survey: IdSurvey,
 }
 
 impl EarlierIds {
@@ -53,7 +52,7 @@ impl EarlierIds {
 
         let mut known = Known { group: saved.group, ..Known::default() };
         known.add(saved);
-        Self { node, group, log, path, known: Mutex::new(known), asked: <_>::default() }
+        Self { node, group, log, path, known: Mutex::new(known) }
     }
 
     /// Returns the message with this id, if it still counts.
@@ -68,26 +67,25 @@ impl EarlierIds {
         v1::SentIdsResponse { group: known.group, ids: earlier.chain(self.log.ids()).collect() }
     }
 
-    /// Asks each new member, so that the ids outlast a replacement of the machines. Never returns.
+    /// Asks each member until it answers, so that the ids outlast a replacement of the machines. Never returns.
     pub(crate) async fn run(&self) {
         self.group.joined().await;
         loop {
-            self.gather().await;
+            let members = self.members_to_ask().await;
+            self.ask_due(&members, GROUP_TIMEOUT).await;
             sleep(INTERVAL).await;
         }
     }
 
-    /// Gets the ids of the other members, if the log lacks messages whose ids still count.
+    /// Waits for the ids of the other members, as long as the survey expects them.
     pub(super) async fn gather(&self) {
-        self.note_group().await;
-        let Some(view) = self.node.view().filter(|_| self.log.lacks_ids()) else { return };
-        let mut asked = self.asked.lock().await;
+        loop {
+            let members = self.members_to_ask().await;
+            let Some(wait) = self.known().survey.wait(self.node.now()) else { return };
 
-        let others = view.members.iter().filter(|it| it.name != *self.node.name());
-        let asking = others.filter(|it| !asked.contains(&it.life)).map(|it| self.ask(&it.name));
-        join_all(asking.collect::<Vec<_>>()).await;
-
-        *asked = view.members.iter().map(|member| member.life).collect();
+            self.ask_due(&members, wait).await;
+            sleep(POLL).await;
+        }
     }
 
     /// Drops the ids of another group.
@@ -112,22 +110,33 @@ impl EarlierIds {
         }
     }
 
-    /// A member of the library, or one behind a firewall, never answers. It must not block all messages with an id.
-    async fn ask(&self, member: &Name) {
-        let asking = async {
-            for _ in 0..ATTEMPTS {
-                if let Some(answer) = self.ids_of(member).await {
-                    return self.known().add(answer);
-                }
-                sleep(RETRY_DELAY).await;
-            }
-        };
-        let _ = timeout(GROUP_TIMEOUT, Box::pin(asking)).await;
+    /// Returns the other members if the log lacks messages whose ids still count, and tells the survey.
+    async fn members_to_ask(&self) -> Vec<Member> {
+        self.note_group().await;
+        let view = self.node.view().filter(|_| self.log.lacks_ids());
+        let members = view.iter().flat_map(|view| view.members.iter());
+        let others: Vec<_> = members.filter(|it| it.name != *self.node.name()).cloned().collect();
+
+        let instances: Vec<_> = others.iter().map(|member| member.life).collect();
+        self.known().survey.on_members(&instances, self.node.now());
+        others
     }
 
-    async fn ids_of(&self, member: &Name) -> Option<v1::SentIdsResponse> {
-        let mut calls = self.group.dial(member).await.ok()??.calls;
-        Some(calls.sent_ids(v1::SentIdsRequest {}).await.ok()?.into_inner())
+    async fn ask_due(&self, members: &[Member], limit: Duration) {
+        let due = self.known().survey.take_due(self.node.now());
+        let asking = members.iter().filter(|it| due.contains(&it.life)).map(|it| self.ask(it));
+        drop(timeout(limit, join_all(asking.collect::<Vec<_>>())).await);
+    }
+
+    async fn ask(&self, member: &Member) -> anyhow::Result<()> {
+        // Without a key, no later attempt would reach the member either.
+        if let Some(mut dialed) = self.group.dial(&member.name).await? {
+            let answer = dialed.calls.sent_ids(v1::SentIdsRequest {}).await?;
+            self.known().add(answer.into_inner());
+        }
+
+        self.known().survey.on_answer(member.life);
+        Ok(())
     }
 
     fn counts(&self, sent: &v1::SentId) -> bool {
