@@ -8,7 +8,7 @@
 //! | `machine` | takes changes, and tells each neighbour the summary of the table until it confirms |
 //! | `fetch` | reads the changes of one neighbour, and answers such requests |
 //! | `peer` | notes how far this node and one neighbour have read each other |
-//! | `hand_over` | decides whether a node that leaves is still needed |
+//! | `hand_over` | tracks which values of a leaving node another one keeps |
 //! | `table` | keeps the newest value of each topic, and numbers the changes |
 
 mod fetch;
@@ -21,7 +21,6 @@ mod tests;
 mod types;
 
 pub use crate::gossip::Version;
-pub(crate) use hand_over::Presence;
 pub use machine::Values;
 pub use table::Table;
 pub use types::{

@@ -149,10 +149,21 @@ impl Node {
         self.requests().send_now(Request::Values(Command::Compare));
     }
 
-    /// Asks the neighbors to keep the values of this node, or takes that back. See [`Progress::owes_values`].
+    /// Asks the neighbors to keep the values and job records of this node, or takes that back. See [`Progress::owes_values`].
     pub fn hand_over_values(&self, is_leaving: bool) {
         let command = if is_leaving { Command::HandOver } else { Command::Stay };
         self.requests().send_now(Request::Values(command));
+    }
+
+    /// Returns the topics whose values no other node has promised to keep, the last changed one first.
+    pub async fn unkept_topics(&self) -> Vec<Topic> {
+        self.inspect(|stack| {
+            let Some(values) = stack.values() else { return Vec::new() };
+            let mut topics: Vec<_> = values.unkept().map(|value| value.topic.clone()).collect();
+            topics.reverse();
+            topics
+        })
+        .await
     }
 }
 

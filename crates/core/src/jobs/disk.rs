@@ -11,7 +11,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Disk {
     /// The number of the last change.
     pub(super) changes: u64,
-    /// The last change whose save has failed.
+    /// The last change whose save has failed, or 0 after a successful save.
     failed: u64,
     /// The number and the time of the last change of each record that is not on disk.
     unsaved: BTreeMap<LockName, (u64, Time)>,
@@ -34,9 +34,15 @@ impl Disk {
     pub(super) fn on_saved(&mut self, change: u64, is_ok: bool) {
         if is_ok {
             self.unsaved.retain(|_, (number, _)| *number > change);
+            self.failed = 0;
         } else {
             self.failed = change;
         }
+    }
+
+    /// Returns whether the last save has failed, or one takes too long.
+    pub(super) fn is_failing(&self, now: Time) -> bool {
+        self.failed > 0 || self.unsaved.keys().any(|name| self.state(name, now) == Save::Failed)
     }
 
     pub(super) fn state(&self, name: &LockName, now: Time) -> Save {

@@ -26,6 +26,10 @@ const REPEAT: Duration = Duration::from_millis(250);
 const UNSAVED: u64 = 1 << 61;
 /// The number of the exchange that ends when a newcomer has the records of all members (J15).
 const SURVEY: u64 = 1 << 62;
+/// The number of the first exchange that asks for a promise to keep the records of a leaving member (J16).
+const KEEP: u64 = SURVEY + 1;
+/// Hand-offs use the numbers from here on.
+const KEEP_END: u64 = 1 << 63;
 
 /// A protocol that keeps its records in a register.
 pub(crate) trait Owner: Protocol<Timer = Timer> + Sized {
@@ -59,6 +63,9 @@ pub(crate) struct Register<P: Owner> {
     exchanges: BTreeMap<u64, Exchange<P::Next>>,
     last_exchange: u64,
     hand_off: HandOff,
+    departure: Departure,
+    /// Each attempt to leave has its own exchange. The sender of an earlier promise may rely on this member by now.
+    keep_exchange: u64,
     /// The members whose records this one may still lack. None unless the application wants to know.
     sources: Option<Vec<NodeId>>,
     disk: Option<Disk>,
@@ -91,6 +98,14 @@ struct HandOff {
     after: Option<LockName>,
 }
 
+/// Whether a member is about to leave, and another one has promised to keep its records (J16).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Departure {
+    Staying,
+    Asking,
+    Kept,
+}
+
 impl HandOff {
     fn to(receivers: Vec<NodeId>) -> Self {
         Self { awaited: receivers.clone(), receivers, ..Self::default() }
@@ -106,6 +121,8 @@ impl<P: Owner> Register<P> {
             exchanges: BTreeMap::new(),
             last_exchange: 0,
             hand_off: HandOff::default(),
+            departure: Departure::Staying,
+            keep_exchange: KEEP,
             sources: None,
             disk: None,
             deferred: BTreeMap::new(),
@@ -147,6 +164,23 @@ impl<P: Owner> Register<P> {
     /// Returns the members that may still lack the records of this one.
     pub(crate) fn receivers(&self) -> &[NodeId] {
         &self.hand_off.receivers
+    }
+
+    pub(crate) fn hand_over(&mut self, is_leaving: bool, cx: &mut Context<'_, P>) {
+        if !is_leaving {
+            self.departure = Departure::Staying;
+            self.keep_exchange += 1;
+        } else if self.departure == Departure::Staying {
+            self.departure = Departure::Asking;
+            self.ask_to_keep(cx);
+        }
+    }
+
+    /// Returns whether this member leaves, and has records that no other has promised to keep.
+    pub(crate) fn seeks_keeper(&self) -> bool {
+        self.departure == Departure::Asking
+            && self.view.is_some()
+            && self.table.records().next().is_some()
     }
 
     pub(crate) fn install(&mut self, view: View, cx: &mut Context<'_, P>) {
@@ -264,6 +298,8 @@ impl<P: Owner> Register<P> {
         } else if exchange == self.hand_off.number {
             self.on_chunk_acknowledged(from, cx);
             self.reply_to_deferred(cx);
+        } else if exchange == self.keep_exchange && self.seeks_keeper() {
+            self.departure = Departure::Kept;
         } else if let Some(sources) = self.sources.as_mut().filter(|_| exchange == SURVEY) {
             sources.retain(|member| *member != from);
         } else if let Some(open) = self.exchanges.get_mut(&(exchange & !UNSAVED)) {
@@ -276,6 +312,10 @@ impl<P: Owner> Register<P> {
     /// Replies once the records of a request are on disk, or cannot be saved.
     fn reply(&mut self, to: NodeId, request: Batch<P::Entry>, cx: &mut Context<'_, P>) {
         let Batch { view, exchange, .. } = request;
+        if (KEEP..KEEP_END).contains(&exchange) && !self.can_keep(cx.now()) {
+            return;
+        }
+
         let save = request.records.iter().map(|it| self.save_of(it.name(), cx.now())).max();
         if save == Some(Save::Pending) || (exchange == SURVEY && self.receivers().contains(&to)) {
             self.deferred.insert((to, exchange), request);
@@ -293,6 +333,21 @@ impl<P: Owner> Register<P> {
 
         let records = request.records.iter().filter_map(|theirs| self.correction(theirs)).collect();
         cx.send(to, P::message(Batch { view, exchange, is_reply: true, records }));
+    }
+
+    /// This member has acknowledged each record after its save had ended, so a working disk has them all.
+    fn can_keep(&self, now: Time) -> bool {
+        self.departure == Departure::Staying
+            && self.disk.as_ref().is_none_or(|disk| !disk.is_failing(now))
+    }
+
+    /// Asks the members that have acknowledged all records.
+    fn ask_to_keep(&self, cx: &mut Context<'_, P>) {
+        if self.seeks_keeper() {
+            let mut informed = self.other_ids();
+            informed.retain(|member| !self.receivers().contains(member));
+            self.send(&informed, self.keep_exchange, Vec::new(), cx);
+        }
     }
 
     fn reply_to_deferred(&mut self, cx: &mut Context<'_, P>) {
@@ -348,12 +403,16 @@ impl<P: Owner> Register<P> {
 
     fn awaits_replies(&self) -> bool {
         let surveys = self.view.is_some() && !self.has_all();
-        surveys || !self.exchanges.is_empty() || !self.hand_off.awaited.is_empty()
+        surveys
+            || self.seeks_keeper()
+            || !self.exchanges.is_empty()
+            || !self.hand_off.awaited.is_empty()
     }
 
     /// Sends all messages that have no reply yet.
     fn send_all(&self, cx: &mut Context<'_, P>) {
         self.send_chunk(cx);
+        self.ask_to_keep(cx);
         if let Some(sources) = self.sources.as_ref().filter(|sources| !sources.is_empty()) {
             self.send(sources, SURVEY, Vec::new(), cx);
         }

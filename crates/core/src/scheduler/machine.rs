@@ -124,6 +124,10 @@ impl Scheduler {
         self.register.has_all()
     }
 
+    pub(crate) fn seeks_keeper(&self) -> bool {
+        self.register.seeks_keeper()
+    }
+
     pub(crate) fn receivers(&self) -> &[NodeId] {
         self.register.receivers()
     }
@@ -178,6 +182,7 @@ impl Scheduler {
             }
             Command::Configure { has_disk } => self.register.configure(has_disk),
             Command::Saved { change, is_ok } => self.register.on_saved(change, is_ok, cx),
+            Command::HandOver { is_leaving } => self.register.hand_over(is_leaving, cx),
             Command::Cancel(ticket) => self.register.cancel(ticket),
         }
     }

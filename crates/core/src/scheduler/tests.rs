@@ -460,3 +460,20 @@ fn newcomer_knows_when_it_has_all_records() {
     cron.group.run_until(|group| group.machines[&3].has_all());
     assert_eq!(cron.group.machines[&3].jobs().count(), 200);
 }
+
+#[test]
+fn records_are_kept_only_on_disk_and_by_a_member_that_stays() {
+    let mut cron = Cron::new();
+    let record = Record { forgotten: 1, ..Record::new(job()) };
+    cron.group.command(2, Command::Configure { has_disk: true });
+    cron.group.command(0, Command::Restore([Arc::new(record.into())].into()));
+
+    for at in [1, 0] {
+        cron.group.command(at, Command::HandOver { is_leaving: true });
+    }
+    cron.group.run(Duration::from_secs(20));
+    assert!(cron.group.machines[&0].seeks_keeper());
+
+    cron.group.command(2, Command::Saved { change: 1, is_ok: true });
+    cron.group.run_until(|group| !group.machines[&0].seeks_keeper());
+}

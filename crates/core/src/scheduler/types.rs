@@ -120,6 +120,11 @@ pub enum Command {
         /// Whether all changes up to that one are on disk.
         is_ok: bool,
     },
+    /// Ask the other members to keep the records (J16).
+    HandOver {
+        /// False takes the request back, because this member stays.
+        is_leaving: bool,
+    },
 }
 
 /// News about a run.

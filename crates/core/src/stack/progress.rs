@@ -8,8 +8,9 @@ use crate::{
     rules,
     scheduler::Scheduler,
     time::Time,
-    values::{Presence, Values},
+    values::Values,
 };
+use alloc::{collections::BTreeSet, vec::Vec};
 
 /// How far a node has caught up, and whether others still need its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub struct Progress {
     pub is_isolated: bool,
     /// Since when it lacks a value that a neighbour has listed.
     pub lacks_since: Option<Time>,
+    /// Whether it lacks a value that a former neighbour has listed (K9).
+    pub misses_values: bool,
     /// The number of changes of its values.
     pub changes: u64,
     /// Whether it has all rumors that its neighbours have announced.
@@ -36,8 +39,10 @@ pub struct Progress {
     pub has_jobs: bool,
     /// Whether it hands its values over, and a remaining node may still need them (K8).
     pub owes_values: bool,
-    /// Whether a remaining member has yet to get its job records (J6).
+    /// The same for its job records (J16).
     pub owes_jobs: bool,
+    /// Whether such a node may still answer, so that waiting can help.
+    pub has_receiver: bool,
 }
 
 impl Stack {
@@ -45,48 +50,102 @@ impl Stack {
     pub fn progress(&self) -> Progress {
         let gossip = self.gossip();
         let values = self.values();
-        let presence = |peer| self.presence(peer);
         let is_only_member = self.view().is_some_and(|view| view.len() == 1);
-        // A node that is cut off takes the others for dead.
-        let may_have_others = (!is_only_member && self.plan().is_some())
-            || gossip.is_some_and(|it| it.live_count() > 1);
+
+        let remaining = self.remaining_nodes();
+        let owes_values = |node: &NodeId| values.is_some_and(|it| it.owes(*node));
+        let owes_jobs = |node: &NodeId| self.owes_jobs(*node);
+        let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
         Progress {
             is_informed: self.is_informed(),
             has_member_without_values: self.has_member_without_values(),
-            has_compared: values.is_none_or(|it| {
-                it.uncompared().all(|peer| presence(peer) != Presence::Responsive)
-            }),
+            has_compared: values
+                .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
             is_isolated: values
                 .is_some_and(|it| !is_only_member && !it.peers().any(|peer| self.is_up(peer))),
             lacks_since: values.and_then(Values::lacks_since),
+            misses_values: values.is_some_and(Values::misses_values),
             changes: values.map_or(0, |it| it.table().end()),
             has_rumors: gossip.is_none_or(Gossip::has_caught_up),
             fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
             has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
-            owes_values: values.is_some_and(|it| it.is_needed(may_have_others, presence)),
-            owes_jobs: self.scheduler().is_some_and(|it| {
-                it.receivers().iter().any(|peer| presence(*peer) != Presence::Absent)
-            }),
+            owes_values: remaining.iter().any(owes_values),
+            owes_jobs: remaining.iter().any(owes_jobs),
+            has_receiver: receivers.any(|node| self.may_answer(*node)),
         }
+    }
+
+    /// Returns the nodes that may go on after this one has left, with or without a link. Empty unless it hands over.
+    fn remaining_nodes(&self) -> Vec<NodeId> {
+        let values = self.values().filter(|values| values.hands_over());
+        let Some((values, gossip)) = values.zip(self.gossip()) else { return Vec::new() };
+
+        let mut nodes: BTreeSet<NodeId> = self.view_members().collect();
+        nodes.extend(values.peers().filter(|peer| self.may_answer(*peer)));
+
+        // Neighbours stand for the rest of a fleet. Without them, all live nodes count.
+        let is_cut_off = !values.peers().any(|peer| self.is_responsive(peer));
+        if is_cut_off {
+            nodes.extend(gossip.members().map(|it| it.name.id()));
+        }
+        // A member that seems dead may only be cut off, even if a view has removed it.
+        if is_cut_off || !self.observes() {
+            nodes.extend(gossip.group_members().map(|it| it.name.id()));
+        }
+
+        let remains = |node: &NodeId| match gossip.member(*node) {
+            Some(known) if known.state == MemberState::Left => false,
+            Some(known) if !known.is_announced() => true,
+            _ => self.keeps_values(*node),
+        };
+        nodes.into_iter().filter(|node| *node != self.id).filter(remains).collect()
+    }
+
+    /// Returns whether the hand-over of the job records has to wait for this remaining node (J16).
+    fn owes_jobs(&self, node: NodeId) -> bool {
+        let Some((scheduler, values)) = self.scheduler().zip(self.values()) else { return false };
+
+        let is_member = self.gossip().is_some_and(|gossip| gossip.misses(node));
+        let can_keep = is_member || self.awaits_promotion(node);
+        let could_promise = scheduler.seeks_keeper() && can_keep && !values.is_leaving(node);
+        could_promise || scheduler.receivers().contains(&node)
+    }
+
+    /// Returns whether the group has a free place for this observer, or this node has announced its own as free (R10).
+    fn awaits_promotion(&self, node: NodeId) -> bool {
+        let known = self.gossip().and_then(|gossip| gossip.member(node));
+        let Some((plan, known)) = self.plan().zip(known) else { return false };
+
+        let is_departing = self.role.as_ref().is_some_and(|it| it.roles.machine.is_departing());
+        plan.accepts(known.life) && (plan.vacancies() > 0 || is_departing)
+    }
+
+    /// Returns whether a node responds, or is a neighbour or member that gossip has not declared dead.
+    fn may_answer(&self, node: NodeId) -> bool {
+        let known = self.gossip().and_then(|gossip| gossip.member(node));
+        let is_alive = known.is_some_and(|it| it.state == MemberState::Alive);
+        let neighbors = self.values().into_iter().flat_map(Values::peers);
+
+        self.is_up(node) || (is_alive && self.view_members().chain(neighbors).any(|id| id == node))
+    }
+
+    fn view_members(&self) -> impl Iterator<Item = NodeId> {
+        self.view().into_iter().flat_map(|view| view.members.iter()).map(|member| member.id)
     }
 
     fn is_up(&self, peer: NodeId) -> bool {
         self.detector.machine.state(peer) == Some(State::Up)
     }
 
-    fn presence(&self, peer: NodeId) -> Presence {
-        let known = self.gossip().and_then(|gossip| gossip.member(peer));
-        let known = known.filter(|it| rules::known_to(it.life) >= rules::VALUES);
-        let has_values = known.is_some() || self.values().is_some_and(|it| it.has_summary(peer));
+    fn is_responsive(&self, peer: NodeId) -> bool {
+        self.is_up(peer) && self.keeps_values(peer)
+    }
 
-        if has_values && self.is_up(peer) {
-            Presence::Responsive
-        } else if known.is_some_and(|it| it.state == MemberState::Alive) {
-            Presence::Silent
-        } else {
-            Presence::Absent
-        }
+    fn keeps_values(&self, node: NodeId) -> bool {
+        let known = self.gossip().and_then(|gossip| gossip.member(node));
+        known.is_some_and(|it| rules::known_to(it.life) >= rules::VALUES)
+            || self.values().is_some_and(|it| it.has_summary(node))
     }
 
     fn has_member_without_values(&self) -> bool {

@@ -1,11 +1,11 @@
 //! Connects the values of a node to gossip, which carries their changes, and to the group, which has the earlier ones.
 
-use super::{Child, ChildEvent, Cx, Stack};
+use super::{Child, ChildEvent, Command, Cx, Stack};
 use crate::{
     gossip,
     id::InstanceId,
     protocol::{Input, InputOf},
-    rules,
+    rules, scheduler,
     values::{self, Values},
 };
 use core::mem;
@@ -35,6 +35,15 @@ impl Stack {
         if matches!(command, values::Command::Load(_)) && self.gossip.is_some() {
             self.values.get_or_insert_with(|| Child::new(Values::new(self.instance)));
         }
+
+        // A node hands its job records over together with its values.
+        let is_leaving = command == values::Command::HandOver;
+        if (is_leaving || command == values::Command::Stay)
+            && let Some(group) = &mut self.group
+        {
+            group.on_command(Command::Scheduler(scheduler::Command::HandOver { is_leaving }), cx);
+        }
+
         self.drive_values(Input::Command(command), cx);
     }
 

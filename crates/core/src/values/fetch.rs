@@ -19,7 +19,7 @@ pub(super) struct Fetch {
     /// Whether it has named a value that this node lacked.
     pub(super) had_news: bool,
     /// The topics of that list whose values have yet to arrive.
-    wanted: VecDeque<(Topic, Version)>,
+    pub(super) wanted: VecDeque<(Topic, Version)>,
 }
 
 impl Fetch {

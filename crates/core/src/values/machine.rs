@@ -1,24 +1,19 @@
 //! The state machine: takes changes, and keeps the neighbours up to date.
 
 use super::{
-    Command, Cx, Event, Message, Summary, Table, Timer, Value, Version,
+    Command, Cx, Event, LIST_MAX, Message, Summary, Table, Timer, Value, Version,
     fetch::{self, Fetch},
-    hand_over::{HandOver, Presence},
-    peer::{Comparison, Peer},
+    hand_over::HandOver,
+    peer::{Comparison, Peer, knows_hand_over},
 };
 use crate::{
     gossip::{Heard, Stamp, Ticket, Topic},
     id::{InstanceId, NodeId, hash_words},
     protocol::{Input, InputOf, Protocol},
-    rules,
     time::Time,
     view::View,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::{mem, time::Duration};
 
@@ -39,16 +34,15 @@ pub struct Values {
     /// The neighbours that have a link.
     peers: BTreeMap<NodeId, Peer>,
     is_informed: bool,
-    /// The view in which this node has begun to read the tables of all members.
+    /// This node last asked all members for their tables during this view.
     read_in: u64,
     /// The duration of the announcement timer, while it runs.
     announce_pause: Option<Duration>,
     fetch: Option<Fetch>,
     fetch_timeout: Duration,
     hand_over: Option<HandOver>,
-    /// The last change that this node has made itself, and the last one that any peer has had.
-    written: u64,
-    shared: u64,
+    /// A peer has listed these values, and its link went down before they arrived (K9).
+    missing: BTreeMap<Topic, Version>,
     /// The last change that is on disk. None without a disk.
     saved: Option<u64>,
 }
@@ -66,8 +60,7 @@ impl Values {
             fetch: None,
             fetch_timeout: FETCH_TIMEOUT,
             hand_over: None,
-            written: 0,
-            shared: 0,
+            missing: BTreeMap::new(),
             saved: None,
         }
     }
@@ -109,23 +102,41 @@ impl Values {
         self.peers.values().filter_map(|peer| peer.lacks_since).min()
     }
 
-    /// Whether this node hands its values over, and a remaining node may still need them.
-    pub(crate) fn is_needed(
-        &self,
-        may_have_others: bool,
-        presence: impl Fn(NodeId) -> Presence,
-    ) -> bool {
-        let has_only_copy = may_have_others && self.written > self.shared;
-        self.hand_over
-            .as_ref()
-            .is_some_and(|it| has_only_copy || it.is_needed(&self.peers, presence))
+    /// Whether this node lacks a value that a former neighbour has listed (K9).
+    pub(crate) fn misses_values(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
+    pub(crate) fn hands_over(&self) -> bool {
+        self.hand_over.is_some()
+    }
+
+    pub(crate) fn is_leaving(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.is_leaving)
+    }
+
+    /// Returns whether the hand-over has to wait for this remaining node (K8).
+    ///
+    /// Only a promise ends the wait. A mere confirmation may come from a node that fails before its save, or that leaves
+    /// at the same time and relies on this one. It is enough from a leaving node, which has its own hand-over.
+    pub(crate) fn owes(&self, node: NodeId) -> bool {
+        let Some(hand_over) = &self.hand_over else { return false };
+
+        let leaves_with_copy = |peer: &Peer| peer.is_leaving && peer.has >= hand_over.end;
+        !hand_over.is_kept() && !self.peers.get(&node).is_some_and(leaves_with_copy)
+    }
+
+    /// Returns the values that no other node has promised to keep, the oldest change first.
+    pub fn unkept(&self) -> impl Iterator<Item = &Arc<Value>> {
+        let kept = self.hand_over.as_ref().map_or(0, |hand_over| hand_over.kept);
+        self.table.changes_after(kept).map(|(_, value)| value)
     }
 
     /// Notes that this node has read the tables of all other members. That counts only if it has asked them in this view:
     /// a member that has left may have handed its values to one of them since (K6).
     pub(crate) fn on_members_read(&mut self, view: &View, cx: &mut Cx<'_>) {
         let is_recent = mem::replace(&mut self.read_in, view.number) == view.number;
-        if is_recent || view.len() == 1 || rules::known_to(self.instance) < rules::DEPARTURES {
+        if is_recent || view.len() == 1 || !knows_hand_over(self.instance) {
             self.set_informed(cx);
         } else {
             self.compare(cx);
@@ -146,8 +157,7 @@ impl Values {
         self.merge(Arc::new(value), cx);
 
         if heard.hops == 0 {
-            self.written = self.table.end();
-            self.extend_hand_over();
+            self.extend_hand_over(cx);
         }
     }
 }
@@ -183,14 +193,12 @@ impl Protocol for Values {
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
             Input::Command(Command::HandOver) => {
-                self.hand_over.get_or_insert(HandOver {
-                    end: self.table.end(),
-                    kept: 0,
-                    lost: BTreeSet::new(),
-                });
+                self.hand_over.get_or_insert(HandOver { end: self.table.end(), kept: 0 });
                 self.announce_to_all(cx);
             }
             Input::Command(Command::Stay) => {
+                // A late promise must not count for the next attempt, because its sender may rely on this node by then.
+                self.table.skip_number();
                 self.hand_over = None;
                 self.announce_to_all(cx);
             }
@@ -225,6 +233,10 @@ impl Values {
     }
 
     fn merge(&mut self, value: Arc<Value>, cx: &mut Cx<'_>) {
+        if self.missing.get(&value.topic).is_some_and(|version| *version <= value.version) {
+            self.missing.remove(&value.topic);
+        }
+
         if self.table.merge(Arc::clone(&value)) {
             cx.emit(Event::Changed(value));
             self.trim(cx);
@@ -252,13 +264,14 @@ impl Values {
     }
 
     fn on_link_down(&mut self, id: NodeId, cx: &mut Cx<'_>) {
-        let lacks =
-            |peer: Peer| peer.summary.is_some() && !peer.is_leaving && peer.has < self.table.end();
-        if self.peers.remove(&id).is_some_and(lacks)
-            && let Some(hand_over) = &mut self.hand_over
-        {
-            hand_over.lost.insert(id);
+        let listed = self.peers.remove(&id).into_iter().flat_map(|peer| peer.listed);
+        for (topic, version) in listed {
+            if self.table.lacks(&topic, version) && self.missing.len() < LIST_MAX {
+                let newest = self.missing.entry(topic).or_default();
+                *newest = version.max(*newest);
+            }
         }
+
         self.stop_fetching_from(id, cx);
     }
 
@@ -339,12 +352,12 @@ impl Values {
         if summary.hash == self.table.hash() {
             peer.read = peer.read.max(summary.end);
             peer.has = self.table.end();
-            self.shared = peer.has;
         }
 
         if !peer.is_ahead() {
             peer.comparison = Comparison::Done;
             peer.lacks_since = None;
+            peer.listed = <_>::default();
             self.confirm(id, summary, cx);
             if summary.is_informed {
                 self.set_informed(cx);
@@ -362,7 +375,7 @@ impl Values {
         cx.send(id, Message::Confirm(summary));
         let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.is_leaving) else { return };
         if self.hand_over.is_some() {
-            return self.extend_hand_over();
+            return self.extend_hand_over(cx);
         }
 
         // The peer repeats its request, so this only has to remember which save it waits for.
@@ -381,7 +394,6 @@ impl Values {
         };
 
         peer.has = peer.has.max(summary.end);
-        self.shared = self.shared.max(peer.has);
         if summary == own {
             peer.confirmed = Some(summary);
         }
@@ -394,9 +406,13 @@ impl Values {
     }
 
     /// Makes all values that this node has now a part of its hand-over, if there is one.
-    fn extend_hand_over(&mut self) {
-        if let Some(hand_over) = &mut self.hand_over {
-            hand_over.end = self.table.end();
+    fn extend_hand_over(&mut self, cx: &mut Cx<'_>) {
+        let Some(hand_over) = &mut self.hand_over else { return };
+        hand_over.end = self.table.end();
+
+        // The announcements have ended if the earlier values were kept.
+        if !hand_over.is_kept() {
+            self.announce_soon(cx);
         }
     }
 
@@ -467,6 +483,7 @@ impl Values {
 
         let peer = self.peers.get_mut(&from).expect("a fetch ends with its link");
         let topics = fetch.wanted(&self.table);
+        peer.listed.clone_from(&fetch.wanted);
         if !topics.is_empty() {
             peer.lacks_since.get_or_insert(cx.now());
             fetch.had_news = true;

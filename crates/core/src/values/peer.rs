@@ -1,7 +1,8 @@
 //! The knowledge of a node about the table of one neighbour.
 
-use super::Summary;
-use crate::{rules, time::Time};
+use super::{Summary, Version};
+use crate::{gossip::Topic, id::InstanceId, rules, time::Time};
+use alloc::collections::VecDeque;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
@@ -12,6 +13,8 @@ pub(super) struct Peer {
     pub(super) comparison: Comparison,
     /// Since when this node knows that it lacks a value of the peer.
     pub(super) lacks_since: Option<Time>,
+    /// The values in its last list that this node lacked.
+    pub(super) listed: VecDeque<(Topic, Version)>,
     /// The last summary of this node that the peer has confirmed.
     pub(super) confirmed: Option<Summary>,
     /// The peer has the changes of this node up to this number.
@@ -40,6 +43,11 @@ impl Peer {
 
     /// Whether the peer can promise to keep values (K8).
     pub(super) fn knows_hand_over(&self) -> bool {
-        self.summary.is_some_and(|it| rules::known_to(it.instance) >= rules::DEPARTURES)
+        self.summary.is_some_and(|it| knows_hand_over(it.instance))
     }
+}
+
+/// Whether an instance follows K8.
+pub(super) const fn knows_hand_over(instance: InstanceId) -> bool {
+    rules::known_to(instance) >= rules::DEPARTURES
 }

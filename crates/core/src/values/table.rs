@@ -100,6 +100,11 @@ impl Table {
         Some(oldest)
     }
 
+    /// Leaves a number out, so that later summaries of these values differ from all earlier ones.
+    pub(super) fn skip_number(&mut self) {
+        self.end += u64::from(self.end > 0);
+    }
+
     pub(super) fn hash(&self) -> u64 {
         self.hash
     }

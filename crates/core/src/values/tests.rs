@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     gossip::{Stamp, Topic},
-    protocol::{Effect, Input},
+    protocol::{Effect, EffectOf, Input},
     testing::{Driver, Faults, Group, instance_id, name},
 };
 use alloc::{format, sync::Arc, vec, vec::Vec};
@@ -187,4 +187,64 @@ fn values_are_kept_only_on_disk_and_by_a_node_that_stays() {
     assert!(keeps(&mut node));
     node.command(Command::HandOver);
     assert!(!keeps(&mut node));
+}
+
+fn receive(node: &mut Driver<Values>, from: usize, message: Message) -> Vec<EffectOf<Values>> {
+    node.handle(Input::Message { from: name(from).id(), message })
+}
+
+/// Returns the summary of an instance that has the same table as this node.
+fn same_table(node: &Driver<Values>, instance: u128) -> Summary {
+    let table = node.machine.table();
+    Summary::new(instance_id(instance), table.end(), table.hash(), false)
+}
+
+#[test]
+fn receiver_that_fails_before_its_save_has_kept_nothing() {
+    let mut node = loaded(small_values(3));
+    let own = same_table(&node, 1);
+    node.link_up([9]);
+    node.command(Command::HandOver);
+
+    receive(&mut node, 9, Message::Confirm(own));
+    node.handle(Input::LinkDown(name(9).id()));
+    assert!(node.machine.owes(name(9).id()));
+    assert_eq!(node.machine.unkept().count(), 3);
+
+    node.link_up([9]);
+    receive(&mut node, 9, Message::Kept(own));
+    assert!(!node.machine.owes(name(9).id()));
+
+    node.command(Command::Stay);
+    node.command(Command::HandOver);
+    receive(&mut node, 9, Message::Kept(own));
+    assert!(node.machine.owes(name(9).id()), "a promise counts for one attempt");
+}
+
+#[test]
+fn extended_hand_over_is_announced_again() {
+    let mut node = loaded(Vec::new());
+    node.link_up([9]);
+    node.command(Command::HandOver);
+
+    receive(&mut node, 9, Message::Values { request: 0, covered: 1, values: small_values(1) });
+    let [own, theirs] = [1, 9].map(|instance| same_table(&node, instance));
+    receive(&mut node, 9, Message::Confirm(own));
+    assert_eq!(node.handle(Input::Timer(Timer::Announce)), []);
+
+    let effects = receive(&mut node, 9, Message::Leaving(theirs));
+    assert!(effects.iter().any(|it| matches!(it, Effect::SetTimer { timer: Timer::Announce, .. })));
+}
+
+#[test]
+fn listed_value_is_missed_until_it_arrives() {
+    let mut group = group(vec![Vec::new(), small_values(3)], Faults::NONE);
+    group.run_until(|group| group.machines[&0].lacks_since().is_some());
+    group.kill(1);
+    group.run(Duration::from_mins(1));
+    assert!(group.machines[&0].misses_values());
+
+    group.start_instance(1, loaded(small_values(3)).machine, None);
+    group.run_until(|group| !group.machines[&0].misses_values());
+    assert_eq!(group.machines[&0].table().topics(), 3);
 }
