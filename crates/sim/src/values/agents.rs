@@ -76,6 +76,8 @@ struct Run {
     /// The newest versions that any agent has stored.
     confirmed: Versions,
     has_job: bool,
+    /// Whether the successor of a single member starts as an observer.
+    has_observer: bool,
     /// A client of an earlier group holds a lock until then.
     held_until: Time,
 }
@@ -115,6 +117,7 @@ impl Run {
 
         let agents = BTreeMap::new();
         Self {
+            has_observer: size == 1 && dice.chance(500),
             dice,
             omission,
             machines,
@@ -126,15 +129,22 @@ impl Run {
         }
     }
 
-    /// Starts an agent, and waits until it is a member.
+    /// Starts an agent, and waits until it is a member, or until its contact knows it as an observer.
     fn start(&mut self, machine: usize, contact: Option<usize>) -> Checked {
         let is_stateless = self.omission != Some(Omission::WaitForHolders);
         let readiness = Readiness::new(self.machines.sim.now(), contact.is_none(), is_stateless);
         let due = self.common_versions(machine);
 
         self.agents.insert(machine, Agent { readiness, due, stage: Stage::Working });
-        self.machines.add_member(machine, contact);
-        self.wait("an agent does not join", |run| run.agents[&machine].readiness.has_joined())
+        self.machines.add_member(machine, contact, self.has_observer);
+
+        self.wait("an agent does not join", |run| match contact.filter(|_| run.has_observer) {
+            Some(contact) => {
+                let gossip = run.stack(contact).gossip();
+                gossip.is_some_and(|it| it.member(run.machines.id(machine)).is_some())
+            }
+            None => run.agents[&machine].readiness.has_joined(),
+        })
     }
 
     /// Cuts an agent off until the rumors of some changes have expired.
@@ -161,11 +171,21 @@ impl Run {
             let old = first..first + at_once;
             old.clone().try_for_each(|machine| self.start(size + machine, Some(machine)))?;
 
+            // The first new machines may lose their links just before the old ones, which keep the quorum, are told to leave.
+            let outage_end = self.machines.sim.now() + self.dice.up_to(2 * DATA_TIMEOUT);
+            if first == 0 && !self.has_observer && self.dice.chance(300) {
+                (0..old.end).for_each(|machine| self.machines.isolate(size + machine));
+            }
+
             self.wait("an agent does not leave", |run| {
+                if run.machines.sim.now() >= outage_end {
+                    run.machines.rejoin();
+                }
                 run.write();
                 old.clone().for_each(|machine| run.ask_to_leave(machine));
                 old.clone().all(|machine| !run.agents.contains_key(&machine))
             })?;
+            self.machines.rejoin();
         }
 
         let is_kept = |(topic, version): (&Topic, &Version)| {
@@ -301,7 +321,7 @@ impl Run {
             || self.omission == Some(Omission::HandOver)
         {
             self.enter(machine, Stage::Leaving);
-        } else if facts.now.since(since) >= DATA_TIMEOUT {
+        } else if !progress.has_receiver || facts.now.since(since) >= DATA_TIMEOUT {
             self.enter(machine, Stage::Working);
         }
     }

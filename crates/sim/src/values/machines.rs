@@ -12,6 +12,7 @@ use roundelay_core::{
     gossip::{self, Neighbors, Strategy, Topic},
     id::{InstanceId, Name, NodeId},
     protocol::Input,
+    roles::{Storage, automatic},
     scheduler,
     stack::{Command, Config, Event, GroupConfig, Stack},
     time::Time,
@@ -93,14 +94,24 @@ impl Machines {
     }
 
     /// Starts a machine that joins the group of its contact, or creates one.
-    pub(super) fn add_member(&mut self, machine: usize, contact: Option<usize>) {
+    pub(super) fn add_member(
+        &mut self,
+        machine: usize,
+        contact: Option<usize>,
+        is_automatic: bool,
+    ) {
         let mut config = self.new_config(machine);
+        if is_automatic {
+            config.life = automatic(config.life, Storage::Memory);
+        }
+
         let neighbors = Neighbors::Joined {
             address: config.name.to_string(),
             in_group: true,
             known: Vec::new(),
         };
-        config.gossip = config.gossip.map(|gossip| gossip::Config { neighbors, ..gossip });
+        config.gossip =
+            config.gossip.map(|gossip| gossip::Config { neighbors, life: config.life, ..gossip });
         config.group = Some(group_config(&config, contact.is_none()));
 
         let clock = Clock { epoch: Duration::ZERO, slow_ppm: 0 };
