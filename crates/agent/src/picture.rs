@@ -81,8 +81,9 @@ impl<A: Agent> Picture<A> {
         }
     }
 
+    /// An idle observer has to ask its member first. Otherwise it would doubt its answers because of an old status.
     async fn status(&self) -> Result<v1::StatusResponse, Status> {
-        Ok(self.agent.status(Request::new(v1::StatusRequest { local: true })).await?.into_inner())
+        Ok(self.agent.status(Request::new(v1::StatusRequest { local: false })).await?.into_inner())
     }
 
     async fn health(&self) -> Result<Reading, Status> {
