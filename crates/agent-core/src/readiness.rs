@@ -25,10 +25,12 @@ pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A longer interval shows that the agent was suspended.
 const PAUSE_MIN: Duration = Duration::from_secs(3);
-/// The time that the news from such a pause need at least to arrive.
+/// After such a pause, the agent waits at least this long for missed news.
 const RESUME_TIME: Duration = Duration::from_secs(1);
 /// News that is on its way for a shorter time is no reason for doubt.
 const LAG_MAX: Duration = Duration::from_secs(1);
+/// Agents with a group key refuse each other if their clocks differ by more than this.
+const CLOCK_JUMP_MAX: Duration = Duration::from_hours(24);
 
 /// The knowledge of an agent about itself.
 #[derive(Clone, Debug, Default)]
@@ -48,11 +50,13 @@ pub struct Readiness {
     leases_end: Option<(u64, Time)>,
     lacks_majority: bool,
     hands_over: bool,
+    /// The lowest [`Facts::clock_offset`] since the start, or since another agent has accepted the clock.
+    accepted_offset: Option<Duration>,
 
     progress: Progress,
     /// When the node has reported that progress.
     reported: Time,
-    /// The time after a pause in which the agent cannot know what it has missed.
+    /// After a pause, missed news may still be on its way until this time.
     resumes_until: Time,
     catch_up: Option<CatchUp>,
     has_been_connected: bool,
@@ -118,6 +122,11 @@ impl Readiness {
         self.hands_over = hands_over;
     }
 
+    /// Notes that a member has accepted a new connection while the clock had this offset.
+    pub fn on_clock_accepted(&mut self, offset: Duration) {
+        self.accepted_offset = Some(offset);
+    }
+
     /// Gives up the group if the agent has created it alone. Returns whether it has.
     pub fn give_up(&mut self) -> bool {
         self.is_given_up = self.alone_until.is_some();
@@ -132,6 +141,7 @@ impl Readiness {
         let has_news = progress.changes != self.progress.changes || progress.fetches_rumors;
         self.progress = progress;
         self.reported = now;
+        self.accepted_offset = self.accepted_offset.into_iter().chain([facts.clock_offset]).min();
         if was_paused {
             self.resumes_until = now + RESUME_TIME;
         }
@@ -229,6 +239,11 @@ impl Readiness {
         self.search(facts).is_err()
     }
 
+    /// Returns whether the clock has jumped so far ahead that the others may refuse it. Open links do not show that (A5).
+    pub fn has_clock_jumped(&self, facts: &Facts) -> bool {
+        self.accepted_offset.is_some_and(|offset| facts.clock_offset > offset + CLOCK_JUMP_MAX)
+    }
+
     /// Returns the time until the clients of a forgotten group have stopped, or None before the first view.
     pub fn forgotten_for(&self, now: Time) -> Option<Duration> {
         self.has_joined().then(|| self.forgotten_until.since(now))
@@ -272,6 +287,7 @@ impl Readiness {
         // the wrong clock is that of another machine.
         Reason::Clock
             .when(facts.has_clock_failure && (facts.is_refused || self.majority(facts).is_err()))?;
+        Reason::Clock.when(self.has_clock_jumped(facts))?;
 
         // The new version has to exceed those from before the start of this agent (K1).
         let awaited = self.catch_up.filter(|it| it.was_off);
@@ -284,7 +300,8 @@ impl Readiness {
         self.group(facts)?;
 
         let lags = self.progress.lacks_since.is_some_and(|since| facts.now.since(since) > LAG_MAX);
-        Reason::Behind.when(lags || self.was_cut_off || self.catch_up.is_some())
+        Reason::Behind.when(lags || self.progress.misses_values)?;
+        Reason::Behind.when(self.was_cut_off || self.catch_up.is_some())
     }
 
     fn group(&self, facts: &Facts) -> Verdict {

@@ -1,5 +1,6 @@
 //! The group as this agent sees it.
 
+mod clock;
 mod gate;
 mod hand_over;
 pub(crate) mod list;
@@ -172,8 +173,8 @@ impl GroupState {
     /// The members that refuse this agent's connections, while it is alone and tries to join them.
     pub(crate) fn refusing_members(&self) -> impl Iterator<Item = FailedLink> {
         let is_alone = !self.node.observes() && self.node.view().is_none_or(|view| view.len() == 1);
-        let failed = self.node.failed_links().into_iter();
-        failed.filter(move |link| is_alone && link.peer.is_none() && link.is_refused)
+        let failed = if is_alone { self.node.failed_links() } else { Vec::new() };
+        failed.into_iter().filter(|link| link.peer.is_none() && link.is_refused)
     }
 }
 

@@ -149,6 +149,7 @@ impl AgentState {
                 calls.drain.exit_when_done(),
                 calls.status.roster.run(),
                 calls.messages.earlier_ids.run(),
+                calls.group.watch_clock(),
                 picture.run()
             );
         });

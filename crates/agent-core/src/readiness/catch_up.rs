@@ -1,4 +1,4 @@
-//! The time in which an agent fetches the values and messages that it has missed.
+//! Limits how long readers wait while an agent fetches missed values and messages.
 
 use core::time::Duration;
 use roundelay_core::time::Time;

@@ -93,6 +93,8 @@ pub struct Facts {
     pub is_refused: bool,
     /// Whether a link fails because the clocks differ.
     pub has_clock_failure: bool,
+    /// The wall clock minus the time since boot. It changes only when the clock is set.
+    pub clock_offset: Duration,
 }
 
 /// The result of the check that `--join` leads to the own group (V13).

@@ -1,6 +1,6 @@
 //! Gives the facts about this agent to its [`Readiness`], and makes calls wait for the answer.
 
-use super::{GroupState, stray};
+use super::{GroupState, clock, stray};
 use roundelay::Standing;
 use roundelay_agent_core::readiness::{
     Doubt, Facts, JoinCheck, Need, Path, Reaction, Readiness, Reason, Verdict,
@@ -92,23 +92,22 @@ impl GroupState {
         }
     }
 
+    /// Returns one verdict for clients.
+    pub(crate) fn doubt(&self, need: Need) -> Option<v1::Doubt> {
+        let Doubt { reason, until } = self.check(need).err()?;
+        let wait_ms = until.map(|until| until.since(self.node.now()).as_millis() as u64);
+        Some(v1::Doubt { reason: to_api(reason).into(), wait_ms })
+    }
+
     /// Returns the verdicts for clients. `position` is the last one that the group is known to have.
     pub(crate) fn describe(&self, position: u64) -> v1::Readiness {
-        self.read(|readiness, facts| {
-            let doubt = |need| {
-                let Doubt { reason, until } = readiness.check(need, facts).err()?;
-                let wait_ms = until.map(|until| until.since(facts.now).as_millis() as u64);
-                Some(v1::Doubt { reason: to_api(reason).into(), wait_ms })
-            };
-
-            v1::Readiness {
-                service: doubt(Need::Serve),
-                retain: doubt(Need::Retain),
-                values: doubt(Need::Values),
-                group: doubt(Need::Group),
-                position,
-            }
-        })
+        v1::Readiness {
+            service: self.doubt(Need::Serve),
+            retain: self.doubt(Need::Retain),
+            values: self.doubt(Need::Values),
+            group: self.doubt(Need::Group),
+            position,
+        }
     }
 
     fn facts(&self) -> Facts {
@@ -129,6 +128,7 @@ impl GroupState {
             path,
             is_refused: self.refusing_members().next().is_some(),
             has_clock_failure: self.node.is_refused_for_clock(),
+            clock_offset: clock::offset(),
         }
     }
 }

@@ -522,7 +522,7 @@ impl v1::agent_server::Agent for Service {
         group.route.upstream().refreshed().await;
         group.refresh().await;
 
-        let doubt = group.describe(0).values;
+        let doubt = group.doubt(Need::Values);
         let page = values::page(&messages.rumors, request.into_inner()).await?;
         Ok(Response::new(v1::ValuesResponse { doubt, ..page }))
     }

@@ -39,6 +39,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
         None => vec![
             (|_| {},                "-      -      -       -      -      -      -      -      yes"),
             (Agent::observes,       "-      -      -       -      -      -      -      -      yes"),
+            (Agent::corrects_clock, "-      -      -       -      -      -      -      -      yes"),
             (Agent::meets_bad_clock,"-      -      -       -      -      -      -      -      yes"),
         ],
         Some(Reason::Leaving) => vec![
@@ -70,12 +71,14 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::returns,        "-      -      -       -      wait   -      -      -      no"),
             (Agent::returns_slowly, "-      -      -       -      warn   -      -      -      no"),
             (Agent::lags,           "-      -      -       -      warn   -      -      -      yes"),
+            (Agent::loses_source,   "-      -      -       -      warn   -      -      -      yes"),
             (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      no"),
             (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
             (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),
         ],
         Some(Reason::Clock) => vec![
+            (Agent::jumps_ahead,    "-      -      -       refuse -      -      -      -      yes"),
             (Agent::has_bad_clock,  "-      -      -       refuse warn   warn   warn   -      no"),
         ],
     }
@@ -229,6 +232,10 @@ impl Agent {
         self.pass(2);
     }
 
+    fn loses_source(&mut self) {
+        self.progress.misses_values = true;
+    }
+
     fn resumes(&mut self) {
         self.pass(60);
     }
@@ -254,6 +261,15 @@ impl Agent {
 
     fn meets_bad_clock(&mut self) {
         self.facts.has_clock_failure = true;
+    }
+
+    fn jumps_ahead(&mut self) {
+        self.facts.clock_offset += Duration::from_hours(25);
+    }
+
+    fn corrects_clock(&mut self) {
+        self.jumps_ahead();
+        self.readiness.on_clock_accepted(self.facts.clock_offset);
     }
 
     fn has_bad_clock(&mut self) {

@@ -1,0 +1,49 @@
+//! Finds out whether the other agents accept the clock of this machine after it has jumped ahead (A5).
+
+use super::{GroupState, observer::ANSWER_TIMEOUT};
+use roundelay_agent_core::readiness::{PROGRESS_INTERVAL, Readiness};
+use roundelay_client::boot;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::time::{sleep, timeout};
+
+/// The most agents that one check calls.
+const CALLS_MAX: usize = 3;
+
+/// Returns the wall clock minus the time since boot.
+pub(super) fn offset() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(boot::now())
+}
+
+impl GroupState {
+    /// Checks the clock after each jump. Never returns.
+    pub(crate) async fn watch_clock(&self) {
+        loop {
+            sleep(PROGRESS_INTERVAL).await;
+
+            let offset = offset();
+            if self.read(Readiness::has_clock_jumped) && Box::pin(self.is_clock_accepted()).await {
+                self.readiness.send_modify(|readiness| readiness.on_clock_accepted(offset));
+            }
+        }
+    }
+
+    /// Only a new connection checks the certificates against both clocks.
+    async fn is_clock_accepted(&self) -> bool {
+        let mut others = self.node.members().await;
+        others.retain(|other| other.name != *self.node.name());
+
+        let is_alone = others.is_empty() && self.node.view().is_some_and(|view| view.len() == 1);
+        if is_alone || self.node.credentials().is_none() {
+            return true;
+        }
+
+        // An observer may be behind a firewall.
+        others.sort_by_key(|other| !other.in_group);
+        for other in others.into_iter().take(CALLS_MAX) {
+            if let Ok(Ok(_)) = timeout(ANSWER_TIMEOUT, self.route.dial(other.address)).await {
+                return true;
+            }
+        }
+        false
+    }
+}
