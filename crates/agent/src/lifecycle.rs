@@ -17,7 +17,9 @@ use crate::{
     systemd,
 };
 use bootstrap_plan::Plan;
-use departure::{end_locks, farewell, flush_rumors, hand_over, postpone_kill, save_ids};
+use departure::{
+    end_locks, farewell, flush_rumors, hand_over, postpone_kill, report_stranded_messages, save_ids,
+};
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
@@ -471,6 +473,7 @@ impl Daemon<'_> {
         }
 
         state.close_messages();
+        report_stranded_messages(&state, context).await;
         state.calls.messages.earlier_ids.note_group().await;
         if !flush_rumors(&node).await {
             let text =

@@ -7,12 +7,14 @@ use roundelay::{
     roles::{HAND_OVER_TIMEOUT, Storage, storage_of},
 };
 use roundelay_agent_core::readiness::{DATA_TIMEOUT, DISCOVERY_TIME};
-use roundelay_program::{node::Context, output::first_names};
+use roundelay_program::{
+    node::Context,
+    output::{counted, first_names},
+};
 use std::{convert::Infallible, pin::pin, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-/// How long a leaving agent waits until another node has its rumors. Together with the time to
-/// leave the group, this stays below the promised 5 s.
+/// How long a leaving agent waits until another node has its rumors.
 const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
 const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// How often a leaving agent checks whether it needs more time.
@@ -26,13 +28,12 @@ pub(super) async fn hand_over(node: &Node, state: &AgentState, context: &Context
     extend_stop_timeout(DATA_TIMEOUT + HAND_OVER_TIMEOUT);
 
     // The successor needs the job records, too.
-    let began = Instant::now();
     let data = state.group.begin_hand_over();
     node.hand_over().await;
 
-    if let Err(lack) = data.finish(began).await {
+    if let Err(lack) = data.finish().await {
         let text = format!(
-            "{lack}. The rest is lost, unless this agent starts again with its data directory"
+            "{lack}. Any that the others lack are lost, unless this agent starts again with its data directory"
         );
         state.calls.drain.note_loss(&text);
         context.output.stderr_line(format!("warning: {text}")).await;
@@ -97,6 +98,22 @@ pub(super) async fn flush_rumors(node: &Node) -> bool {
         }
     };
     timeout(join_time + RUMOR_FLUSH_TIMEOUT, flushing).await.is_ok()
+}
+
+/// Warns of the messages that clients have published in a group that the agent gives up (A1).
+///
+/// The next instance must not publish them again, because local subscribers would get them twice.
+pub(super) async fn report_stranded_messages(state: &AgentState, context: &Context) {
+    let (published, _) = state.message_counts();
+    if published > 0 && state.group.is_given_up() {
+        let text = format!(
+            "warning: the previous group has not got {} that this agent published while it was alone; start it with \
+             --join to prevent that",
+            counted(published as usize, "message")
+        );
+        context.output.stderr_line(text).await;
+        context.output.flush().await;
+    }
 }
 
 /// Keeps the service manager from killing an agent that its group still needs.

@@ -116,9 +116,10 @@ impl Drain {
     /// Makes the agent stop all commands and leave its group, unless it has the only copy of some data.
     pub(crate) async fn leave(&self) -> Result<(), Status> {
         let hand_over = self.group.begin_hand_over();
-        hand_over.finish(Instant::now()).await.map_err(|lack| {
+        hand_over.finish().await.map_err(|lack| {
             let text = format!(
-                "{lack}, so it stays; try again when `roundelay doctor` is content on one of them"
+                "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
+                 will return, run `roundelay forget` for them, or stop this one with SIGTERM"
             );
             refused(Code::FailedPrecondition, text)
         })?;

@@ -1,10 +1,27 @@
 //! An agent says when its answers may be old, and confirms only what lasts.
 
-use crate::harness::Group;
-use std::fs;
+use crate::harness::{Group, is_available, secs, web};
+use std::{fs, time::Instant};
 
 const DISK: &str = "--data-dir $NAME";
 const JOB: &str = "lock purge --every 1h -- false";
+
+/// A preloaded library that sets the clock of a process one year ahead while the file `$AHEAD` exists.
+const AHEAD: &str = r#"
+#define _GNU_SOURCE
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int failed = syscall(SYS_clock_gettime, clock, now), error = errno;
+    if (clock == CLOCK_REALTIME && !access(getenv("AHEAD"), F_OK)) now->tv_sec += 365 * 86400;
+    errno = error;
+    return failed;
+}
+"#;
 
 #[test]
 fn pause_survives_sigkill_or_fails() {
@@ -57,7 +74,7 @@ fn agent_stays_with_the_only_copy() {
     group.ok(0, "publish config --retain one");
     group.kill(&[1, 2]);
     group.ok(0, "publish config --retain two");
-    group.run(0, "leave").reports(1, "have not got all values");
+    group.run(0, "leave").reports(1, "all values (topics: config)");
 
     (1..3).for_each(|index| _ = group.start_listed(index, DISK));
     group.wait_ok(0, "leave");
@@ -69,7 +86,7 @@ fn agent_stays_while_the_others_cannot_save_its_values() {
     let group = Group::listed(2, DISK);
     group.dir.shell("mkdir web2/values.redb.new");
     group.ok(0, "publish config --retain one --wait all");
-    group.run(0, "leave --drain 1m").reports(1, "have not got all values");
+    group.run(0, "leave --drain 1m").reports(1, "all values (topics: config)");
 
     group.dir.shell("rmdir web2/values.redb.new");
     group.ok(0, "leave");
@@ -86,4 +103,90 @@ fn deleted_file_stops_the_agent_and_damaged_file_is_reported() {
     fs::write(&file, "damaged").unwrap();
     group.join(0, DISK);
     group.wait_output(0, "doctor", "has set aside values.redb.damaged");
+}
+
+#[test]
+fn agent_stays_if_the_receiver_dies_before_it_saves() {
+    let mut group = Group::listed(2, DISK);
+    group.dir.shell("mkdir web2/values.redb.new web2/jobs.new");
+    group.run(0, JOB).reports(1, "");
+    group.run(0, "leave").reports(1, "has saved all job records");
+
+    group.ok(0, "publish config --retain one --wait all");
+    group.kill(&[1]);
+    group.run(0, "leave").reports(1, "values (topics: config)");
+
+    group[0].signal("TERM");
+    group[0].wait_stderr("values (topics: config)");
+}
+
+#[test]
+fn agent_changes_no_values_while_its_clock_is_refused() {
+    if !is_available("a C compiler", "cc --version") {
+        return;
+    }
+    let mut group = Group::new(2);
+    group.dir.run("key generate").ok();
+    group.dir.write("ahead.c", AHEAD);
+    group.dir.shell("cc -shared -fPIC -o ahead.so ahead.c && touch web2.ahead");
+
+    for (index, join) in [String::new(), format!("--join {}", group.address(0))].iter().enumerate()
+    {
+        let flags =
+            format!("{DISK} {join} --group-key group.key --socket $NAME.sock --output json");
+        let switch = format!("{}.ahead", Group::name(index));
+        let variables = [("LD_PRELOAD", "./ahead.so"), ("AHEAD", &switch)];
+        group
+            .nodes
+            .insert(index, group.dir.start_with(&group.agent_line(index, &flags), &variables));
+        group[index].wait_for("ready");
+    }
+
+    let retain = "publish config --retain one --agent ./web2.sock";
+    group.run(1, retain).reports(1, "for its clock");
+    group.dir.shell("rm web2.ahead");
+    group.wait_view();
+    group.wait_ok(1, retain);
+
+    // The links stay open during a jump.
+    group.dir.shell("touch web2.ahead");
+    group.run(1, retain).reports(1, "for its clock");
+    group.dir.shell("touch web1.ahead");
+    group.wait_ok(1, retain);
+}
+
+#[test]
+fn message_during_a_rejoin_arrives_or_is_reported() {
+    let mut group = Group::new(3);
+    (0..3).for_each(|index| group.join(index, ""));
+    group.kill(&[0]);
+    group.wait_view();
+
+    let publisher = group.spawn(0, "publish boot early --timeout 1m");
+    group.start(0, "").wait_view_size(3);
+    publisher.pipe("").ok();
+    group.wait_output(1, "subscribe boot --once", "early");
+
+    group.kill(&[0]);
+    group.wait_view();
+    (1..3).for_each(|index| group[index].signal("STOP"));
+    group.start(0, "").wait_view_size(1);
+    group.ok(0, "publish boot late");
+
+    (1..3).for_each(|index| group[index].signal("CONT"));
+    group[0].wait_stderr("the previous group has not got 1 message");
+}
+
+#[test]
+fn dashboard_of_an_idle_observer_is_not_behind() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    group.wait_ok(1, "jobs");
+
+    let mut feed = web::get(group.ports[1], "/api/picture");
+    let since = Instant::now();
+    while since.elapsed() < secs(6) {
+        let doubt = feed.next_event()["freshness"]["locks"]["doubt"].to_string();
+        assert!(!doubt.contains("not caught up"), "{doubt}");
+    }
 }
