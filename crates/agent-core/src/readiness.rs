@@ -158,7 +158,10 @@ impl Readiness {
             return true;
         }
 
-        let has_all = progress.is_informed && progress.has_compared && progress.has_rumors;
+        let has_all = progress.is_informed
+            && progress.has_compared
+            && progress.has_rumors
+            && !progress.misses_values;
         if has_all && now >= self.resumes_until && !self.is_searching(facts) {
             self.catch_up = None;
         } else if has_news && let Some(catch_up) = &mut self.catch_up {
@@ -329,8 +332,8 @@ impl Readiness {
             self.progress;
         let has_resumed = began < self.resumes_until;
         let is_comparing = !has_compared && (has_resumed || facts.now.since(began) > LAG_MAX);
-        Reason::Behind.when(
-            !(is_informed || has_member_without_values) || lacks_since.is_some() || is_comparing,
-        )
+        let lacks_values = lacks_since.is_some() || self.progress.misses_values;
+        Reason::Behind
+            .when(!(is_informed || has_member_without_values) || lacks_values || is_comparing)
     }
 }

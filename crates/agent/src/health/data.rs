@@ -5,7 +5,8 @@ use roundelay_client::api::v1::{self, Finding, Reason, Severity};
 use roundelay_program::output::first_names;
 
 const BEHIND: &str = "this agent has not caught up with the values and messages of its group; stop no other agent until it \
-                      has. If this lasts, check its links";
+                      has. If this lasts, check its links, and start the agents that have stopped. Only if they are lost \
+                      for good, restart this one to go on without their values";
 
 pub(super) fn check(status: &v1::StatusResponse, examined: &v1::ExamineResponse) -> Vec<Finding> {
     let readiness = status.readiness.unwrap_or_default();

@@ -55,6 +55,8 @@ impl Stack {
         let remaining = self.remaining_nodes();
         let owes_values = |node: &NodeId| values.is_some_and(|it| it.owes(*node));
         let owes_jobs = |node: &NodeId| self.owes_jobs(*node);
+        // For an own change, even a lost link is worth the wait.
+        let has_only_copy = values.is_some_and(Values::has_only_copy);
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
         Progress {
@@ -72,7 +74,7 @@ impl Stack {
             has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
             owes_values: remaining.iter().any(owes_values),
             owes_jobs: remaining.iter().any(owes_jobs),
-            has_receiver: receivers.any(|node| self.may_answer(*node)),
+            has_receiver: receivers.any(|node| has_only_copy || self.may_answer(*node)),
         }
     }
 
@@ -89,9 +91,14 @@ impl Stack {
         if is_cut_off {
             nodes.extend(gossip.members().map(|it| it.name.id()));
         }
-        // A member that seems dead may only be cut off, even if a view has removed it.
         if is_cut_off || !self.observes() {
             nodes.extend(gossip.group_members().map(|it| it.name.id()));
+        }
+
+        // A member that seems dead may only be cut off, together with neighbours that leave as well.
+        if !values.peers().any(|peer| self.is_responsive(peer) && !values.is_leaving(peer)) {
+            let dead = gossip.group_members().filter(|it| it.state == MemberState::Dead);
+            nodes.extend(dead.map(|it| it.name.id()));
         }
 
         let remains = |node: &NodeId| match gossip.member(*node) {
@@ -118,7 +125,9 @@ impl Stack {
         let Some((plan, known)) = self.plan().zip(known) else { return false };
 
         let is_departing = self.role.as_ref().is_some_and(|it| it.roles.machine.is_departing());
-        plan.accepts(known.life) && (plan.vacancies() > 0 || is_departing)
+        let takes_over = is_departing && rules::known_to(known.life) >= rules::DEPARTURES;
+        let has_quorum = self.group.as_ref().is_some_and(|it| it.change.machine.reaches_quorum());
+        has_quorum && plan.accepts(known.life) && (plan.vacancies() > 0 || takes_over)
     }
 
     /// Returns whether a node responds, or is a neighbour or member that gossip has not declared dead.
@@ -134,7 +143,7 @@ impl Stack {
         self.view().into_iter().flat_map(|view| view.members.iter()).map(|member| member.id)
     }
 
-    fn is_up(&self, peer: NodeId) -> bool {
+    pub(super) fn is_up(&self, peer: NodeId) -> bool {
         self.detector.machine.state(peer) == Some(State::Up)
     }
 

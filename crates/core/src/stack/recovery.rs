@@ -96,7 +96,7 @@ impl Stack {
             return Err(ForceError::Unknown { name: name.clone(), members });
         }
 
-        let is_up = |id| self.detector.machine.state(id) == Some(State::Up);
+        let is_up = |id| self.is_up(id);
         // An observer has links to few nodes, and hears of the others by gossip. Without any link, that is stale.
         let is_connected =
             self.detector.machine.peers().iter().any(|(_, state)| *state == State::Up);

@@ -43,6 +43,8 @@ pub struct Values {
     hand_over: Option<HandOver>,
     /// A peer has listed these values, and its link went down before they arrived (K9).
     missing: BTreeMap<Topic, Version>,
+    /// The last own change, until a peer has confirmed it.
+    unshared: Option<u64>,
     /// The last change that is on disk. None without a disk.
     saved: Option<u64>,
 }
@@ -61,6 +63,7 @@ impl Values {
             fetch_timeout: FETCH_TIMEOUT,
             hand_over: None,
             missing: BTreeMap::new(),
+            unshared: None,
             saved: None,
         }
     }
@@ -105,6 +108,10 @@ impl Values {
     /// Whether this node lacks a value that a former neighbour has listed (K9).
     pub(crate) fn misses_values(&self) -> bool {
         !self.missing.is_empty()
+    }
+
+    pub(crate) fn has_only_copy(&self) -> bool {
+        self.unshared.is_some()
     }
 
     pub(crate) fn hands_over(&self) -> bool {
@@ -157,6 +164,7 @@ impl Values {
         self.merge(Arc::new(value), cx);
 
         if heard.hops == 0 {
+            self.unshared = Some(self.table.end());
             self.extend_hand_over(cx);
         }
     }
@@ -265,14 +273,18 @@ impl Values {
 
     fn on_link_down(&mut self, id: NodeId, cx: &mut Cx<'_>) {
         let listed = self.peers.remove(&id).into_iter().flat_map(|peer| peer.listed);
+        self.note_missing(listed);
+        self.stop_fetching_from(id, cx);
+    }
+
+    /// Remembers the values that have not arrived from a lost source (K9).
+    fn note_missing(&mut self, listed: impl IntoIterator<Item = (Topic, Version)>) {
         for (topic, version) in listed {
             if self.table.lacks(&topic, version) && self.missing.len() < LIST_MAX {
                 let newest = self.missing.entry(topic).or_default();
                 *newest = version.max(*newest);
             }
         }
-
-        self.stop_fetching_from(id, cx);
     }
 
     fn summary_for(&self, peer: &Peer) -> Message {
@@ -328,14 +340,14 @@ impl Values {
 
         let known = peer.summary.filter(|known| known.instance == summary.instance);
         let has_restarted = known.is_none() && peer.summary.is_some();
-        if has_restarted {
-            *peer = Peer { is_leaving: peer.is_leaving, ..Peer::default() };
-        }
+        let blank = Peer { is_leaving: peer.is_leaving, ..Peer::default() };
+        let former = has_restarted.then(|| mem::replace(peer, blank));
 
         let progress = |summary: &Summary| (summary.end, summary.is_informed);
         peer.summary = known.into_iter().chain([summary]).max_by_key(progress);
 
-        if has_restarted {
+        if let Some(former) = former {
+            self.note_missing(former.listed);
             self.stop_fetching_from(from, cx);
         }
         if answer || has_restarted {
@@ -394,6 +406,7 @@ impl Values {
         };
 
         peer.has = peer.has.max(summary.end);
+        self.unshared.take_if(|change| *change <= summary.end);
         if summary == own {
             peer.confirmed = Some(summary);
         }

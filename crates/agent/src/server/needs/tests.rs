@@ -72,6 +72,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::returns_slowly, "-      -      -       -      warn   -      -      -      no"),
             (Agent::lags,           "-      -      -       -      warn   -      -      -      yes"),
             (Agent::loses_source,   "-      -      -       -      warn   -      -      -      yes"),
+            (Agent::returns_in_vain,"-      -      -       -      warn   -      -      -      no"),
             (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      no"),
             (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
@@ -234,6 +235,14 @@ impl Agent {
 
     fn loses_source(&mut self) {
         self.progress.misses_values = true;
+    }
+
+    fn returns_in_vain(&mut self) {
+        self.returns_slowly();
+        self.progress.has_compared = true;
+        self.progress.lacks_since = None;
+        self.loses_source();
+        self.pass(1);
     }
 
     fn resumes(&mut self) {
