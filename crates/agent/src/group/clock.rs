@@ -6,9 +6,6 @@ use roundelay_client::boot;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::{sleep, timeout};
 
-/// The most agents that one check calls.
-const CALLS_MAX: usize = 3;
-
 /// Returns the wall clock minus the time since boot.
 pub(super) fn offset() -> Duration {
     UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(boot::now())
@@ -17,18 +14,20 @@ pub(super) fn offset() -> Duration {
 impl GroupState {
     /// Checks the clock after each jump. Never returns.
     pub(crate) async fn watch_clock(&self) {
-        loop {
+        for round in 0.. {
             sleep(PROGRESS_INTERVAL).await;
 
             let offset = offset();
-            if self.read(Readiness::has_clock_jumped) && Box::pin(self.is_clock_accepted()).await {
+            if self.read(Readiness::has_clock_jumped)
+                && Box::pin(self.is_clock_accepted(round)).await
+            {
                 self.readiness.send_modify(|readiness| readiness.on_clock_accepted(offset));
             }
         }
     }
 
     /// Only a new connection checks the certificates against both clocks.
-    async fn is_clock_accepted(&self) -> bool {
+    async fn is_clock_accepted(&self, round: usize) -> bool {
         let mut others = self.node.members().await;
         others.retain(|other| other.name != *self.node.name());
 
@@ -37,13 +36,9 @@ impl GroupState {
             return true;
         }
 
-        // An observer may be behind a firewall.
-        others.sort_by_key(|other| !other.in_group);
-        for other in others.into_iter().take(CALLS_MAX) {
-            if let Ok(Ok(_)) = timeout(ANSWER_TIMEOUT, self.route.dial(other.address)).await {
-                return true;
-            }
-        }
-        false
+        // Nodes of the library and those behind a firewall never answer, so each round calls another one.
+        let Some(index) = round.checked_rem(others.len()) else { return false };
+        let dialing = self.route.dial(others.swap_remove(index).address);
+        matches!(timeout(ANSWER_TIMEOUT, dialing).await, Ok(Ok(_)))
     }
 }

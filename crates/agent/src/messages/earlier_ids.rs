@@ -8,19 +8,22 @@ use super::{
     message_log::{ID_WINDOW, MessageLog},
 };
 use crate::group::{GroupState, route::GROUP_TIMEOUT};
-use futures_util::future::join_all;
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use roundelay::{MessageId, Node, core::view::Member, file};
 use roundelay_agent_core::id_survey::IdSurvey;
 use roundelay_client::api::v1;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 
 /// The interval between checks for new members to ask.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -31,6 +34,8 @@ pub(crate) struct EarlierIds {
     log: Arc<MessageLog>,
     path: Option<PathBuf>,
     known: Mutex<Known>,
+    /// Wakes the survey when a sender waits for it.
+    wanted: Notify,
 }
 
 #[derive(Default)]
@@ -52,7 +57,7 @@ impl EarlierIds {
 
         let mut known = Known { group: saved.group, ..Known::default() };
         known.add(saved);
-        Self { node, group, log, path, known: Mutex::new(known) }
+        Self { node, group, log, path, known: Mutex::new(known), wanted: Notify::new() }
     }
 
     /// Returns the message with this id, if it still counts.
@@ -70,20 +75,36 @@ impl EarlierIds {
     /// Asks each member until it answers, so that the ids outlast a replacement of the machines. Never returns.
     pub(crate) async fn run(&self) {
         self.group.joined().await;
+
+        // Each member has at most one open request, so that repetitions do not compete for a slow link.
+        let mut asked = HashSet::new();
+        let mut requests = FuturesUnordered::new();
         loop {
-            let members = self.members_to_ask().await;
-            self.ask_due(&members, GROUP_TIMEOUT).await;
-            sleep(INTERVAL).await;
+            let members = self.update_members().await;
+            let due = self.known().survey.take_due(self.node.now());
+            for member in members {
+                let instance = member.life;
+                if due.contains(&instance) && asked.insert(instance) {
+                    requests.push(timeout(GROUP_TIMEOUT, self.ask(member)).map(move |_| instance));
+                }
+            }
+
+            tokio::select! {
+                Some(instance) = requests.next() => _ = asked.remove(&instance),
+                _ = timeout(INTERVAL, self.wanted.notified()) => {}
+            }
         }
     }
 
     /// Waits for the ids of the other members, as long as the survey expects them.
     pub(super) async fn gather(&self) {
         loop {
-            let members = self.members_to_ask().await;
-            let Some(wait) = self.known().survey.wait(self.node.now()) else { return };
+            self.update_members().await;
+            if self.known().survey.wait(self.node.now()).is_none() {
+                return;
+            }
 
-            self.ask_due(&members, wait).await;
+            self.wanted.notify_one();
             sleep(POLL).await;
         }
     }
@@ -110,8 +131,8 @@ impl EarlierIds {
         }
     }
 
-    /// Returns the other members if the log lacks messages whose ids still count, and tells the survey.
-    async fn members_to_ask(&self) -> Vec<Member> {
+    /// Gives the survey the other members if the log lacks messages whose ids still count, and returns them.
+    async fn update_members(&self) -> Vec<Member> {
         self.note_group().await;
         let view = self.node.view().filter(|_| self.log.lacks_ids());
         let members = view.iter().flat_map(|view| view.members.iter());
@@ -122,13 +143,7 @@ impl EarlierIds {
         others
     }
 
-    async fn ask_due(&self, members: &[Member], limit: Duration) {
-        let due = self.known().survey.take_due(self.node.now());
-        let asking = members.iter().filter(|it| due.contains(&it.life)).map(|it| self.ask(it));
-        drop(timeout(limit, join_all(asking.collect::<Vec<_>>())).await);
-    }
-
-    async fn ask(&self, member: &Member) -> anyhow::Result<()> {
+    async fn ask(&self, member: Member) -> anyhow::Result<()> {
         // Without a key, no later attempt would reach the member either.
         if let Some(mut dialed) = self.group.dial(&member.name).await? {
             let answer = dialed.calls.sent_ids(v1::SentIdsRequest {}).await?;
