@@ -206,8 +206,11 @@ pub enum LockError {
     /// [`Node::try_lock`](crate::Node::try_lock) and [`Node::try_lock_as`](crate::Node::try_lock_as) return this.
     #[error("another client holds the lock")]
     NotAvailable,
-    /// This node is leaving the group, or [observes](crate::Node::observes).
-    #[error("this node is leaving the group, or only observes it")]
+    /// This node is leaving the group, or [observes](crate::Node::observes). On a machine that is no member, take locks
+    /// through an agent, with the crate `roundelay-client`.
+    #[error(
+        "this node is leaving the group, or only observes it; to take locks on any machine, use an agent and the crate roundelay-client"
+    )]
     Leaving,
     /// [`Limits::waiters_max`] or [`Limits::locks_max`] is reached.
     #[error("this node has reached its limit of locks or waiting clients")]
