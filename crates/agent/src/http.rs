@@ -232,7 +232,10 @@ struct SendRequest {
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
     let send =
         front.messages.send(v1::SendRequest { payload: request.text.into(), ..<_>::default() });
-    sent(&front, async { send.await.map_err(|error| error.message().to_owned()) }).await
+    sent(&front, async {
+        send.await.map(|it| it.number).map_err(|error| error.message().to_owned())
+    })
+    .await
 }
 
 async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {

@@ -57,7 +57,13 @@ impl Series {
         let repetition = self.attempt.filter(|attempt| attempt.count > 0);
         let is_new = !self.is_named && repetition.is_none();
 
-        let id = v1::MessageId { series: self.name.clone(), number: self.next, is_new, repetition };
+        let id = v1::MessageId {
+            series: self.name.clone(),
+            number: self.next,
+            is_new,
+            repetition,
+            is_sequential: false,
+        };
         self.has_ids.then_some(id)
     }
 

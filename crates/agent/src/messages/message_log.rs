@@ -5,7 +5,7 @@
 
 mod ids;
 
-use super::payloads::Payloads;
+use super::{payloads::Payloads, repetition::follows};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use ids::Ids;
@@ -284,6 +284,12 @@ impl MessageLog {
             })
         };
         ids.into_iter().filter_map(describe).collect()
+    }
+
+    /// Whether the log lacks this id, but has a later one of its series.
+    pub(super) fn has_forgotten(&self, id: MessageId) -> bool {
+        let ids = &self.stored().ids;
+        ids.position_of(id).is_none() && ids.all().any(|it| follows(it, id))
     }
 
     /// The position of the message with this id, and its payload unless that has left the log.

@@ -2,7 +2,7 @@
 
 use super::{
     Messages, publish_error,
-    repetition::{old_version, other_content, to_id, undecidable},
+    repetition::{Accepted, ExpiryCheck, old_version, other_content, to_id, undecidable},
     rumor_log::{Entry, Retention},
     to_topic,
 };
@@ -29,6 +29,7 @@ pub(super) struct Publisher {
     retention: Retention,
     /// The id of the next message.
     id: Option<v1::MessageId>,
+    expiry: ExpiryCheck,
 }
 
 impl Publisher {
@@ -58,7 +59,8 @@ impl Publisher {
             }
         }
 
-        Ok(Self { messages: Arc::clone(messages), retention, id })
+        let expiry = ExpiryCheck::new(id.as_ref());
+        Ok(Self { messages: Arc::clone(messages), retention, id, expiry })
     }
 
     /// Takes the ids of the next messages on a topic. Returns that of the first.
@@ -76,17 +78,19 @@ impl Publisher {
 
     /// Hands a message to the node, unless it is a repetition. The returned future waits for its sequence number.
     pub(super) async fn enqueue(
-        &self,
+        &mut self,
         topic: &Topic,
         payload: Bytes,
         id: Option<MessageId>,
-    ) -> Result<impl Future<Output = Result<u64, Status>> + use<>, Status> {
+    ) -> Result<impl Future<Output = Result<Accepted, Status>> + use<>, Status> {
         if let Some(sequence) = self.earlier_sequence(id, &payload)? {
-            return Ok(Either::Left(ready(Ok(sequence))));
+            return Ok(Either::Left(ready(Ok(Accepted::new(sequence, true)))));
         }
+        self.expiry.check(|| id.is_some_and(|id| self.messages.rumors.has_forgotten(id)))?;
 
         let receipt = self.messages.enqueue_rumor(topic.clone(), payload, id).await;
-        Ok(Either::Right(receipt.map_err(publish_error)?.map_err(publish_error)))
+        let receipt = receipt.map_err(publish_error)?.map_err(publish_error);
+        Ok(Either::Right(receipt.map_ok(|sequence| Accepted::new(sequence, false))))
     }
 
     /// Whether the topic has the value that this message would give it.
@@ -147,6 +151,7 @@ impl Messages {
         let is_replaced =
             is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
         let audience = audience.filter(|_| !is_replaced);
+        let keeps_value = !is_value && self.rumors.has_value(&topic);
 
         let sequence = match earlier.filter(|_| audience.is_none()) {
             Some(sequence) if is_value => {
@@ -165,7 +170,7 @@ impl Messages {
             Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
             None => None,
         };
-        Ok(v1::PublishResponse { sequence, reach, is_repetition: earlier.is_some() })
+        Ok(v1::PublishResponse { sequence, reach, is_repetition: earlier.is_some(), keeps_value })
     }
 
     async fn change_value(

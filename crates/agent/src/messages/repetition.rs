@@ -13,6 +13,49 @@ use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_out
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
+/// The answer for one message.
+#[derive(Clone, Copy)]
+pub(crate) struct Accepted {
+    /// Its position or sequence number.
+    pub(crate) number: u64,
+    pub(crate) is_repetition: bool,
+    /// Whether its topic has a value, which it leaves unchanged.
+    pub(crate) keeps_value: bool,
+}
+
+impl Accepted {
+    pub(super) fn new(number: u64, is_repetition: bool) -> Self {
+        Self { number, is_repetition, keeps_value: false }
+    }
+}
+
+/// Keeps a pipe that runs again from repeating the lines whose ids have expired.
+pub(super) struct ExpiryCheck {
+    is_due: bool,
+}
+
+impl ExpiryCheck {
+    pub(super) fn new(id: Option<&v1::MessageId>) -> Self {
+        Self {
+            is_due: id.is_some_and(|id| id.is_sequential && !id.is_new && id.repetition.is_none()),
+        }
+    }
+
+    /// Checks a message whose id is unknown. If the first such message is new, all later ones are.
+    pub(super) fn check(&mut self, is_forgotten: impl FnOnce() -> bool) -> Result<(), Status> {
+        if std::mem::take(&mut self.is_due) && is_forgotten() {
+            return Err(undecidable(
+                "an earlier run with this id has sent later lines, and the id no longer protects this one; send only the missing lines, with a new id",
+            ));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn follows(later: MessageId, id: MessageId) -> bool {
+    later.series == id.series && later.number > id.number
+}
+
 /// Converts the id of a call. The same series on another `topic` is another one.
 pub(super) fn to_id(id: &v1::MessageId, topic: &str) -> Result<MessageId, Status> {
     let name = series_name(&id.series).map_err(invalid)?;

@@ -5,10 +5,11 @@ mod stored;
 
 pub(crate) use stored::{AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp};
 
+use super::repetition::follows;
 use crate::group::GroupState;
 use futures_util::FutureExt as _;
-use roundelay::{MessageId, Node, Rumor, Rumors, values::ValueChanges};
-use roundelay_agent_core::readiness::PROGRESS_INTERVAL;
+use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
+use roundelay_agent_core::readiness::{Need, PROGRESS_INTERVAL};
 use roundelay_client::api::v1::CatchUp;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -113,6 +114,17 @@ impl RumorLog {
         self.stored.borrow().first_with(id, Now::read()).map(examine)
     }
 
+    /// Whether the log lacks this id, but has a later one of its series.
+    pub(super) fn has_forgotten(&self, id: MessageId) -> bool {
+        let stored = self.stored.borrow();
+        let mut ids = stored.starting_at(0).filter_map(|(_, entry)| entry.stamp().id);
+        stored.first_with(id, Now::read()).is_none() && ids.any(|it| follows(it, id))
+    }
+
+    pub(super) fn has_value(&self, topic: &Topic) -> bool {
+        self.stored.borrow().values.get(topic).is_some_and(|value| value.payload.is_some())
+    }
+
     async fn on_tick(&self, inputs: &mut Inputs) {
         self.check_catch_up(inputs).await;
         self.update(|stored| stored.expire(Now::read().boot_ms));
@@ -124,7 +136,9 @@ impl RumorLog {
 
     /// Wakes the subscribers only if there is news. Each of thousands causes an update when it starts.
     fn update(&self, change: impl FnOnce(&mut Stored)) {
-        let version = |it: &Stored| (it.end(), it.dropped, it.losses, it.values.end(), it.catch_up);
+        let version = |it: &Stored| {
+            (it.end(), it.dropped, it.losses, it.values.end(), it.catch_up, it.is_current)
+        };
 
         self.stored.send_if_modified(|stored| {
             let before = version(stored);
@@ -178,10 +192,15 @@ impl RumorLog {
             Err(doubt) if doubt.until.is_some() => CatchUp::Running,
             Err(_) => CatchUp::Overdue,
         };
+        let is_current = catch_up == CatchUp::Complete && self.group.has(Need::Values);
 
-        if catch_up != self.stored.borrow().catch_up {
+        let differs = |it: &Stored| it.catch_up != catch_up || it.is_current != is_current;
+        if differs(&self.stored.borrow()) {
             self.settle(inputs).await;
-            self.update(|stored| stored.catch_up = catch_up);
+            self.update(|stored| {
+                stored.catch_up = catch_up;
+                stored.is_current = is_current;
+            });
         }
     }
 }

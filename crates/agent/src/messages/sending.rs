@@ -5,7 +5,7 @@
 
 use super::{
     Messages,
-    repetition::{advance, old_version, to_id, undecidable},
+    repetition::{Accepted, ExpiryCheck, advance, old_version, to_id, undecidable},
     send_error,
 };
 use crate::group::{
@@ -13,7 +13,9 @@ use crate::group::{
     route::{Hop, RETRY_DELAY},
 };
 use bytes::Bytes;
-use futures_util::{FutureExt as _, Stream, StreamExt as _, future::Either, stream};
+use futures_util::{
+    FutureExt as _, Stream, StreamExt as _, TryFutureExt as _, future::Either, stream,
+};
 use roundelay::{MessageId, Name, SendError};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{Failure, invalid, unknown, v1};
@@ -48,7 +50,7 @@ const GIVEN_UP: &str =
     "the member that this observer used does not respond, and is no longer in the group";
 
 /// Receives the position of each message.
-pub(super) type Positions = mpsc::Sender<Result<u64, Status>>;
+pub(super) type Positions = mpsc::Sender<Result<Accepted, Status>>;
 
 /// The messages of a call.
 pub(super) struct Pipe<S> {
@@ -173,6 +175,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         let mut answered = 0;
         let mut id = self.id.as_ref().map(|id| to_id(id, "")).transpose()?;
         let may_repeat = self.id.as_ref().is_some_and(|id| !id.is_new);
+        let mut expiry = ExpiryCheck::new(self.id.as_ref());
 
         let feed = async {
             let receipts = receipts;
@@ -180,7 +183,10 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 let Ok(place) = receipts.reserve().await else { return };
                 let checked = id.filter(|_| may_repeat);
 
-                match messages.enqueue_once(&self.unsent[0], &self.sender, id, checked).await {
+                match messages
+                    .enqueue_once(&self.unsent[0], &self.sender, id, checked, &mut expiry)
+                    .await
+                {
                     Ok(receipt) => {
                         let payload = self.unsent.pop_front().expect("it has just been sent");
                         place.send((payload, checked, receipt));
@@ -206,9 +212,9 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         let collect = async {
             while let Some((payload, checked, receipt)) = pending.recv().await {
                 match receipt.await {
-                    Ok(position) if refused.is_empty() => {
-                        let position = messages.visible_position(checked, &payload, position);
-                        report(positions, position.await?).await?;
+                    Ok(Accepted { number, is_repetition, .. }) if refused.is_empty() => {
+                        let position = messages.visible_position(checked, &payload, number).await?;
+                        report(positions, position, is_repetition || position != number).await?;
                         answered += 1;
                     }
                     Err(SendError::Leaving) if !refused.is_empty() || messages.node.observes() => {
@@ -264,11 +270,11 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             let sent = answers.message().await.map_err(relay_error)?;
             let sent = sent.ok_or_else(|| unknown("the member has not answered all messages"))?;
 
-            for position in sent.positions.into_iter().take(left) {
+            for (index, position) in (0..).zip(sent.positions).take(left) {
                 left -= 1;
                 self.unsent.pop_front();
                 advance(&mut self.id, 1);
-                report(positions, position).await?;
+                report(positions, position, sent.repetitions.binary_search(&index).is_ok()).await?;
             }
         }
 
@@ -296,7 +302,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
             self.unsent.pop_front();
             advance(&mut self.id, 1);
-            report(positions, sent.into_inner().position).await?;
+            report(positions, sent.into_inner().position, false).await?;
         }
         Ok(())
     }
@@ -316,7 +322,10 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
 impl Messages {
     /// Sends an ordered message. Returns its position.
-    pub(crate) async fn send(self: &Arc<Self>, request: v1::SendRequest) -> Result<u64, Status> {
+    pub(crate) async fn send(
+        self: &Arc<Self>,
+        request: v1::SendRequest,
+    ) -> Result<Accepted, Status> {
         let v1::SendRequest { payload, machine, id } = request;
         let sender = self.sender(&machine)?;
         self.admit(Need::Write).await?;
@@ -325,7 +334,7 @@ impl Messages {
             let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
             match self.enqueue(payload.clone(), &sender, id).await.map_err(send_error)?.await {
                 Err(SendError::Leaving) if self.node.observes() => {}
-                sent => return sent.map_err(send_error),
+                sent => return sent.map(|it| Accepted::new(it, false)).map_err(send_error),
             }
         }
 
@@ -343,13 +352,15 @@ impl Messages {
         sender: &Name,
         id: Option<MessageId>,
         checked: Option<MessageId>,
-    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, Status> {
+        expiry: &mut ExpiryCheck,
+    ) -> Result<impl Future<Output = Result<Accepted, SendError>> + use<>, Status> {
         if let Some(position) = self.earlier_position(checked, payload)? {
-            return Ok(Either::Left(ready(Ok(position))));
+            return Ok(Either::Left(ready(Ok(Accepted::new(position, true)))));
         }
+        expiry.check(|| checked.is_some_and(|id| self.log.has_forgotten(id)))?;
 
         let receipt = self.enqueue(payload.clone(), sender, id).await;
-        receipt.map(Either::Right).map_err(send_error)
+        Ok(Either::Right(receipt.map_err(send_error)?.map_ok(|it| Accepted::new(it, false))))
     }
 
     /// The agent whose client sends a message: the observer that the call names, or else this one.
@@ -414,6 +425,7 @@ impl Messages {
     }
 }
 
-async fn report(positions: &Positions, position: u64) -> Result<(), Status> {
-    positions.send(Ok(position)).await.map_err(|_| unknown("the call has ended"))
+async fn report(positions: &Positions, position: u64, is_repetition: bool) -> Result<(), Status> {
+    let accepted = Accepted::new(position, is_repetition);
+    positions.send(Ok(accepted)).await.map_err(|_| unknown("the call has ended"))
 }

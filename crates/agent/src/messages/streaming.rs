@@ -4,11 +4,12 @@
 use super::{
     Messages,
     publishing::Publisher,
+    repetition::Accepted,
     rumor_log::Retention,
     sending::{Pipe, WINDOW},
     to_topic,
 };
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use roundelay::MessageId;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{refused, unknown, v1};
@@ -23,7 +24,7 @@ type Receipts<R> = mpsc::Sender<Result<R, Status>>;
 pub(crate) fn publish(
     messages: Arc<Messages>,
     mut batches: Streaming<v1::PublishBatch>,
-) -> impl Stream<Item = Result<Vec<u64>, Status>> {
+) -> impl Stream<Item = Result<v1::PublishedBatch, Status>> {
     let receipts = start(|receipts| async move {
         let mut opened = None;
         while let Some(batch) =
@@ -36,22 +37,29 @@ pub(crate) fn publish(
                 None => opened.insert(Publisher::open(&messages, batch.id, Retention::None).await?),
             };
 
+            let keeps_value = messages.rumors.has_value(&topic);
             let mut id = publisher.take_ids(&topic, batch.payloads.len())?;
             for payload in batch.payloads {
-                push(&receipts, publisher.enqueue(&topic, payload, id).await?).await?;
+                let receipt = publisher.enqueue(&topic, payload, id).await?;
+                push(&receipts, receipt.map_ok(move |it| Accepted { keeps_value, ..it })).await?;
                 id = id.map(MessageId::next);
             }
         }
         Ok(())
     });
-    in_batches(receipts.and_then(|receipt| receipt))
+
+    in_batches(receipts.and_then(|receipt| receipt)).map_ok(|batch| v1::PublishedBatch {
+        sequences: numbers(&batch),
+        repetitions: repetitions(&batch),
+        keeps_value: batch.iter().any(|it| it.keeps_value),
+    })
 }
 
 /// Sends the messages of a call. Returns their positions.
 pub(crate) fn send(
     messages: Arc<Messages>,
     batches: Streaming<v1::SendBatch>,
-) -> impl Stream<Item = Result<Vec<u64>, Status>> {
+) -> impl Stream<Item = Result<v1::SentBatch, Status>> {
     let gate = Arc::clone(&messages);
     let batches = batches.map_err(unreadable).and_then(move |batch| {
         let gate = Arc::clone(&gate);
@@ -59,7 +67,17 @@ pub(crate) fn send(
     });
 
     let pipe = Pipe::new(messages, batches.boxed());
-    in_batches(start(|positions| async move { pipe.run(&positions).await }))
+    in_batches(start(|positions| async move { pipe.run(&positions).await })).map_ok(|batch| {
+        v1::SentBatch { positions: numbers(&batch), repetitions: repetitions(&batch) }
+    })
+}
+
+fn numbers(batch: &[Accepted]) -> Vec<u64> {
+    batch.iter().map(|it| it.number).collect()
+}
+
+fn repetitions(batch: &[Accepted]) -> Vec<u32> {
+    (0..).zip(batch).filter(|(_, it)| it.is_repetition).map(|(index, _)| index).collect()
 }
 
 /// Runs `intake` as long as the call lasts, and returns its receipts. An error follows all earlier ones.
@@ -85,13 +103,15 @@ where
 }
 
 fn in_batches(
-    results: impl Stream<Item = Result<u64, Status>>,
-) -> impl Stream<Item = Result<Vec<u64>, Status>> {
+    results: impl Stream<Item = Result<Accepted, Status>>,
+) -> impl Stream<Item = Result<Vec<Accepted>, Status>> {
     results.ready_chunks(WINDOW).flat_map(|results| stream::iter(batched(results)))
 }
 
 /// Combines the numbers up to the first error into one answer, which that error follows.
-fn batched(results: Vec<Result<u64, Status>>) -> impl Iterator<Item = Result<Vec<u64>, Status>> {
+fn batched(
+    results: Vec<Result<Accepted, Status>>,
+) -> impl Iterator<Item = Result<Vec<Accepted>, Status>> {
     let mut numbers = Vec::with_capacity(results.len());
     let mut failure = None;
     for result in results {

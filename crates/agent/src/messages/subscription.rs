@@ -23,6 +23,7 @@ use std::{
 };
 use tokio::time::timeout;
 use tonic::Status;
+use values::Tracking;
 
 /// The size limit of an event with several rumors, in bytes.
 const EVENT_BYTES: usize = 1 << 20;
@@ -131,6 +132,10 @@ struct Subscription {
     is_complete: bool,
     /// The last change of a value that was examined. None if the subscriber takes values for ordinary messages.
     last_change: Option<u64>,
+    /// Set if the subscriber keeps the versions of its values itself.
+    tracking: Option<Tracking>,
+    /// Whether the subscriber is still getting the rumors from the time when it was away.
+    is_resuming: bool,
     /// Whether the agent is still learning of the rumors that were gone before this subscription began.
     ignores_gaps: bool,
     /// The losses and dropped entries of the log when gaps were last searched.
@@ -158,10 +163,12 @@ struct Waiting {
 
 impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now: Now) -> Result<Self, Status> {
-        let v1::ListenRequest { topics, start, fifo: is_fifo, batch, values, once } = request;
+        let v1::ListenRequest { topics, start, fifo: is_fifo, batch, values, once, tracks_values } =
+            request;
         let is_new = !matches!(start, Some(Start::Cursor(_)));
-        let Beginning { cursor, backlog, next } =
+        let Beginning { mut cursor, backlog, next } =
             start::find(start, once, topics.as_ref(), log, now)?;
+        let tracking = (values && tracks_values).then(|| Tracking::new(&mut cursor, log));
 
         Ok(Self {
             topics,
@@ -173,6 +180,8 @@ impl Subscription {
             next,
             end: once.then(|| log.end()),
             last_change: values.then_some(0),
+            tracking,
+            is_resuming: !is_new,
             started_ms: now.boot_ms,
             ..Self::default()
         })
@@ -215,7 +224,7 @@ impl Subscription {
         self.bytes = 0;
 
         v1::ListenEvent {
-            cursor: self.cursor.encode(),
+            cursor: self.encode_cursor(),
             catch_up: log.catch_up.into(),
             is_last: self.is_complete,
             ..std::mem::take(&mut self.event)
@@ -224,7 +233,7 @@ impl Subscription {
 
     /// Whether the next step can make progress without a change of the log.
     fn has_work(&self, log: &Stored) -> bool {
-        self.has_entries(log) || self.has_new_values(log)
+        self.has_entries(log) || self.has_new_values(log) || self.can_compare_values(log)
     }
 
     fn has_entries(&self, log: &Stored) -> bool {
@@ -240,7 +249,11 @@ impl Subscription {
         if self.has_new_values(log) {
             self.examine_values(log);
         }
+        if self.can_compare_values(log) {
+            self.compare_values(log);
+        }
 
+        self.is_resuming &= log.catch_up != CatchUp::Complete;
         if log.catch_up == CatchUp::Complete && self.cursor.since_ms.take().is_some() {
             self.ignores_gaps = false;
             self.has_moved = true;

@@ -25,7 +25,7 @@ use crate::{
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
-    StreamExt as _, TryStreamExt as _,
+    StreamExt as _,
     stream::{self, BoxStream},
 };
 use roundelay::{ForgetError, Name, Node};
@@ -537,7 +537,7 @@ impl v1::agent_server::Agent for Service {
         request: Request<Streaming<v1::PublishBatch>>,
     ) -> Reply<Self::PublishStreamStream> {
         let answers = streaming::publish(Arc::clone(&self.calls.messages), request.into_inner());
-        Ok(Response::new(answers.map_ok(|sequences| v1::PublishedBatch { sequences }).boxed()))
+        Ok(Response::new(answers.boxed()))
     }
 
     async fn listen(&self, request: Request<v1::ListenRequest>) -> Reply<Self::ListenStream> {
@@ -555,8 +555,11 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
-        let position = self.calls.messages.send(request.into_inner()).await?;
-        Ok(Response::new(v1::SendResponse { position }))
+        let sent = self.calls.messages.send(request.into_inner()).await?;
+        Ok(Response::new(v1::SendResponse {
+            position: sent.number,
+            is_repetition: sent.is_repetition,
+        }))
     }
 
     async fn send_stream(
@@ -564,7 +567,7 @@ impl v1::agent_server::Agent for Service {
         request: Request<Streaming<v1::SendBatch>>,
     ) -> Reply<Self::SendStreamStream> {
         let answers = streaming::send(Arc::clone(&self.calls.messages), request.into_inner());
-        Ok(Response::new(answers.map_ok(|positions| v1::SentBatch { positions }).boxed()))
+        Ok(Response::new(answers.boxed()))
     }
 
     async fn deliveries(

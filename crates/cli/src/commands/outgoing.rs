@@ -226,7 +226,7 @@ impl Sender {
             self.write(link, output, calls.retain(request)).await?
         };
 
-        let v1::PublishResponse { sequence, reach, is_repetition } = published;
+        let v1::PublishResponse { sequence, reach, is_repetition, .. } = published;
         let enough = reach.as_ref().is_none_or(|reach| reach.enough);
         let answer = Answer::Published { sequence, reach: reach.map(Reach::from) };
         self.finish(answer, sequence, is_first && is_repetition, output).await;

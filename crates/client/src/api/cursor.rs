@@ -25,6 +25,8 @@ pub struct Cursor {
     pub horizon: Option<InstanceId>,
     /// The last version that the subscriber has received of each value, by the hash of its topic.
     pub values: BTreeMap<u64, u128>,
+    /// The names of those topics, as far as the subscriber tracks its values itself.
+    pub topics: Vec<String>,
     /// Set until the agent has caught up: the rumors that it fetches are not wanted if they are older than this time.
     pub since_ms: Option<u64>,
     /// The passed rumors that were skipped as second copies, by their first sequence number. They do not stand for
@@ -66,6 +68,7 @@ impl Cursor {
             passed,
             horizon: to_instance(&encoded.horizon),
             values,
+            topics: encoded.topics,
             since_ms: encoded.since_ms,
             copies: copies.collect(),
         })
@@ -85,6 +88,7 @@ impl Cursor {
             streams: streams.collect(),
             horizon,
             values: values.collect(),
+            topics: self.topics.clone(),
             since_ms: self.since_ms,
             copies: copies.collect(),
         }
@@ -116,6 +120,10 @@ impl Cursor {
 
     pub fn note_value(&mut self, topic: &str, version: u128) {
         self.values.insert(hash64(topic.as_bytes()), version);
+    }
+
+    pub fn forget_value(&mut self, topic: &str) {
+        self.values.remove(&hash64(topic.as_bytes()));
     }
 }
 
@@ -164,6 +172,8 @@ struct Encoded {
     /// Three numbers per copy: its sequence number, and the halves of its instance.
     #[prost(fixed64, repeated, tag = "5")]
     copies: Vec<u64>,
+    #[prost(string, repeated, tag = "6")]
+    topics: Vec<String>,
 }
 
 #[derive(Message)]

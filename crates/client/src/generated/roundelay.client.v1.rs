@@ -1102,6 +1102,10 @@ pub struct MessageId {
     /// nothing, and fails with OUT_OF_RANGE.
     #[prost(message, optional, tag = "4")]
     pub repetition: ::core::option::Option<Repetition>,
+    /// For streams: the sender numbers its messages in order. If the agent has forgotten an id, but knows a later one of the
+    /// series, the call fails with OUT_OF_RANGE instead of sending the message again. Version 0.1.2 ignores this.
+    #[prost(bool, tag = "5")]
+    pub is_sequential: bool,
 }
 /// Describes an earlier attempt. Repeat an ordered message only if Status had "send_ids" before that attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1182,6 +1186,9 @@ pub struct PublishResponse {
     /// Whether a message with this id was published before. Without an audience, "sequence" is then that of the first one.
     #[prost(bool, tag = "3")]
     pub is_repetition: bool,
+    /// For Publish: the topic has a value, which this message leaves unchanged. Not set by version 0.1.2.
+    #[prost(bool, tag = "4")]
+    pub keeps_value: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reach {
@@ -1243,6 +1250,10 @@ pub struct Rumor {
     /// Whether the value was removed. The payload is empty.
     #[prost(bool, tag = "10")]
     pub removed: bool,
+    /// Only with "tracks_values": the group lacks the version that the subscriber has had, as after a restore from a backup.
+    /// This is the older value that it has instead, or a removal.
+    #[prost(bool, tag = "11")]
+    pub reverted: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Progress {
@@ -1275,6 +1286,12 @@ pub struct PublishedBatch {
     /// Numbers of the next messages, as in PublishResponse.
     #[prost(uint64, repeated, tag = "1")]
     pub sequences: ::prost::alloc::vec::Vec<u64>,
+    /// Indexes of those that were published before with their ids. Version 0.1.2 sets neither this field nor the next.
+    #[prost(uint32, repeated, tag = "2")]
+    pub repetitions: ::prost::alloc::vec::Vec<u32>,
+    /// As in PublishResponse, for any of these messages.
+    #[prost(bool, tag = "3")]
+    pub keeps_value: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListenRequest {
@@ -1291,6 +1308,10 @@ pub struct ListenRequest {
     /// End after the messages that the agent has now. Without a start, begin with all of them, except replaced values.
     #[prost(bool, tag = "10")]
     pub once: bool,
+    /// For the Rust and Python clients, which know the format of cursors: the client keeps the topics and versions of its
+    /// values, and adds them to the cursor of its next call. The cursors of events omit them. Version 0.1.2 ignores this.
+    #[prost(bool, tag = "11")]
+    pub tracks_values: bool,
     /// Not set: all topics.
     #[prost(oneof = "listen_request::Topics", tags = "1, 2, 8")]
     pub topics: ::core::option::Option<listen_request::Topics>,
@@ -1377,6 +1398,9 @@ pub struct SendResponse {
     /// Position of the message, counted from 1.
     #[prost(uint64, tag = "1")]
     pub position: u64,
+    /// Whether a message with this id was sent before. The position is then that of the first one. Not set by version 0.1.2.
+    #[prost(bool, tag = "2")]
+    pub is_repetition: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendBatch {
@@ -1395,6 +1419,9 @@ pub struct SentBatch {
     /// Positions of the next messages, as in SendResponse.
     #[prost(uint64, repeated, tag = "1")]
     pub positions: ::prost::alloc::vec::Vec<u64>,
+    /// As in PublishedBatch.
+    #[prost(uint32, repeated, tag = "2")]
+    pub repetitions: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliveriesRequest {

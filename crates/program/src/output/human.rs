@@ -21,7 +21,10 @@ impl Printable for Report {
                 )
             }
             Self::Missed { from, to } => {
-                format!("missed messages {from} to {to}: no member stores them any longer")
+                // Positions jump after a loss, so their range is no number of messages.
+                format!(
+                    "missed any messages at positions {from} to {to}: no member stores them any longer"
+                )
             }
             Self::Rumor(rumor) => rumor.describe(),
             Self::Delivered(message) | Self::DeliveredBytes { message, .. } => message.describe(),

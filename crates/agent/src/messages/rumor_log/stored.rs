@@ -52,6 +52,8 @@ pub(crate) struct Stored {
     /// A copy of the values of the node.
     pub(crate) values: Table,
     pub(crate) catch_up: v1::CatchUp,
+    /// Whether the agent vouches that these are the values of its group.
+    pub(crate) is_current: bool,
     /// Whether the node has stopped.
     pub(crate) has_ended: bool,
     bytes: usize,

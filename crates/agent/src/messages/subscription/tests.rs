@@ -312,3 +312,47 @@ fn once_ends_with_the_messages_of_its_start() {
     log.add(rumor(3, "news"), at(0));
     assert_eq!(read(&mut once, &log, 0), "1 2 v7 end");
 }
+
+#[test]
+fn value_that_was_replaced_meanwhile_is_skipped() {
+    let mut log = Stored::default();
+    let away = subscribe(&log, None, 0);
+
+    (1..=3).for_each(|counter| add_value_rumor(&mut log, counter, counter));
+    add_value(&mut log, 3, Some("x".into()));
+    assert_eq!(read(&mut resume(&log, &away), &log, 0), "v3");
+}
+
+/// A subscriber that tracks its values, and has version 5.
+fn track(log: &Stored, topics: Vec<String>) -> Subscription {
+    let mut cursor = Cursor { topics, ..Cursor::default() };
+    cursor.note_value("news", Version::new(5, 0).to_number());
+
+    let start = Some(Start::Cursor(cursor.encode()));
+    let request = v1::ListenRequest { start, values: true, tracks_values: true, ..<_>::default() };
+    Subscription::new(request, log, at(0)).unwrap()
+}
+
+#[test]
+fn subscriber_ends_up_with_the_value_of_a_current_agent() {
+    for (counter, expected) in [(Some(5), ""), (Some(3), "v3"), (None, "removed")] {
+        let mut log = Stored::default();
+        if let Some(counter) = counter {
+            add_value(&mut log, counter, Some("x".into()));
+        }
+        let mut subscription = track(&log, vec!["news".into()]);
+        assert_eq!(read(&mut subscription, &log, 0), "");
+
+        log.is_current = true;
+        assert_eq!(read(&mut subscription, &log, 0), expected);
+    }
+}
+
+#[test]
+fn place_of_an_earlier_version_learns_its_topics() {
+    let mut log = Stored::default();
+    add_value(&mut log, 5, Some("x".into()));
+
+    let cursor = Cursor::decode(&track(&log, Vec::new()).take_event(&log, 0).cursor).unwrap();
+    assert_eq!((cursor.topics, cursor.values.len()), (vec!["news".into()], 0));
+}

@@ -1,16 +1,102 @@
 //! Gives a subscriber the value of each topic: once, and never after a newer one.
 //!
 //! A value arrives as a rumor in the log, in the table, or in both. The cursor has the last version of each topic.
+//!
+//! The exception is a group that has lost values, as after a restore. A subscriber that tracks its values then gets those
+//! that the group has, although they are older.
 
 use super::{STEP_ENTRIES, Subscription, is_wanted};
 use crate::messages::{
     rumor_log::{Entry, Stored},
-    values::to_rumor,
+    values::{to_rumor, with_version},
 };
+use bytes::Bytes;
 use roundelay::{Topic, values::Version};
-use roundelay_client::api::v1::CatchUp;
+use roundelay_client::api::{
+    cursor::Cursor,
+    v1::{self, CatchUp},
+};
+use std::{collections::BTreeSet, mem::take};
+
+/// The values of a subscriber that keeps their topics and versions itself.
+pub(super) struct Tracking {
+    /// The versions from before this call that were not yet compared with the table.
+    unconfirmed: Vec<(Topic, u128)>,
+}
+
+impl Tracking {
+    /// Takes the topics out of a cursor. Leaves those that the subscriber cannot name, because an earlier version has saved them.
+    pub(super) fn new(cursor: &mut Cursor, log: &Stored) -> Self {
+        let mut topics: BTreeSet<String> = take(&mut cursor.topics).into_iter().collect();
+        if topics.len() < cursor.values.len() {
+            for topic in log.values.after(None).map(|value| value.topic.as_str()) {
+                if cursor.value(topic).is_some() && topics.insert(topic.into()) {
+                    cursor.topics.push(topic.into());
+                }
+            }
+        }
+
+        let versions = topics.iter().filter_map(|it| Topic::new(it).zip(cursor.value(it)));
+        Self { unconfirmed: versions.collect() }
+    }
+}
 
 impl Subscription {
+    /// The cursor for an event. With all values in each one, reading them would take quadratic time.
+    pub(super) fn encode_cursor(&mut self) -> Bytes {
+        if self.tracking.is_none() {
+            return self.cursor.encode();
+        }
+
+        let values = take(&mut self.cursor.values);
+        let encoded = self.cursor.encode();
+        self.cursor.values = values;
+        self.cursor.topics.clear();
+        encoded
+    }
+
+    /// Only an agent that vouches for its values may take one back. Any other may just be behind the subscriber.
+    pub(super) fn can_compare_values(&self, log: &Stored) -> bool {
+        log.is_current && self.tracking.as_ref().is_some_and(|it| !it.unconfirmed.is_empty())
+    }
+
+    /// Replaces the values that the subscriber has and the group lacks, as far as they fit into the event.
+    pub(super) fn compare_values(&mut self, log: &Stored) {
+        let Some(mut tracking) = self.tracking.take() else { return };
+
+        for _ in 0..STEP_ENTRIES {
+            let is_done = |(topic, known): &mut (Topic, u128)| self.revert(topic, *known, log);
+            if tracking.unconfirmed.pop_if(is_done).is_none() {
+                break;
+            }
+        }
+        self.tracking = Some(tracking);
+    }
+
+    /// Replaces the `known` version if the group lacks it. Returns false if the event is full.
+    fn revert(&mut self, topic: &Topic, known: u128, log: &Stored) -> bool {
+        let current = log.values.get(topic);
+        let has_got_newer = self.cursor.value(topic.as_str()) != Some(known);
+        if has_got_newer || current.is_some_and(|it| it.version.to_number() >= known) {
+            return true;
+        }
+        if !self.make_room(current.map_or(0, |it| it.bytes())) {
+            return false;
+        }
+
+        let rumor = if let Some(value) = current {
+            self.cursor.note_value(topic.as_str(), value.version.to_number());
+            to_rumor(value)
+        } else {
+            // With the same version, a handler would take the removal for a repetition of the value.
+            let version = Version::new((known >> 64) as u64, (known as u64).wrapping_add(1));
+            self.cursor.forget_value(topic.as_str());
+            with_version(v1::Rumor { topic: topic.to_string(), ..<_>::default() }, version, true)
+        };
+        self.event.rumors.push(v1::Rumor { reverted: true, ..rumor });
+        true
+    }
+
     /// Whether the table has changes that this subscription has to examine now. An agent that catches up may have old
     /// values from its disk.
     pub(super) fn has_new_values(&self, log: &Stored) -> bool {
@@ -34,6 +120,13 @@ impl Subscription {
                 self.event.rumors.push(to_rumor(value));
                 self.cursor.note_value(value.topic.as_str(), value.version.to_number());
             }
+
+            // From now on, the table keeps older values of a removed topic from the subscriber.
+            let has_removal = value.payload.is_none()
+                && self.cursor.value(value.topic.as_str()) == Some(value.version.to_number());
+            if has_removal && self.tracking.is_some() {
+                self.cursor.forget_value(value.topic.as_str());
+            }
             self.last_change = Some(number);
         }
 
@@ -49,7 +142,7 @@ impl Subscription {
 
         // The cursor has no trace of a removal that was skipped.
         let is_examined = log.values.number(&entry.topic).is_some_and(|number| number <= last);
-        (is_examined && log.is_replaced(entry))
+        ((is_examined || self.is_resuming) && log.is_replaced(entry))
             || !self.is_news(&entry.topic, version, stamp.is_removal)
     }
 

@@ -55,6 +55,7 @@ pub(super) async fn read(
         fifo: args.fifo,
         batch: batch_max(&args.receive),
         values: true,
+        tracks_values: false,
         once: args.once,
     };
 

@@ -48,7 +48,7 @@ fn repeated_value_reaches_a_subscriber_once_and_never_returns() {
 async fn lone_agent_cannot_tell_whether_a_rumor_has_arrived() {
     let group = agents(1, 0);
     let repetition = Some(v1::Repetition { count: 1, ..<_>::default() });
-    let id = Some(v1::MessageId { series: "a".into(), number: 1, is_new: false, repetition });
+    let id = Some(v1::MessageId { series: "a".into(), number: 1, repetition, ..<_>::default() });
 
     let request = v1::PublishRequest { topic: "news".into(), id, ..<_>::default() };
     let error = connect(group.ports[0]).await.publish(request).await.unwrap_err();
@@ -59,7 +59,7 @@ async fn lone_agent_cannot_tell_whether_a_rumor_has_arrived() {
 async fn readers_skip_the_second_of_two_simultaneous_attempts() {
     let group = agents(2, 1);
     let id =
-        Some(v1::MessageId { series: "race".into(), number: 1, is_new: true, repetition: None });
+        Some(v1::MessageId { series: "race".into(), number: 1, is_new: true, ..<_>::default() });
     for port in &group.ports[..2] {
         let request = v1::SendRequest { payload: "once".into(), id: id.clone(), ..<_>::default() };
         connect(*port).await.send(request).await.unwrap();
