@@ -7,9 +7,14 @@ mod link;
 mod page;
 mod plain;
 
-use crate::{args::tools::Chat, screen::Screen};
+use crate::{
+    args::{client::Call, tools::Chat},
+    commands::calls::within,
+    screen::Screen,
+};
 use link::{Link, not_delivered};
 use page::Page;
+use roundelay_client::link::Patience;
 use roundelay_program::{
     Shutdown, log,
     output::{self, Output},
@@ -24,20 +29,20 @@ const UPDATES_MAX: usize = 1024;
 
 /// Runs the chat until the user leaves.
 pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
-    let Chat { plain, client } = args;
+    let Chat { plain, call: Call { client, timeout } } = args;
     let shutdown = Shutdown::on_signals(true)?;
+    let patience = Patience::within(timeout);
+    let open = |start| Link::open(client.target.to_target(), patience, start);
+
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
-        let agent = client.target.reach().await?;
-        return on_screen(Link::start(client.target, agent, 1), &shutdown).await;
+        return within(timeout, async { on_screen(open(Some(1)).await?, &shutdown).await }).await;
     }
 
     log::start(None, None)?;
     let output = Output::start(client.output.format, None, shutdown.clone());
-    let ended = match client.target.reach().await {
-        Ok(agent) => plain::run(Link::start(client.target, agent, 0), &output, &shutdown).await,
-        Err(error) => Err(error),
-    };
+    let ended =
+        within(timeout, async { plain::run(open(None).await?, &output, &shutdown).await }).await;
     crate::exit::finish(ended, &output).await
 }
 

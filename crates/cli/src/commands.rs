@@ -2,9 +2,7 @@
 
 mod admin;
 pub(crate) mod calls;
-mod deadline;
 pub(crate) mod doctor;
-mod doubt;
 mod forget;
 mod front;
 mod get;
@@ -42,6 +40,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Holds(args) => holds::switch(args).await,
         Client::Publish(args) => outgoing::publish(args).await,
         Client::Get(args) => get::run(args).await,
+        Client::Set(args) => outgoing::set(args).await,
         Client::Send(args) => outgoing::send(args).await,
         Client::Subscribe(args) => incoming::subscribe(args).await,
         Client::Deliveries(args) => incoming::deliveries(args).await,

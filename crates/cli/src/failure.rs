@@ -1,18 +1,23 @@
 //! Errors and their exit codes.
 
+pub(crate) use roundelay_client::calls::TimedOut;
+
 use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported};
 use roundelay_program::{Usage, output::without_codes};
 use std::process::ExitCode;
 
-/// The time limit of the caller has expired.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct TimedOut(pub(crate) String);
-
 /// A topic has no retained value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no value on {0}; `roundelay publish TOPIC TEXT --retain` sets one")]
+#[error("there is no value on {0}; `roundelay set TOPIC TEXT` sets one")]
 pub(crate) struct NoValue(pub(crate) String);
+
+/// A message may have been sent, and the caller has chosen an exit code for that.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct UnknownOutcome {
+    pub(crate) reason: String,
+    pub(crate) code: u8,
+}
 
 /// The message of an error, without error codes of the system.
 pub(crate) fn error_text(error: &anyhow::Error) -> String {
@@ -23,6 +28,7 @@ pub(crate) fn error_text(error: &anyhow::Error) -> String {
 /// 5 without a value, and 1 for anything else.
 pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
     ExitCode::from(match error {
+        _ if let Some(unknown) = error.downcast_ref::<UnknownOutcome>() => unknown.code,
         _ if error.is::<Usage>() || error.is::<Misconfigured>() => 2,
         _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
         _ if error.is::<TimedOut>() => 4,

@@ -18,7 +18,7 @@ pub(crate) use jobs::{JobLine, row as job_row};
 pub(crate) use locks::{LockLine, LockReport};
 pub(crate) use members::{Detail, MemberLine, MemberList, Promotion, Role};
 pub(crate) use size::SizeLine;
-pub(crate) use values::ValueLine;
+pub(crate) use values::{ValueEffect, ValueLine};
 
 use crate::config::Setting;
 use roundelay_client::api::v1;
@@ -66,6 +66,11 @@ pub(crate) enum Answer {
     /// Answers `publish`, with the coverage if the caller asked for it.
     Published {
         sequence: u64,
+        /// Whether an earlier command with the same id has sent the message.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        repeated: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        value: Option<ValueEffect>,
         #[serde(flatten)]
         reach: Option<Reach>,
     },
@@ -74,7 +79,12 @@ pub(crate) enum Answer {
     /// Answers `get` for a pattern.
     Values { values: Vec<ValueLine> },
     /// Answers `send`: the message has this position.
-    Sent { position: u64 },
+    Sent {
+        position: u64,
+        /// Whether an earlier command with the same id has sent the message.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        repeated: bool,
+    },
     /// A message was written to a file.
     Saved {
         path: String,
@@ -147,13 +157,14 @@ impl Printable for Answer {
             Self::AgentStatus(status) => group::agent_status(status),
             Self::Checked(finding) => describe_finding(finding),
             Self::Settings { file, settings } => describe_settings(file.as_deref(), settings),
-            Self::Published { sequence, reach } => {
+            Self::Published { sequence, reach, value, .. } => {
+                let value = value.map(ValueEffect::describe).unwrap_or_default();
                 let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
-                format!("published as number {sequence} of this agent{reach}")
+                format!("published as number {sequence} of this agent{value}{reach}")
             }
             Self::Value(value) => value.describe(),
             Self::Values { values } => values::table(values),
-            Self::Sent { position } => position.to_string(),
+            Self::Sent { position, .. } => position.to_string(),
             Self::Saved { path, .. } => escape(path),
             Self::Handled(handled) => describe_handled(handled),
         }
@@ -252,7 +263,9 @@ mod tests {
 
     #[test]
     fn json_format_is_stable() {
-        let published = |reach| to_json(&Answer::Published { sequence: 3, reach });
+        let published = |reach| {
+            to_json(&Answer::Published { sequence: 3, repeated: false, value: None, reach })
+        };
         assert_eq!(published(None), r#"{"event":"published","sequence":3}"#);
 
         let json = r#"{"event":"published","sequence":3,"heard":2,"lacking":1,"missing":["p1"]}"#;

@@ -5,7 +5,10 @@ mod snapshot;
 mod table;
 
 use crate::{
-    args::{client::AgentTarget, tools::Top},
+    args::{
+        client::{AgentTarget, Call},
+        tools::Top,
+    },
     commands::{
         calls::{self, with_agent},
         doctor::diagnose,
@@ -17,7 +20,11 @@ use anyhow::Context as _;
 use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
 use roundelay_agent::health;
-use roundelay_client::{api::v1, connection::Agent};
+use roundelay_client::{
+    api::v1,
+    connection::Agent,
+    link::{Link, Patience},
+};
 use roundelay_program::{Shutdown, log, output::Output};
 use snapshot::{Snapshot, Work, has_group, read_jobs};
 use std::{process::ExitCode, time::Duration};
@@ -27,13 +34,13 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the overview until the user leaves, or prints it once.
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
-    let Top { once, client } = args;
+    let Top { once, call: Call { client, timeout } } = args;
     if once || !Screen::is_wanted(client.output.format) {
         log::start(None, None)?;
-        return with_agent(&client, None, print_once).await;
+        return with_agent(&client, timeout, print_once).await;
     }
     // Log messages would destroy the screen, so there are none.
-    on_screen(client.target).await
+    calls::within(timeout, on_screen(client.target, Patience::within(timeout))).await
 }
 
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
@@ -83,9 +90,9 @@ async fn print_jobs_and_problems(
     Ok(())
 }
 
-async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
+async fn on_screen(target: AgentTarget, patience: Patience) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
-    let agent = target.reach().await?;
+    let agent = Link::open(target.to_target(), patience, |_| {}).await?.agent;
     let mut page = Page::new(Snapshot::take(&agent).await?);
 
     let (sender, mut snapshots) = mpsc::channel(1);

@@ -184,6 +184,12 @@ impl Agent {
         Ok(Self { address, calls, socket, is_here, waits_until: None })
     }
 
+    /// Returns another handle of the same connection.
+    pub fn try_clone(&self) -> io::Result<Self> {
+        let socket = self.socket.try_clone()?;
+        Ok(Self { address: self.address.clone(), calls: self.calls.clone(), socket, ..*self })
+    }
+
     /// The answer of the agent if it does not serve this connection.
     async fn refusal(&self) -> Result<Option<Status>, NoAgent> {
         let mut calls = self.calls.clone();

@@ -1,24 +1,69 @@
-//! The client of a Roundelay agent. Commands, benchmarks and other agents all reach an agent
-//! through this crate.
+//! Locks, jobs, messages and values for Rust programs, through the Roundelay agent of their machine.
 //!
-//! | module | contents |
-//! | --- | --- |
-//! | [`connection`] | connects to an agent, and explains why a call has failed |
-//! | [`link`] | waits for an agent that is away, and repeats the calls that are safe to repeat |
-//! | [`api`] | the gRPC API of `proto/client.proto`, with its errors, cursors and grace periods |
-//! | [`address`] | the addresses of agents and other nodes, as people write them |
-//! | [`boot`] | the clock on which the deadlines of locks are measured |
-//! | [`presence`] | shows a restarted agent that a command still runs |
-//! | [`web`] | HTTP requests to the port of an agent |
+//! ```no_run
+//! use roundelay_client::{Client, Error};
+//!
+//! # async fn write_backup(_: u64) {}
+//! # async fn f() -> Result<(), Error> {
+//! let client = Client::connect().await?;
+//!
+//! let guard = client.lock("backup").await?;
+//! tokio::select! {
+//!     () = write_backup(guard.fence()) => guard.release().await?,
+//!     error = guard.lost() => return Err(error),
+//! }
+//!
+//! client.set("backup/state", "complete").await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! [`Client`] has all calls. They need a Tokio runtime, and continue across a restart of the agent.
 
+mod client;
+
+pub use client::{
+    Client,
+    error::{Error, ErrorKind},
+    jobs::{Job, JobBuilder, Run, Schedule, Turn},
+    lock::{Guard, LockBuilder},
+    read::{Delivery, Message, Value},
+    stream::{DeliveriesBuilder, Event, Stream, SubscribeBuilder},
+    write::{Audience, PublishBuilder, Published, SendBuilder, Sent},
+};
+
+// The agent and the commands use these modules, which may change in any release.
+#[doc(hidden)]
 pub mod address;
+#[doc(hidden)]
 pub mod api;
+#[doc(hidden)]
 pub mod boot;
+#[doc(hidden)]
+pub mod calls;
+#[doc(hidden)]
 pub mod connection;
+#[doc(hidden)]
+pub mod doubt;
+#[doc(hidden)]
+pub mod history;
+#[doc(hidden)]
 pub mod link;
+#[doc(hidden)]
+pub mod locking;
+#[doc(hidden)]
 pub mod presence;
+#[doc(hidden)]
 pub mod series;
+#[doc(hidden)]
+pub mod streams;
+#[doc(hidden)]
+pub mod values;
+#[doc(hidden)]
 pub mod web;
+#[doc(hidden)]
+pub mod writer;
 
 /// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.
+#[doc(hidden)]
 pub const LOG_TARGET: &str = "roundelay::agent";

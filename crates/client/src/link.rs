@@ -11,6 +11,8 @@ use tonic::Status;
 
 /// How long a client without a time limit waits for an agent that it has lost.
 pub const RESTART_MAX: Duration = Duration::from_secs(30);
+/// The time beyond a limit that the agent enforces itself, for its answer.
+pub const ANSWER_MARGIN: Duration = Duration::from_secs(3);
 /// The pause between two attempts to reach the agent.
 pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -44,10 +46,12 @@ pub struct Link {
     pub is_final: bool,
     target: Target,
     patience: Patience,
+    /// Whether the agent has ever answered, so that even a brief patience waits for it.
+    has_answered: bool,
     /// The start of the current outage.
     lost_at: Option<Instant>,
     /// Tells the user about the start and the end of an outage.
-    notify: Box<dyn Fn(&str)>,
+    notify: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Target {
@@ -85,7 +89,7 @@ impl Link {
     pub async fn open(
         target: Target,
         patience: Patience,
-        notify: impl Fn(&str) + 'static,
+        notify: impl Fn(&str) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
         let agent = match target.reach(patience).await {
@@ -97,7 +101,19 @@ impl Link {
             reached => reached?,
         };
 
-        Ok(Self { agent, is_final: false, target, patience, lost_at, notify: Box::new(notify) })
+        Ok(Self { lost_at, has_answered: false, ..Self::over(agent, target, patience, notify) })
+    }
+
+    /// Continues with an agent that has answered before.
+    pub fn over(
+        mut agent: Agent,
+        target: Target,
+        patience: Patience,
+        notify: impl Fn(&str) + Send + Sync + 'static,
+    ) -> Self {
+        agent.waits_until = patience.deadline();
+        let notify = Box::new(notify);
+        Self { agent, is_final: false, target, patience, has_answered: true, lost_at: None, notify }
     }
 
     pub fn patience(&self) -> Patience {
@@ -111,14 +127,16 @@ impl Link {
     ) -> anyhow::Result<T> {
         loop {
             match work(self).await {
-                Err(error)
-                    if !self.is_final && (error.is::<NoAgent>() || error.is::<Postponed>()) =>
-                {
-                    self.reconnect(error).await?;
-                }
+                Err(error) => self.recover(error).await?,
                 ended => return ended,
             }
         }
+    }
+
+    /// One step of [`Self::repeat`], for futures that have to be `Send`. Returns the error if another attempt makes no sense.
+    pub async fn recover(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
+        let is_temporary = error.is::<NoAgent>() || error.is::<Postponed>();
+        if is_temporary && !self.is_final { self.reconnect(error).await } else { Err(error) }
     }
 
     /// Ends an outage, after a call has succeeded.
@@ -134,12 +152,14 @@ impl Link {
         Ok(self.check(answer)?.into_inner())
     }
 
-    /// The status before a call. An observer does not wait for its member, and a brief patience not for a frozen agent.
+    /// The status before a call. An observer does not wait for its member, and a brief patience not for an agent
+    /// that is frozen from the start.
     pub async fn local_status(&mut self) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(v1::StatusRequest { local: true })).await;
 
-        self.is_final |= answer.is_err() && self.patience == Patience::Brief;
+        self.is_final |= answer.is_err() && self.patience == Patience::Brief && !self.has_answered;
+        self.has_answered |= answer.is_ok();
         Ok(self.check(answer?)?.into_inner())
     }
 

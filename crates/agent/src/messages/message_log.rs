@@ -14,9 +14,12 @@ use roundelay::{
     Delivered, Delivery, MessageId, Name, Node,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
 };
-use roundelay_client::api::{
-    refused,
-    v1::{self, delivery::Kind},
+use roundelay_client::{
+    api::{
+        refused,
+        v1::{self, delivery::Kind},
+    },
+    history::Group,
 };
 use std::{
     collections::VecDeque,
@@ -109,8 +112,8 @@ impl GroupOfLog {
 
     /// Whether this group continues the positions of the other one, as after a recovery without a quorum.
     fn continues(self, before: Self) -> bool {
-        let is_unrelated = self.origin != before.origin && self.origin != 0 && before.origin != 0;
-        self.id.run == before.id.run || (self.id.lineage > before.id.lineage && !is_unrelated)
+        let group = |it: Self| Group::new(it.id.run, it.id.lineage, it.origin);
+        group(self).continues(group(before))
     }
 }
 

@@ -292,6 +292,7 @@ impl Subscription {
 
         let passed = self.passed(instance, log);
         if passed.contains(&entry.sequence) {
+            self.recall_copy(entry, log);
             return true;
         }
 

@@ -98,6 +98,8 @@ pub(crate) enum Client {
     Subscribe(Subscribe),
     /// Print the retained value of a topic, or list the topics that have one
     Get(Get),
+    /// Set the value of a topic, which every machine keeps
+    Set(Set),
     /// Send a message that every member receives in the same order
     #[command(after_help = SEND)]
     Send(MessageArgs),
@@ -201,13 +203,36 @@ pub(crate) struct Publish {
 }
 
 #[derive(Args)]
+#[command(mut_arg("text", |text| text.help("The value, up to 1 MiB [default: all of stdin]")))]
+#[command(after_help = "\
+Examples:
+  roundelay set config/workers 8
+  roundelay set config/nginx < nginx.conf
+  roundelay set config/workers 8 --wait all --timeout 5s
+
+`roundelay get` prints the value, and subscribers receive it. An empty input is refused, because it usually comes from a \
+command that has failed. `roundelay publish TOPIC --remove` removes a value.")]
+pub(crate) struct Set {
+    /// Topic of the value; any name
+    #[arg(value_name = "TOPIC", value_parser = topic)]
+    pub(crate) topic: Topic,
+
+    #[command(flatten)]
+    pub(crate) message: MessageArgs,
+
+    /// Wait until N nodes have the value, this one included, or all live nodes
+    #[arg(long, value_name = "N|all", value_parser = audience)]
+    pub(crate) wait: Option<u64>,
+}
+
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay get config/nginx > new.conf && mv new.conf nginx.conf
   roundelay get 'config/*'      list the topics that match
   roundelay get                 list all topics with a value
 
-`roundelay publish TOPIC --retain` sets a value. Every agent has all values, so the command needs no majority. It \
+`roundelay set` sets a value. Every agent has all values, so the command needs no majority. It \
 warns if the value may be out of date.
 
 Exit codes: 0 found; 5 no value; 1 the agent cannot know yet; 3 no agent; 4 timeout.")]

@@ -11,7 +11,7 @@ use std::{ffi::OsString, fmt::Write as _};
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Set up", &["agent", "key", "config", "completions", "man"]),
     ("Locks and jobs", &["lock", "unlock", "locks", "jobs"]),
-    ("Messages", &["publish", "subscribe", "get", "send", "deliveries", "chat"]),
+    ("Messages", &["publish", "subscribe", "get", "set", "send", "deliveries", "chat"]),
     ("Watch the group", &["status", "members", "doctor", "top"]),
     ("Change the group", &["leave", "forget", "resize", "join", "force", "holds"]),
     ("Learn", &["demo", "tokenring", "gossip", "multicast"]),

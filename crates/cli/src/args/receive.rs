@@ -1,17 +1,15 @@
 //! Flags that control how a command handles the messages that it receives.
 
 use clap::{Args, ValueEnum};
+use roundelay_client::streams::subscription_name;
 use roundelay_program::args::duration;
 use std::{ffi::OsString, path::PathBuf, time::Duration};
-
-/// The longest name of a subscription, in bytes.
-const NAME_BYTES_MAX: usize = 64;
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
 #[derive(Default, Args)]
 pub(crate) struct Receive {
     /// Continue where the subscription of this name stopped, also after a restart of the machine
-    #[arg(long = "as", value_name = "NAME", value_parser = name)]
+    #[arg(long = "as", value_name = "NAME", value_parser = subscription_name)]
     pub(crate) name: Option<String>,
 
     /// Directory in which --as keeps its place [default: ~/.local/state/roundelay]
@@ -65,11 +63,4 @@ pub(crate) enum OnFailure {
     Skip,
     /// Exit with code 1; with --as, the next start begins with this message
     Stop,
-}
-
-fn name(text: &str) -> Result<String, String> {
-    if (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) {
-        return Ok(text.to_owned());
-    }
-    Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters"))
 }

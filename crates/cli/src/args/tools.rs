@@ -1,6 +1,6 @@
 //! The command lines of `chat`, `top`, `config`, `completions` and `man`.
 
-use super::client::AgentArgs;
+use super::client::Call;
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
 use roundelay_program::args::OutputArgs;
@@ -28,7 +28,7 @@ pub(crate) struct Chat {
     pub(crate) plain: bool,
 
     #[command(flatten)]
-    pub(crate) client: AgentArgs,
+    pub(crate) call: Call,
 }
 
 #[derive(Args)]
@@ -49,7 +49,7 @@ pub(crate) struct Top {
     pub(crate) once: bool,
 
     #[command(flatten)]
-    pub(crate) client: AgentArgs,
+    pub(crate) call: Call,
 }
 
 #[derive(Subcommand)]

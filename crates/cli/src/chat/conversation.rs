@@ -48,8 +48,6 @@ pub(super) struct Conversation {
     stable: u64,
     /// The last position received.
     last: u64,
-    /// The position of the last reported loss. Later messages may be missing.
-    loss_after: Option<u64>,
     /// The last position before this chat started. Cleared when its marker has been added.
     join_position: Option<u64>,
     /// The last visible row, or `None` to follow the end.
@@ -65,29 +63,19 @@ impl Conversation {
         self.mark_join();
     }
 
-    /// Drops the confirmed texts after a reconnection: their messages arrive with the history.
-    pub(super) fn rejoin(&mut self) {
-        self.own.retain(|own| own.position.is_none());
-    }
-
-    /// Adds an event of the total order. Known events are ignored: after a reconnection, the
-    /// history is read again.
+    /// Adds an event of the total order.
     pub(super) fn deliver(&mut self, kind: Kind, node: &str) {
         match kind {
             Kind::Message(message) => self.on_message(message, node),
-            Kind::Missed(v1::Missed { from, to, repeats: 0 }) if to > self.last => {
+            Kind::Missed(v1::Missed { from, to, .. }) => {
                 self.last = to;
                 self.note(format!(
-                    "missed messages {from} to {to}: this agent does not store them any longer"
+                    "missed any messages at positions {from} to {to}: this agent does not store them any longer"
                 ));
             }
-            Kind::Loss(v1::Loss { after, .. })
-                if self.loss_after.is_none_or(|loss_after| after > loss_after) =>
-            {
-                self.loss_after = Some(after);
+            Kind::Loss(v1::Loss { after, .. }) => {
                 self.note(format!("messages after {after} may be lost: too few members have them"));
             }
-            Kind::Missed(_) | Kind::Loss(_) => {}
         }
         self.mark_join();
     }
@@ -97,22 +85,17 @@ impl Conversation {
         self.note(NEW_GROUP);
         self.numbers.clear();
         self.unstable.clear();
-        (self.last, self.stable, self.loss_after) = (0, 0, None);
+        self.own.retain(|own| own.position.is_none());
+        self.last = 0;
+        self.stable = 0;
     }
 
     fn on_message(&mut self, message: v1::Message, node: &str) {
-        let v1::Message { position, time, sender, payload, .. } = message;
+        let v1::Message { position, sender, payload, .. } = message;
         let text = sanitize(&String::from_utf8_lossy(&payload));
         let here = sender == node;
         let sender = sanitize(&sender);
-        if position <= self.last {
-            let Some(known) = self.message(position) else { return };
-            // The sender may differ: an earlier version names the member that an observer has used.
-            if (known.time, &known.text) == (time, &text) {
-                return;
-            }
-            self.switch_group();
-        }
+
         let confirmed = self.own.iter().position(|own| own.position == Some(position));
         if let Some(index) = confirmed {
             self.own.remove(index);
@@ -124,7 +107,7 @@ impl Conversation {
         }
         self.last = position;
         let tick = Tick::None;
-        let number = self.push(Item::Message(Message { position, time, sender, text, tick }));
+        let number = self.push(Item::Message(Message { position, sender, text, tick }));
         self.numbers.insert(position, number);
         if confirmed.is_some() {
             self.update_tick(number);
@@ -487,26 +470,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn repeated_history_is_ignored() {
-        let mut conversation = with_messages(3);
-        (1..=4).for_each(|n| conversation.deliver(message(n, "b", &format!("no {n}")), "a"));
-        assert_eq!(shown(&conversation, 9).len(), 4);
-        conversation.deliver(Kind::Loss(v1::Loss { after: 4, to: 6 }), "a");
-        conversation.deliver(Kind::Loss(v1::Loss { after: 4, to: 6 }), "a");
-        conversation.deliver(Kind::Missed(v1::Missed { from: 1, to: 4, repeats: 0 }), "a");
-        assert_eq!(shown(&conversation, 9).len(), 6);
-        conversation.deliver(message(1, "c", "new"), "a");
-        conversation.deliver(message(2, "c", "newer"), "a");
-        let rows = shown(&conversation, 4).join("\n");
-        assert!(rows.contains("numbering starts again"), "{rows}");
-        assert!(rows.ends_with("    2   c: newer"), "{rows}");
-    }
-
-    #[test]
     fn text_is_confirmed_in_new_group() {
         let mut conversation = with_messages(3);
         conversation.submit("first");
-        conversation.rejoin();
+        conversation.switch_group();
         conversation.on_sent(Ok(1));
         conversation.deliver(message(1, "a", "first"), "a");
         assert_eq!(shown(&conversation, 1), ["    1✓  a: first"]);

@@ -18,7 +18,6 @@ pub(super) enum Item {
 
 pub(super) struct Message {
     pub(super) position: u64,
-    pub(super) time: u64,
     pub(super) sender: String,
     pub(super) text: String,
     pub(super) tick: Tick,

@@ -1,10 +1,13 @@
 //! The connection between a chat and its agent. All events arrive in one queue. After the agent has
 //! exited, the chat connects again.
 
-use crate::{args::client::AgentTarget, commands::calls, report::MemberLine};
+use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
-    api::{Failure, v1},
-    connection::Agent,
+    api::v1::delivery::Kind,
+    connection::{Agent, NoAgent},
+    link::{self, Patience, Target},
+    streams::{BATCH_MAX, Batch, Item, Notice, order},
+    writer::{Channel, Writer},
 };
 use std::{convert::Infallible, time::Duration};
 use tokio::{
@@ -14,7 +17,6 @@ use tokio::{
     },
     time::{sleep, timeout},
 };
-use tonic::{Code, Streaming};
 
 /// The capacity of the update queue. When it is full, the agent has to wait.
 const UPDATES_MAX: usize = 1024;
@@ -24,7 +26,6 @@ const TEXTS_MAX: usize = 1024;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while a text has a position but some members still lack it.
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
-const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Displayed when the messages of another group begin.
 pub(super) const NEW_GROUP: &str = "the whole group was restarted; numbering starts again";
@@ -43,7 +44,7 @@ pub(super) enum Update {
         node: String,
         position: u64,
     },
-    Delivered(v1::delivery::Kind),
+    Delivered(Kind),
     /// The former group no longer exists, and the messages of a new one begin.
     NewGroup,
     State(State),
@@ -72,101 +73,111 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Uses this agent, and reconnects when it exits. Reads the total order from position `from`,
-    /// or only new messages if that is 0.
-    pub(super) fn start(target: AgentTarget, agent: Agent, from: u64) -> Self {
+    /// Connects to the agent. Reads the total order from position `start`, or only new messages.
+    pub(super) async fn open(
+        target: Target,
+        patience: Patience,
+        start: Option<u64>,
+    ) -> anyhow::Result<Self> {
+        let agent = link::Link::open(target.clone(), patience, |_| {}).await?.agent;
+        let endless = |agent| link::Link::over(agent, target.clone(), Patience::Endless, |_| {});
+        let writing = endless(agent.try_clone()?);
+        let reading = endless(agent);
+
         let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
         let (incoming, updates) = mpsc::channel(UPDATES_MAX);
-        tokio::spawn(stay_connected(target, agent, from, outgoing, incoming));
-        Self { texts, updates }
-    }
-}
+        let (batches, received) = mpsc::channel(1);
+        let options =
+            order::Options { start, resets: true, batch_max: BATCH_MAX, ..<_>::default() };
+        let source = order::Source::new(options, None, batches);
 
-/// Runs one session after the other, until the user leaves and `updates` is closed.
-async fn stay_connected(
-    target: AgentTarget,
-    first: Agent,
-    from: u64,
-    mut texts: Receiver<String>,
-    updates: Sender<Update>,
-) {
-    let mut connected = Ok(first);
-    loop {
-        let Err(reason) = match connected {
-            Ok(agent) => {
-                let updates = updates.clone();
-                let last_sent = watch::Sender::new(0);
-                Session { agent, updates, last_sent }.run(from, &mut texts).await
+        let session =
+            Session { updates: incoming, is_reading: <_>::default(), last_sent: <_>::default() };
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = session.read(source, reading) => {}
+                () = session.forward(received) => {}
+                () = session.submit(outgoing, writing) => {}
             }
-            Err(reason) => Err(reason),
-        };
-        if updates.send(Update::Disconnected(format!("{reason:#}"))).await.is_err() {
-            return;
-        }
-        sleep(RECONNECT_INTERVAL).await;
-        connected = target.reach().await;
+        });
+        Ok(Self { texts, updates })
     }
 }
 
-/// One connection to an agent. It only ends with an error.
 struct Session {
-    agent: Agent,
     updates: Sender<Update>,
+    /// Texts wait for this, so that the chat misses none of its own messages.
+    is_reading: watch::Sender<bool>,
     /// The position of the last text that was sent, or 0.
     last_sent: watch::Sender<u64>,
 }
 
 impl Session {
-    async fn run(self, from: u64, texts: &mut Receiver<String>) -> anyhow::Result<Infallible> {
-        let status = calls::status(&self.agent).await?;
-        self.update(Update::Connected { node: status.node, position: status.position }).await;
-        // Subscribes before sending anything, so that none of our messages is missed.
-        let order = self.subscribe(from).await?;
-        let mut is_sending = false;
-        let ended = tokio::select! {
-            ended = self.receive(order) => ended,
-            ended = self.poll_status() => ended,
-            ended = self.submit(texts, &mut is_sending) => ended,
-        };
-        if is_sending {
-            let unknown = "the agent did not answer; the message may still be delivered";
-            self.update(Update::Sent(Err(unknown.into()))).await;
+    async fn read(
+        &self,
+        mut source: order::Source<Item>,
+        mut link: link::Link,
+    ) -> anyhow::Result<()> {
+        while let Err(error) = self.read_connected(&mut source, &mut link).await {
+            let address = &link.agent.address;
+            let reason = if error.is::<NoAgent>() {
+                format!("no agent at {address} responds")
+            } else {
+                format!("{error:#}")
+            };
+
+            self.is_reading.send_replace(false);
+            self.update(Update::Disconnected(reason)).await;
+            link.reconnect(error).await?;
         }
-        ended
+        Ok(())
     }
 
-    async fn subscribe(&self, from: u64) -> anyhow::Result<Streaming<v1::Delivery>> {
-        let request = v1::DeliveriesRequest { from };
-        // The call has no time limit, because an agent holds it while its group forms by DNS.
-        calls::response(&self.agent, self.agent.calls.clone().deliveries(request).await)
+    async fn read_connected(
+        &self,
+        source: &mut order::Source<Item>,
+        link: &mut link::Link,
+    ) -> anyhow::Result<()> {
+        let status = link.status().await?;
+        self.update(Update::Connected { node: status.node, position: status.position }).await;
+
+        let agent = link.agent.try_clone()?;
+        tokio::select! {
+            ended = source.attempt(link) => ended,
+            Err(error) = self.poll_status(&agent) => Err(error),
+        }
     }
 
-    async fn receive(&self, mut order: Streaming<v1::Delivery>) -> anyhow::Result<Infallible> {
-        loop {
-            match order.message().await {
-                Ok(Some(v1::Delivery { kind: Some(kind) })) => {
-                    self.update(Update::Delivered(kind)).await;
-                }
-                // An event of a newer agent, which this version cannot interpret.
-                Ok(Some(_)) => {}
-                Ok(None) => return Err(self.agent.stopped().into()),
-                Err(status) if status.code() == Code::Aborted => {
-                    self.last_sent.send_replace(0);
-                    self.update(Update::NewGroup).await;
-                    order = self.subscribe(1).await?;
-                }
-                Err(status) => return Err(self.agent.explain(&status)),
+    async fn forward(&self, mut batches: Receiver<Batch>) {
+        while let Some(batch) = batches.recv().await {
+            let is_start = batch.items.is_empty();
+            for item in batch.items {
+                let update = match item {
+                    Item::Message(message) => Update::Delivered(Kind::Message(message)),
+                    Item::Notice(Notice::Gap(gap)) => Update::Delivered(gap),
+                    Item::Notice(Notice::Reset) => {
+                        self.last_sent.send_replace(0);
+                        Update::NewGroup
+                    }
+                    // The title shows the problems of the agent.
+                    Item::Notice(_) | Item::Rumor(_) => continue,
+                };
+                self.update(update).await;
+            }
+
+            if is_start {
+                self.is_reading.send_replace(true);
             }
         }
     }
 
     /// Polls the status, and more often until all members have the last text that was sent.
-    async fn poll_status(&self) -> anyhow::Result<Infallible> {
+    async fn poll_status(&self, agent: &Agent) -> anyhow::Result<Infallible> {
         let mut last_sent = self.last_sent.subscribe();
         loop {
             let last = *last_sent.borrow_and_update();
-            let status = calls::status(&self.agent).await?;
-            let members = calls::members(&self.agent).await?.members;
+            let status = calls::status(agent).await?;
+            let members = calls::members(agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();
             let view = status.view;
             let quorum = status.quorum;
@@ -182,30 +193,19 @@ impl Session {
     }
 
     /// Sends the texts one at a time to keep their order, with no time limit for an answer.
-    async fn submit(
-        &self,
-        texts: &mut Receiver<String>,
-        is_sending: &mut bool,
-    ) -> anyhow::Result<Infallible> {
-        let mut calls = self.agent.calls.clone();
+    async fn submit(&self, mut texts: Receiver<String>, mut link: link::Link) {
         while let Some(text) = texts.recv().await {
-            *is_sending = true;
-            let request = v1::SendRequest { payload: text.into(), ..<_>::default() };
-            let sent = match calls.send(request).await {
-                Ok(answer) => Ok(answer.into_inner().position),
-                Err(status) if Failure::of(&status) != Failure::Disconnected => {
-                    Err(status.message().into())
-                }
-                Err(status) => return Err(self.agent.explain(&status)),
-            };
-            *is_sending = false;
+            drop(self.is_reading.subscribe().wait_for(|is_reading| *is_reading).await);
+
+            link.is_final = false;
+            let writer = Writer::new(Channel::Order, None);
+            let sent = writer.send_one(&mut link, &(), text.into()).await.map(|it| it.number);
+
             if let Ok(position) = sent {
                 self.last_sent.send_replace(position);
             }
-            self.update(Update::Sent(sent)).await;
+            self.update(Update::Sent(sent.map_err(|it| format!("{:#}", writer.explain(it))))).await;
         }
-        // No more texts will come, but receiving continues.
-        std::future::pending().await
     }
 
     async fn update(&self, update: Update) {

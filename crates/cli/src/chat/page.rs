@@ -75,15 +75,12 @@ impl Page {
             Update::Connected { node, position } => {
                 if self.node.is_empty() {
                     self.conversation.join(position);
-                } else {
-                    self.conversation.rejoin();
                 }
                 self.node = node;
                 self.disconnected = None;
             }
             Update::Delivered(kind) => self.conversation.deliver(kind, &self.node),
             Update::NewGroup => {
-                self.conversation.rejoin();
                 self.conversation.switch_group();
             }
             Update::State(state) => {

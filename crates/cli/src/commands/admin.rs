@@ -1,7 +1,7 @@
 //! The commands that show or change the state of the group.
 
 use super::{
-    calls::{self, POLL, ask, response, with_agent, with_link},
+    calls::{self, POLL, ask, long_call, response, with_agent, with_link},
     front::catch,
     holds::status_with_holds,
     show::{Scope, show},
@@ -95,9 +95,9 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
         }
 
         if let Some(limit) = drain {
-            follow_drain(agent, limit, output).await?;
+            long_call(agent, follow_drain(agent, limit, output)).await??;
         } else {
-            let left = response(agent, calls.leave(v1::LeaveRequest {}).await)?;
+            let left = response(agent, long_call(agent, calls.leave(v1::LeaveRequest {})).await?)?;
             for lock in left.unsupervised {
                 let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before its hold expires");
                 output.stderr_line(text).await;

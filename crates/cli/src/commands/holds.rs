@@ -2,7 +2,7 @@
 
 use super::{
     calls::{self, POLL, with_agent},
-    lock_request::{self, Request},
+    lock_request,
     reporter::Reporter,
 };
 use crate::{
@@ -16,7 +16,7 @@ use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::{Failure, v1, versions},
     connection::{Agent, NoAgent},
-    link::RESTART_MAX,
+    link::{ANSWER_MARGIN, Link, Patience, RESTART_MAX},
 };
 use roundelay_program::{
     Usage,
@@ -34,7 +34,7 @@ use tonic::{Code, Status};
 pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
     let reporter = Reporter { format: args.format, is_terminal: io::stderr().is_terminal() };
     let ended = match args.renew {
-        Some(id) => renew(&args, id, reporter).await,
+        Some(id) => renew_in_time(&args, id, reporter).await,
         None => detach(&args, reporter).await,
     };
     lock_request::conclude(ended, &args, reporter)
@@ -70,24 +70,18 @@ pub(super) async fn status_with_holds(
     feature: &str,
 ) -> anyhow::Result<v1::StatusResponse> {
     let status = calls::status(agent).await?;
-    match lacks_holds(&status, feature) {
+    match versions::upgrade_for_holds(&status, feature) {
         Some(reason) => Err(Usage(reason).into()),
         None => Ok(status),
     }
-}
-
-/// Names the agent to upgrade if its version lacks holds, and so `feature`.
-pub(super) fn lacks_holds(status: &v1::StatusResponse, feature: &str) -> Option<String> {
-    let node = &status.node;
-    let reason = || format!("{node} runs a version that does not know {feature}; upgrade it first");
-    versions::lacks_holds(status).then(reason)
 }
 
 /// Converts the error of a call about holds, with the exit codes of `roundelay lock`.
 pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
     let reason = status.message().to_owned();
     match Failure::of(status) {
-        Failure::RefusedForNow => NoAgent(reason).into(),
+// Exit code 1 would say that there is no such hold.
+Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason).into(),
         Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
         Failure::Unsupported => Usage(format!(
             "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
@@ -100,7 +94,7 @@ pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
 
 /// Acquires a detached hold, and prints its id.
 async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
-    let (agent, hold) = Request::new(args, reporter)?.until_detached().await?;
+    let (agent, hold) = lock_request::request(args, reporter)?.until_detached().await?;
     let request =
         v1::HoldRequest { lock: hold.lock.clone(), hold: hold.id.clone(), ..Default::default() };
     let report = LockReport::Detached(hold.into());
@@ -120,17 +114,25 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
     Err(anyhow!("cannot print the id of the hold: {}; {outcome}", error_text(&error.into())))
 }
 
+async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
+    let limit = args.timeout.map_or(RESTART_MAX, |limit| limit + ANSWER_MARGIN);
+    timeout(limit, renew(args, id, reporter)).await.map_err(|_| {
+        NoAgent(format!("cannot renew the lock {}: the agent does not respond in time", args.name))
+    })?
+}
+
 /// Lets a hold last for its time to live again.
 async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let failure = || format!("cannot renew the lock {}", args.name);
-    let agent = args.target.reach().await.with_context(failure)?;
+    let patience = Patience::within(args.timeout);
+    let link = Link::open(args.target.to_target(), patience, move |text| reporter.waiting(text));
+    let agent = link.await.with_context(failure)?.agent;
     status_with_holds(&agent, "--renew").await.with_context(failure)?;
 
     let mut calls = agent.calls.clone();
     let request =
         v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), ..Default::default() };
-    let reply = timeout(RESTART_MAX, calls.renew(request)).await;
-    let hold = match reply.map_err(|_| agent.silent()).with_context(failure)? {
+    let hold = match calls.renew(request).await {
         Ok(hold) => HoldLine::from(hold.into_inner()),
         Err(status) if is_lost(&status) => {
             reporter.error(&format!("{}: {}", failure(), status.message()));

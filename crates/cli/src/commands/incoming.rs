@@ -8,10 +8,6 @@ mod consumer;
 mod files;
 mod handler;
 mod members;
-mod order;
-mod place;
-mod progress;
-mod rumors;
 pub(super) mod witness;
 
 use super::calls::{open_link, within};
@@ -22,15 +18,17 @@ use crate::{
     },
     failure::TimedOut,
 };
+use batch::Batch;
 use consumer::Consumer;
+use futures_util::future::OptionFuture;
 use handler::Handler;
-use place::Place;
-use roundelay_client::link::{Link, Patience};
-use roundelay_program::{Shutdown, output::Output};
-use std::{
-    convert::Infallible, future::pending, io, path::Path, pin::pin, process::ExitCode,
-    time::Duration,
+use roundelay_client::{
+    api::v1::listen_request::{Start, Topics},
+    link::{Link, Patience},
+    streams::{BATCH_MAX, Place, Position, order, rumors},
 };
+use roundelay_program::{Shutdown, output::Output};
+use std::{future::pending, io, path::PathBuf, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::mpsc,
@@ -65,6 +63,40 @@ enum Source<'a> {
 }
 
 impl Source<'_> {
+    /// Whether the caller has named both ends, and so relies on getting all messages between them.
+    fn must_be_complete(self) -> bool {
+        match self {
+            Self::Rumors(args) => args.once && args.receive.name.is_some(),
+            Self::Order(args) => args.once && (args.receive.name.is_some() || args.from.is_some()),
+            Self::Members => false,
+        }
+    }
+
+    /// Reads from the `saved` position, which is kept at `path`.
+    async fn read(
+        self,
+        mut link: Link,
+        saved: Option<Position>,
+        path: Option<PathBuf>,
+        sender: mpsc::Sender<Batch>,
+    ) -> anyhow::Result<()> {
+        match self {
+            Self::Rumors(args) => rumors::read(subscription(args), link, saved, sender).await,
+            Self::Order(args) => {
+                link.is_final = args.once && link.patience() == Patience::Brief;
+                let options = order::Options {
+                    start: args.from,
+                    once: args.once.then(|| Patience::within(args.call.timeout)),
+                    resets: false,
+                    place: path,
+                    batch_max: batch_max(&args.receive),
+                };
+                order::Source::new(options, saved, sender).read(link).await
+            }
+            Self::Members => members::read(link, sender).await,
+        }
+    }
+
     fn is_once(self) -> bool {
         match self {
             Self::Rumors(args) => args.once,
@@ -113,12 +145,17 @@ impl<'a> Command<'a> {
 
     async fn work(&self, output: &Output) -> anyhow::Result<()> {
         let Self { source, receive, ref stop, .. } = *self;
+        let target = self.call.client.target.to_target();
+        let topics =
+            if let Source::Rumors(args) = source { subscription(args).filter() } else { None };
         let (parallel, shows_topic, read_ahead) = match source {
-            Source::Rumors(args) => (args.parallel.into(), rumors::has_many_topics(args), 1),
+            Source::Rumors(args) => {
+                (args.parallel.into(), !matches!(topics, Some(Topics::Topic(_))), 1)
+            }
             Source::Order(_) => (1, false, 1),
             Source::Members => (1, false, CHANGES_MAX),
         };
-        let mut handler = Handler::new(&receive.handle, output, stop)?;
+        let mut handler = Handler::new(&receive.handle, output, stop, target.clone())?;
         receive.save.as_deref().map(files::create_dir).transpose()?;
 
         let (link, place) = tokio::select! {
@@ -128,8 +165,9 @@ impl<'a> Command<'a> {
             () = stop.requested() => return Ok(()),
         };
         if let Some((handler, place)) = handler.as_mut().zip(place.as_ref()) {
+            let on_wait = output.stderr_line("waiting for the handlers of the previous subscriber");
             tokio::select! {
-                lock = place.lock_handlers(output) => handler.lock = Some(lock?),
+                lock = place.lock_handlers(on_wait) => handler.lock = Some(lock?),
                 () = stop.requested() => return Ok(()),
             }
         }
@@ -137,41 +175,37 @@ impl<'a> Command<'a> {
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let path = place.as_ref().map(|place| place.path.clone());
         let (sender, batches) = mpsc::channel(read_ahead);
-        let read = async {
-            match source {
-                Source::Rumors(args) => rumors::read(args, link, saved, sender, output).await,
-                Source::Order(args) => {
-                    order::read(args, link, saved, path.clone(), sender, output).await
-                }
-                Source::Members => members::read(link, sender).await,
-            }
-        };
+        let read = Box::pin(source.read(link, saved, path, sender));
 
+        let report = OptionFuture::from(place.as_ref().map(|place| place.report(target, topics)));
         let left = receive.count.unwrap_or(u64::MAX);
-        let consumer = Consumer { receive, output, stop, shows_topic, place, batches, left };
+        let mut consumer = Consumer {
+            receive,
+            output,
+            stop,
+            shows_topic,
+            place,
+            batches,
+            left,
+            has_missed: false,
+        };
         let mut consume = pin!(async {
             match &handler {
-                Some(handler) => consumer.handle(handler, parallel).await,
-                None => consumer.print().await,
+                Some(handler) => consumer.handle(handler, parallel).await?,
+                None => consumer.print().await?,
             }
+
+            let reason = "messages may be missing, as reported above; the output has all others";
+            anyhow::ensure!(!(consumer.has_missed && source.must_be_complete()), reason);
+            Ok(())
         });
+
         tokio::select! {
             biased;
             ended = read => ended.and(consume.await),
             ended = &mut consume => ended,
-            never = Box::pin(self.report_progress(path.as_deref())) => match never {},
+            Some(never) = report => match never {},
         }
-    }
-
-    /// Keeps the agent informed of the place of a named subscription, which is saved at `path`.
-    async fn report_progress(&self, path: Option<&Path>) -> Infallible {
-        let Some((name, path)) = self.receive.name.as_deref().zip(path) else {
-            return pending().await;
-        };
-
-        let topics =
-            if let Source::Rumors(args) = self.source { rumors::topics(args) } else { None };
-        progress::report(&self.call.client.target, name, topics, path).await
     }
 
     /// Connects to the agent, and opens the place of a named subscription.
@@ -182,8 +216,8 @@ impl<'a> Command<'a> {
         let agent = link.repeat(async |link| link.status().await).await?.node;
         // `members` has no named subscriptions.
         let subject = match self.source {
-            Source::Rumors(args) => rumors::subject(args),
-            Source::Order(_) | Source::Members => "deliveries".into(),
+            Source::Rumors(args) => subscription(args).subject(),
+            Source::Order(_) | Source::Members => order::SUBJECT.into(),
         };
         let place = Place::open(state_dir.as_deref(), &agent, name, &subject)?;
         if place.saved.is_none() {
@@ -223,6 +257,24 @@ impl<'a> Command<'a> {
         }
         Ok(())
     }
+}
+
+fn subscription(args: &Subscribe) -> rumors::Options {
+    let since = args.since.map(|age| Start::SinceMs(age.as_millis() as u64));
+    rumors::Options {
+        topics: args.topic.iter().map(ToString::to_string).collect(),
+        exact: args.exact,
+        fifo: args.fifo,
+        once: args.once,
+        is_named: args.receive.name.is_some(),
+        start: since.or(args.last.map(Start::Last)),
+        batch_max: batch_max(&args.receive),
+    }
+}
+
+/// The most messages in a batch. Saving a file is slow, and a stopping command finishes its batch.
+fn batch_max(receive: &Receive) -> u32 {
+    if receive.save.is_some() { 1 } else { BATCH_MAX }
 }
 
 async fn next_signal() -> io::Result<()> {

@@ -2,57 +2,29 @@
 
 use super::reporter::Reporter;
 use crate::{args::client::Lock, report::LockReport};
-use roundelay_client::api::{
-    jobs::{self, Withheld},
-    v1,
+use roundelay_client::{
+    api::{jobs::Withheld, v1},
+    locking::NotRun,
 };
 use roundelay_program::Usage;
 use std::time::Duration;
 
-/// One call of a job.
-pub(super) struct JobCall {
-    pub(super) message: v1::Job,
-    /// How long the call may wait for the lock (J4).
-    pub(super) longest_wait: Option<Duration>,
-}
-
-/// The reason why a call does not run its job.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum NotRun {
-    #[error("the job is not due")]
-    Skipped(Box<v1::Run>),
-    #[error("{1}")]
-    Withheld(Withheld, String),
-}
-
-impl JobCall {
-    /// Returns the call at this time, if the flags ask for a job.
-    pub(super) fn new(args: &Lock, called_ms: u64) -> Result<Option<Self>, Usage> {
-        if !args.job.is_job() {
-            return Ok(None);
-        }
-        if !args.job.now && (args.try_only || args.timeout == Some(Duration::ZERO)) {
-            let flag = if args.job.every.is_some() { "--every" } else { "--schedule" };
-            return Err(Usage(format!(
-                "{flag} cannot be used with --try or --timeout 0: a job waits, so that it can take over if the run \
-                 before it fails"
-            )));
-        }
-
-        let message = message(args, called_ms)?;
-        let longest_wait = jobs::request(&message, &args.name).map_err(Usage)?.longest_wait();
-        Ok(Some(Self { message, longest_wait }))
+/// Returns the job, if the flags ask for one.
+pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
+    if !args.job.is_job() {
+        return Ok(None);
     }
-}
+    if !args.job.now && (args.try_only || args.timeout == Some(Duration::ZERO)) {
+        let flag = if args.job.every.is_some() { "--every" } else { "--schedule" };
+        return Err(Usage(format!(
+            "{flag} cannot be used with --try or --timeout 0: a job waits, so that it can take over if the run \
+                 before it fails"
+        )));
+    }
 
-fn message(args: &Lock, called_ms: u64) -> Result<v1::Job, Usage> {
     let flags = &args.job;
-    let name = flags.name.as_ref().filter(|name| **name != args.name);
     let mut job = v1::Job {
-        called_ms: Some(called_ms),
-        // The agent puts its own name here.
-        machine: "caller".into(),
-        name: name.map(ToString::to_string).unwrap_or_default(),
+        name: job_name(args),
         attempts: flags.attempts.map_or(0, u32::from),
         ..v1::Job::default()
     };
@@ -65,13 +37,10 @@ fn message(args: &Lock, called_ms: u64) -> Result<v1::Job, Usage> {
         job.timezone = zone.map_err(unknown_zone)?;
         job.catch_up = flags.catch_up;
     } else {
-        // Earlier versions know only `period_ms`. They have to refuse a call whose other fields they would ignore.
-        let is_plain = name.is_none() && flags.attempts.is_none();
-        let field = if is_plain { &mut job.period_ms } else { &mut job.every_ms };
-        *field = flags.every.unwrap_or_default().as_millis() as u64;
+        job.every_ms = flags.every.unwrap_or_default().as_millis() as u64;
         job.timezone = zone.unwrap_or_default();
     }
-    Ok(job)
+    Ok(Some(job))
 }
 
 pub(super) fn unknown_zone(error: impl ToString) -> Usage {
@@ -100,39 +69,29 @@ pub(super) fn report_previous(run: v1::Run, args: &Lock, reporter: Reporter) {
     }
 }
 
-impl NotRun {
-    /// Reports the reason, and returns the exit code. `--quiet` hides only what was meant to happen.
-    pub(super) fn conclude(&self, args: &Lock, reporter: Reporter) -> u8 {
-        let lock = args.name.to_string();
-        let job = job_name(args);
+/// Reports the reason, and returns the exit code. `--quiet` hides only what was meant to happen.
+pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 {
+    let lock = args.name.to_string();
+    let job = job_name(args);
 
-        let (report, is_expected, code) = match self {
-            Self::Skipped(success) => {
-                let is_expected = success.mismatch.is_empty();
-                let success = v1::Run::clone(success).into();
-                (
-                    LockReport::Skipped { lock, job, success },
-                    is_expected,
-                    args.job.skipped_exit_code,
-                )
-            }
-            Self::Withheld(reason, message) => {
-                let is_expected = matches!(reason, Withheld::Paused | Withheld::New);
-                let code =
-                    if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
-                let report = LockReport::Withheld {
-                    lock,
-                    job,
-                    reason: reason.word(),
-                    message: message.clone(),
-                };
-                (report, is_expected, code)
-            }
-        };
-
-        if !(is_expected && args.job.quiet) {
-            reporter.announce(&report);
+    let (report, is_expected, code) = match not_run {
+        NotRun::Skipped(success) => {
+            let is_expected = success.mismatch.is_empty();
+            let success = v1::Run::clone(success).into();
+            (LockReport::Skipped { lock, job, success }, is_expected, args.job.skipped_exit_code)
         }
-        code
+        NotRun::Withheld(reason, message) => {
+            let is_expected = matches!(reason, Withheld::Paused | Withheld::New);
+            let code =
+                if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
+            let report =
+                LockReport::Withheld { lock, job, reason: reason.word(), message: message.clone() };
+            (report, is_expected, code)
+        }
+    };
+
+    if !(is_expected && args.job.quiet) {
+        reporter.announce(&report);
     }
+    code
 }

@@ -4,16 +4,16 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11). A
 //! hold outlives the agent, so its command goes on if the agent is back before the deadline.
 
-mod call;
 mod held;
 mod leftover;
+mod shared;
 mod time_limit;
 
 use super::{
     front::{Front, FrontEvent, Streams},
     guarded,
     job_call::report_previous,
-    lock_request::{LOCK, LOCKS, Request, conclude},
+    lock_request::{LOCK, LOCKS, conclude, request},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
@@ -54,18 +54,18 @@ async fn run_locked(
         return Ok(ExitCode::FAILURE);
     };
     let lock = args.name.to_string();
-    let fence = held.granted.fence;
+    let fence = held.holder.granted.fence;
     guarded::track_descendants()?;
     // The front may have been stopped since the lock was granted.
-    held.check_deadline().await;
+    held.holder.check_deadline().await;
     let mut ended = None;
     let mut is_interrupted = false;
-    if held.lost.is_none() {
+    if held.holder.lost.is_none() {
         ended = Some(match start(&held, args, &streams) {
             Ok(mut child) => {
                 let status = held.supervise(&mut child, front).await?;
                 let killer = status.signal();
-                is_interrupted = held.lost.is_none() && killer == Some(Signal::INT.as_raw());
+                is_interrupted = held.holder.lost.is_none() && killer == Some(Signal::INT.as_raw());
                 held.time_limit.exit_code(reporter).unwrap_or(shell_code(status))
             }
             Err(error) => {
@@ -80,17 +80,18 @@ async fn run_locked(
     }
     // J2: a command that was stopped has not succeeded, whatever its exit code is.
     if args.job.is_job()
-        && held.lost.is_none()
+        && held.holder.lost.is_none()
         && ended == Some(0)
-        && let Some(signal) = front.stop_signal(&held.call.descriptors()).await
+        && let Some(signal) = front.stop_signal(&held.descriptors()).await
     {
         reporter.error("the command was asked to stop, so this run does not count as a success");
         ended = Some(shell_code(ExitStatus::from_raw(signal.as_raw())));
     }
-    let result = ended.filter(|_| args.job.is_job() && held.lost.is_none());
+    let result = ended.filter(|_| args.job.is_job() && held.holder.lost.is_none());
     front.confirm_release();
-    let unrecorded = held.release(result, front.stopped()).await.filter(|_| result == Some(0));
-    let (code, report) = match (held.lost.take().or(unrecorded), ended) {
+    let unrecorded =
+        held.holder.release(result, front.stopped()).await.filter(|_| result == Some(0));
+    let (code, report) = match (held.holder.lost.take().or(unrecorded), ended) {
         (None, Some(code)) => (code, LockReport::Released { lock, fence }),
         (reason, ended) => {
             let outcome = match (result, ended) {
@@ -99,7 +100,7 @@ async fn run_locked(
                 (None, None) => "command was not run",
             };
             let reason = reason.unwrap_or_default();
-            let may_repeat = args.job.is_job() && !args.job.now && !held.call.is_broken;
+            let may_repeat = args.job.is_job() && !args.job.now && !held.holder.call.is_broken;
             let reason = reason + if may_repeat { "; it may run again elsewhere" } else { "" };
             if reporter.format == Format::Human {
                 reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
@@ -121,29 +122,29 @@ async fn acquire(
     args: &Lock,
     reporter: Reporter,
 ) -> anyhow::Result<Option<HeldLock>> {
-    let request = Request::new(args, reporter)?;
+    let request = request(args, reporter)?;
     loop {
-        let (agent, mut grant) = tokio::select! {
+        let mut holder = tokio::select! {
             granted = request.until_granted() => granted?,
             _ = front.next() => return Ok(None),
         };
-        let due = grant.due.take();
-        let mut held = HeldLock::new(agent, grant, args, reporter)?;
+        let due = holder.due.take();
+        let mut held = HeldLock::new(holder, args, reporter)?;
 
         let lock = args.name.to_string();
-        let fence = held.granted.fence;
+        let fence = held.holder.granted.fence;
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
         reporter.report(&LockReport::Acquired { lock: lock.clone(), fence, waited_ms });
         if let Some(run) = due.and_then(|due| due.previous) {
             report_previous(run, args, reporter);
         }
-        match front.prepare(&held.call.descriptors()).await {
+        match front.prepare(&held.descriptors()).await {
             Some(FrontEvent::Ready) => return Ok(Some(held)),
             Some(_) => return Ok(None),
             None => front.confirm_release(),
         }
 
-        held.release(None, pending()).await;
+        held.holder.release(None, pending()).await;
         reporter.report(&LockReport::Released { lock, fence });
         if front.next().await != FrontEvent::Ready {
             return Ok(None);
@@ -154,15 +155,12 @@ async fn acquire(
 /// Starts the command in the process group of the front, because only that group can read from the
 /// terminal. The command inherits the connections to the agent. So if no other process survives, the
 /// agent considers the lock held as long as the command runs.
-fn start(
-    HeldLock { call, granted, .. }: &HeldLock,
-    args: &Lock,
-    [stdin, stdout, stderr]: &Streams,
-) -> io::Result<Child> {
-    for descriptor in call.descriptors() {
+fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io::Result<Child> {
+    for descriptor in held.descriptors() {
         fcntl_setfd(descriptor, FdFlags::empty())?;
     }
 
+    let granted = held.holder.granted;
     let run = |words: &[OsString]| {
         Command::new(&words[0])
             .args(&words[1..])

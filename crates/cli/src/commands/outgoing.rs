@@ -1,49 +1,45 @@
-//! `roundelay publish` and `roundelay send`.
-//!
-//! A message is sent again if the agent has refused it, or can recognize it by its id. Otherwise its outcome is unknown.
+//! `roundelay publish`, `roundelay set` and `roundelay send`.
 
-mod backlog;
 mod delay;
-mod pipe;
+mod printer;
 
-use super::{calls::with_link, texts::read_file};
+use super::{
+    calls::{open_link, within},
+    front::catch,
+    texts::{Lines, read_file},
+};
 use crate::{
-    args::client::{MessageArgs, Publish},
-    failure::{TimedOut, error_text},
-    report::{Answer, Reach},
+    args::client::{MessageArgs, Publish, Set},
+    exit,
+    failure::{UnknownOutcome, error_text},
 };
-use backlog::Backlog;
+use anyhow::anyhow;
 use bytes::Bytes;
-use delay::{Awaited, Delay};
-use roundelay::{Limits, Topic, values::VALUE_BYTES_MAX};
+use futures_util::StreamExt as _;
+use printer::Printer;
+use roundelay::Limits;
 use roundelay_client::{
-    api::{Failure, Reply, v1},
-    connection::ANSWER_TIMEOUT,
     link::{Link, Patience},
-    series::Series,
+    writer::{Channel, Retention, Writer},
 };
-use roundelay_program::{Usage, log, output::Output};
+use roundelay_program::{Shutdown, Usage, output::Output};
+use rustix::process::Signal;
 use std::{
-    cell::{Cell, RefCell},
+    io::{self, IsTerminal as _},
     process::ExitCode,
     time::Duration,
 };
-use tokio::time::Instant;
-use tonic::Status;
+use tokio::time::{Instant, timeout};
 
-/// Where a message goes.
-enum Channel {
-    Order,
-    Topic { topic: Topic, retention: Retention, audience: Option<u64> },
-}
+/// The signals that ask a command to end.
+const STOP_SIGNALS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
+/// How long a command that has failed waits until its answers are written.
+const OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
+/// About this many published lines fit into the log of an agent, beside 64 MiB of content.
+const PUBLISHED_LINES: usize = 100_000;
 
-/// The effect of a message on the value of its topic.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Retention {
-    None,
-    Retain,
-    Remove,
-}
+const EMPTY_VALUE: &str = "the input is empty, so the value is unchanged; `roundelay publish TOPIC --remove` removes a value";
+const LONG_PIPE: &str = "warning: --id cannot protect this much input, so do not send it again; give each part of a long input its own id";
 
 pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
     let Publish { topic, mut message, wait: audience, retain, remove } = args;
@@ -60,29 +56,94 @@ pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
     } else {
         Retention::None
     };
-    run(message, Channel::Topic { topic, retention, audience }).await
+    Command::new(message, Channel::Topic { topic, retention, audience }).run().await
+}
+
+pub(super) async fn set(Set { topic, mut message, wait }: Set) -> anyhow::Result<ExitCode> {
+    if message.text.is_none() && message.file.is_none() {
+        let reason = "the value is missing; give its text, use --file FILE, or pipe it in";
+        anyhow::ensure!(!io::stdin().is_terminal(), Usage(reason.into()));
+        message.file = Some("-".into());
+    }
+
+    let channel = Channel::Topic { topic, retention: Retention::Retain, audience: wait };
+    Command { refuses_empty: true, ..Command::new(message, channel) }.run().await
 }
 
 pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
-    run(message, Channel::Order).await
+    Command::new(message, Channel::Order).run().await
 }
 
-async fn run(args: MessageArgs, channel: Channel) -> anyhow::Result<ExitCode> {
-    let MessageArgs { text, file, id, unknown_exit_code, call } = args;
-    let bytes_max = channel.bytes_max();
-    // With `--wait`, the agent enforces the time limit, and then reports the coverage.
-    let margin = if channel.audience().is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
-    let limit = call.timeout.map(|limit| limit + margin);
+struct Command {
+    args: MessageArgs,
+    refuses_empty: bool,
+    writer: Writer,
+    printer: Printer,
+    /// Requested when stdout is closed or fails.
+    closed: Shutdown,
+}
 
-    let sender = Sender::new(channel, id);
-    let patience = Patience::within(call.timeout);
-    let ended = with_link(&call.client, limit, patience, async |link, output| {
-        let ended = match (text, file) {
-            (Some(text), _) => sender.send_one(link, output, text.into()).await,
-            (None, Some(path)) => {
-                sender.send_one(link, output, read_file(path, bytes_max).await?).await
+impl Command {
+    fn new(args: MessageArgs, channel: Channel) -> Self {
+        let closed = Shutdown::new();
+        let output = Output::start(args.call.client.output.format, None, closed.clone());
+        let writer = Writer::new(channel.clone(), args.id.clone());
+        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, output), closed }
+    }
+
+    async fn run(self) -> anyhow::Result<ExitCode> {
+        let code = self.args.unknown_exit_code;
+        let mut signals = catch(if code.is_some() { &STOP_SIGNALS } else { &[] })?;
+        let patience = Patience::within(self.args.call.timeout);
+        let limit = self.printer.channel.limit(self.args.call.timeout);
+
+        let mut ended = tokio::select! {
+            ended = within(limit, Box::pin(self.write(patience))) => ended,
+            () = self.closed.requested() => Ok(()),
+            Some(signal) = signals.next() => {
+                if !self.writer.may_have_sent() && !self.printer.has_answers.get() {
+                    exit::by_signal(signal);
+                }
+                let reason = "the command was stopped; a message without an answer may still arrive".into();
+                Err(UnknownOutcome { reason, code: code.unwrap_or(1) }.into())
             }
-            (None, None) => sender.send_lines(link, output).await,
+        };
+
+        ended = ended.map_err(|error| self.writer.explain(error));
+        if let Some(code) = code {
+            ended = self.mark_unknown(ended, code).await;
+        }
+        exit::finish(ended.map(|()| ExitCode::SUCCESS), &self.printer.output).await
+    }
+
+    /// Gives a failure this code, unless the caller has an answer for each message that may have been sent.
+    async fn mark_unknown(&self, ended: anyhow::Result<()>, code: u8) -> anyhow::Result<()> {
+        let error = match ended {
+            Ok(()) if self.closed.is_requested() => {
+                anyhow!("messages were sent, but their answers cannot be written")
+            }
+            Ok(()) => return Ok(()),
+            Err(error) => error,
+        };
+
+        let is_written =
+            timeout(OUTPUT_TIMEOUT, self.printer.output.is_written()).await == Ok(true);
+        if self.writer.may_have_sent() || (self.printer.has_answers.get() && !is_written) {
+            anyhow::bail!(UnknownOutcome { reason: error_text(&error), code });
+        }
+        Err(error)
+    }
+
+    async fn write(&self, patience: Patience) -> anyhow::Result<()> {
+        let Printer { output, channel, .. } = &self.printer;
+        let link = &mut open_link(&self.args.call.client.target, patience, output).await?;
+
+        let ended = match (self.args.text.clone(), self.args.file.clone()) {
+            (Some(text), _) => self.write_one(link, text.into()).await,
+            (None, Some(path)) => {
+                self.write_one(link, read_file(path, channel.bytes_max()).await?).await
+            }
+            (None, None) => self.write_lines(link).await,
         };
 
         // The time limit would replace the error.
@@ -90,175 +151,50 @@ async fn run(args: MessageArgs, channel: Channel) -> anyhow::Result<ExitCode> {
             output.flush().await;
         }
         ended
-    })
-    .await;
+    }
 
-    let is_in_doubt = sender.series.borrow().in_doubt() > 0;
-    match (ended.map_err(|error| explain(error, is_in_doubt)), unknown_exit_code) {
-        (Err(error), Some(code)) if is_in_doubt || sender.is_under_way() => {
-            log::print_error(&error_text(&error));
-            Ok(ExitCode::from(code))
+    async fn write_one(&self, link: &mut Link, payload: Bytes) -> anyhow::Result<()> {
+        if let Channel::Topic { retention: Retention::None | Retention::Retain, .. } =
+            self.printer.channel
+            && payload.is_empty()
+        {
+            anyhow::ensure!(!self.refuses_empty, Usage(EMPTY_VALUE.into()));
+            self.printer.output.stderr_line("warning: the message is empty").await;
         }
-        (ended, _) => ended,
-    }
-}
 
-/// The last attempt may have been refused, although an earlier one has taken effect.
-fn explain(error: anyhow::Error, is_in_doubt: bool) -> anyhow::Error {
-    if is_in_doubt { error.context("the outcome is unknown") } else { error }
-}
-
-impl Channel {
-    /// The number of nodes that `--wait` asks for, or 0 for all.
-    fn audience(&self) -> Option<u64> {
-        match self {
-            Self::Order => None,
-            Self::Topic { audience, .. } => *audience,
-        }
+        self.writer.send_one(link, &self.printer, payload).await.map(drop)
     }
 
-    fn bytes_max(&self) -> usize {
-        match self {
-            Self::Order => Limits::default().message_bytes_max,
-            Self::Topic { retention: Retention::None, .. } => Limits::default().rumor_bytes_max,
-            Self::Topic { .. } => VALUE_BYTES_MAX,
-        }
-    }
-}
+    async fn write_lines(&self, link: &mut Link) -> anyhow::Result<()> {
+        let Printer { output, channel, .. } = &self.printer;
+        let Limits { history_messages_max, history_bytes_max, .. } = Limits::default();
+        let lines_max =
+            if matches!(channel, Channel::Order) { history_messages_max } else { PUBLISHED_LINES };
 
-struct Sender {
-    channel: Channel,
-    series: RefCell<Series>,
-    delay: Delay,
-    backlog: Backlog,
-    /// Whether a message with a call of its own has left, and was not refused.
-    has_open_call: Cell<bool>,
-}
+        let mut lines = Lines::start(output).await;
+        let mut bytes = 0;
+        let mut is_protected = self.args.id.is_some();
+        let next_line = async || {
+            let line = lines.next().await?;
+            bytes = line.as_ref().map_or(0, Bytes::len).saturating_add(bytes);
 
-impl Sender {
-    fn new(channel: Channel, id: Option<String>) -> Self {
-        let awaited = match channel {
-            Channel::Order => Awaited::Position,
-            Channel::Topic { audience: None, retention: Retention::None, .. } => Awaited::Room,
-            Channel::Topic { audience: None, .. } => Awaited::Value,
-            Channel::Topic { .. } => Awaited::Audience,
-        };
-
-        Self {
-            series: RefCell::new(Series::new(id, matches!(channel, Channel::Order))),
-            channel,
-            delay: Delay::new(awaited),
-            backlog: Backlog::default(),
-            has_open_call: Cell::new(false),
-        }
-    }
-
-    fn is_under_way(&self) -> bool {
-        self.has_open_call.get() || self.backlog.under_way() > 0
-    }
-
-    /// Learns whether the agent can recognize a repetition. This also finds a connection that has ended, on which a
-    /// write would have an unknown outcome.
-    async fn prepare(&self, link: &mut Link) -> anyhow::Result<()> {
-        let status = link.local_status().await?;
-        self.series.borrow_mut().prepare(&status)
-    }
-
-    /// Converts the error of a call with this many messages, and decides whether they are sent again.
-    fn check<T>(
-        &self,
-        link: &mut Link,
-        answer: Result<T, Status>,
-        count: u64,
-    ) -> anyhow::Result<T> {
-        match answer {
-            Err(status) if self.series.borrow_mut().on_failure(&status, count) => {
-                Err(link.postpone(&status))
+            if is_protected && (lines.read > lines_max as u64 || bytes > history_bytes_max) {
+                is_protected = false;
+                output.stderr_line(LONG_PIPE).await;
             }
-            answer => link.check_write(answer),
+            Ok(line)
+        };
+        self.writer.send_lines(link, &self.printer, next_line).await?;
+
+        if let Channel::Topic { topic, .. } = channel
+            && lines.read == 0
+        {
+            let text = format!(
+                "warning: the input is empty, so nothing was published on \"{topic}\"; the form for one message is \
+                 `roundelay publish TOPIC TEXT`"
+            );
+            output.stderr_line(text).await;
         }
-    }
-
-    async fn send_one(
-        &self,
-        link: &mut Link,
-        output: &Output,
-        payload: Bytes,
-    ) -> anyhow::Result<()> {
-        link.repeat(async |link| {
-            self.prepare(link).await?;
-            self.attempt(link, output, payload.clone()).await
-        })
-        .await
-    }
-
-    /// Sends one message with a call of its own, and prints the answer.
-    async fn attempt(
-        &self,
-        link: &mut Link,
-        output: &Output,
-        payload: Bytes,
-    ) -> anyhow::Result<()> {
-        let mut calls = link.agent.calls.clone();
-        let id = self.series.borrow().id();
-        let is_first = self.series.borrow().in_doubt() == 0;
-
-        let Channel::Topic { topic, retention, audience } = &self.channel else {
-            let request = v1::SendRequest { payload, id, ..<_>::default() };
-            let position = self.write(link, output, calls.send(request)).await?.position;
-
-            let is_repetition = self.series.borrow().was_sent_before(position);
-            self.finish(Answer::Sent { position }, position, is_first && is_repetition, output)
-                .await;
-            return Ok(());
-        };
-
-        let left = link.patience().deadline().map(|deadline| deadline - Instant::now());
-        let within_ms = left.map(|left| left.as_millis() as u64);
-        let audience = audience.map(|nodes| v1::Audience { nodes, within_ms });
-        let message = v1::PublishRequest { topic: topic.to_string(), payload, audience, id };
-
-        let published = if *retention == Retention::None {
-            self.write(link, output, calls.publish(message)).await?
-        } else {
-            let remove = *retention == Retention::Remove;
-            let request = v1::RetainRequest { message: Some(message), remove };
-            self.write(link, output, calls.retain(request)).await?
-        };
-
-        let v1::PublishResponse { sequence, reach, is_repetition, .. } = published;
-        let enough = reach.as_ref().is_none_or(|reach| reach.enough);
-        let answer = Answer::Published { sequence, reach: reach.map(Reach::from) };
-        self.finish(answer, sequence, is_first && is_repetition, output).await;
-
-        let reason = "too few nodes received the message in time; it keeps spreading";
-        anyhow::ensure!(enough, TimedOut(reason.into()));
         Ok(())
-    }
-
-    /// Prints the answer for a message that has got this position or sequence number.
-    async fn finish(&self, answer: Answer, number: u64, is_repetition: bool, output: &Output) {
-        self.series.borrow_mut().on_answers(&[number]);
-        if is_repetition {
-            output.stderr_line("this --id was sent before, so readers get nothing new").await;
-        }
-        output.report(answer).await;
-    }
-
-    async fn write<T>(
-        &self,
-        link: &mut Link,
-        output: &Output,
-        call: impl Future<Output = Reply<T>>,
-    ) -> anyhow::Result<T> {
-        self.has_open_call.set(true);
-        let answer = self.delay.wait(&link.agent, output, call).await;
-        let answer = answer.inspect_err(|_| link.is_final = true)?;
-
-        let is_refused = |it: &Status| !Failure::of(it).is_uncertain();
-        self.has_open_call.set(!answer.as_ref().is_err_and(is_refused));
-        let answer = self.check(link, answer, 1)?;
-        link.confirm();
-        Ok(answer.into_inner())
     }
 }

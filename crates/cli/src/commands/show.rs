@@ -3,7 +3,6 @@
 use super::{
     calls::{self, POLL, with_link},
     doctor::lost_majority,
-    doubt::{Warning, doubt_of, settle},
 };
 use crate::{
     args::client::{Call, WatchArgs},
@@ -13,6 +12,7 @@ use roundelay_agent::health::embargo;
 use roundelay_client::{
     api::{readiness::Subject, v1::Reason},
     connection::Agent,
+    doubt::{Warning, doubt_of, settle},
     link::{Link, Patience},
 };
 use roundelay_program::output::{Output, escape};
@@ -98,7 +98,9 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
                 Scope::Group => doubt_of(&link.status().await?, Subject::Group),
                 Scope::Status | Scope::Members => None,
             };
-            self.warning.update(doubt.map(|doubt| doubt.to_string()), self.output).await;
+            if let Some(line) = self.warning.update(doubt.map(|doubt| doubt.to_string())) {
+                self.output.stderr_line(line).await;
+            }
 
             if !doubt.is_some_and(Reason::lacks_state) {
                 self.print_change(link).await?;

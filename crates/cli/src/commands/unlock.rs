@@ -1,7 +1,7 @@
 //! `roundelay unlock`: releases a detached hold, or breaks a lock.
 
 use super::{
-    calls::{ask, with_agent},
+    calls::with_agent,
     holds::{explain, status_with_holds},
     jobs,
 };
@@ -135,7 +135,8 @@ async fn wait_for_commands(
     let started = Instant::now();
 
     loop {
-        let answer = ask(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
+        let reply = calls.holders(v1::HoldersRequest { lock: lock.clone() }).await;
+        let answer = reply.map_err(|status| explain(agent, &status))?.into_inner();
         let silent = answer.silent;
         let (remaining, next): (Vec<_>, Vec<_>) =
             lines(answer.holders).into_iter().partition(is_broken);

@@ -37,7 +37,7 @@ Detached holds: --detach prints only the id on stdout. With --output json, it an
 Nothing stops your work when such a hold expires, so renew it in time, and stop if --renew exits with 76.
 
 Restarts: a waiting command survives a restart of its agent of up to 30 seconds. When the members of the group have just \
-changed, --try can take a few seconds to answer.
+changed, --try can take several seconds to answer. --timeout 0 waits at most three, and then exits with 3.
 
 Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr also has these events, one per line:
   {\"event\":\"acquired\",\"lock\":\"nightly\",\"fence\":4,\"waited_ms\":12.3}

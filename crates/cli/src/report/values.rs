@@ -21,6 +21,25 @@ pub(crate) struct ValueLine {
     base64: Option<String>,
 }
 
+/// The effect of a published message on the value of its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ValueEffect {
+    Set,
+    Removed,
+    Unchanged,
+}
+
+impl ValueEffect {
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            Self::Set => "; the value is set",
+            Self::Removed => "; the value is removed",
+            Self::Unchanged => "; the value of the topic is unchanged",
+        }
+    }
+}
+
 impl ValueLine {
     pub(crate) fn listed(value: &v1::Value) -> Self {
         let v1::Rumor { topic, origin, time_ms, .. } = value.message.clone().unwrap_or_default();

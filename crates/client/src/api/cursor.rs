@@ -104,15 +104,6 @@ impl Cursor {
         }
     }
 
-    /// Like [`Self::rewind`], for a rumor that is a value. The subscriber receives it again or a newer one, but no older one.
-    pub fn rewind_value(&mut self, rumor: &v1::Rumor) {
-        let Ok(version) = rumor.version[..].try_into().map(u128::from_be_bytes) else { return };
-
-        if let Some(known) = self.values.get_mut(&hash64(rumor.topic.as_bytes())) {
-            *known = version.saturating_sub(1).min(*known);
-        }
-    }
-
     /// The last version of a value that the subscriber has received.
     pub fn value(&self, topic: &str) -> Option<u128> {
         self.values.get(&hash64(topic.as_bytes())).copied()

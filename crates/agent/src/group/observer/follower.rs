@@ -9,7 +9,9 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::{Name, Standing, core::gossip::Member, roles::Plan};
 use roundelay_client::{
     api::v1::{self, delivery::Kind},
+    boot,
     connection::{Agent, Client, MemberTarget},
+    history::{Lag, Verdict},
 };
 use roundelay_program::{
     log::TARGET,
@@ -49,9 +51,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 const JOIN_STAGGER: Duration = Duration::from_millis(100);
 /// The most nodes of `--join` that the observer asks. A file may list the whole fleet.
 const JOINS_MAX: usize = 16;
-
-/// An idle member that lacks known messages for this long will never get them.
-const BEHIND_MAX: Duration = Duration::from_secs(3);
 
 const RESTORED: &str = "warning: the group lacks ordered messages that this observer has, so it was probably restored from a backup; dropping them";
 const NO_MEMBER: &str =
@@ -130,8 +129,7 @@ impl Upstream {
     ) -> anyhow::Result<Infallible> {
         let known = self.log.last();
         let mut statuses = self.current.subscribe();
-        let mut position = None;
-        let mut stuck_since = Instant::now();
+        let mut lag = Lag::default();
 
         loop {
             let status = statuses.borrow_and_update().as_ref().map(|it| it.status.clone());
@@ -141,16 +139,13 @@ impl Upstream {
                 return pending().await;
             };
 
-            // A restore restarts all members. A member that is only slow also makes progress, or says what it waits for.
+            // A restore restarts all members.
             let has_restarted = confirmed.as_ref().zip(plan).is_some_and(|(before, now)| {
                 !now.voters.iter().any(|voter| before.lists(&voter.name, voter.instance))
             });
-            let is_idle = status.quorum && !status.changing && status.order_wait.is_none();
-            let has_moved = position.replace(status.position) != Some(status.position);
-
-            if has_moved || !is_idle || !has_restarted {
-                stuck_since = Instant::now();
-            } else if stuck_since.elapsed() >= BEHIND_MAX {
+            if !has_restarted {
+                lag = Lag::default();
+            } else if lag.on_status(&status, known, boot::now()) == Verdict::Restored {
                 return self.start_over(output).await;
             }
 

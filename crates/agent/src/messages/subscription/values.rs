@@ -153,6 +153,15 @@ impl Subscription {
         }
     }
 
+    /// Notes the version of a second copy that an earlier call has skipped. The subscriber has never learned of it.
+    pub(super) fn recall_copy(&mut self, entry: &Entry, log: &Stored) {
+        let is_copy =
+            self.cursor.copies.contains(&(entry.origin.instance, entry.sequences().start));
+        if is_copy && self.has_passed_copy(entry, log) && !self.is_old_value(entry, log) {
+            self.note_value(entry);
+        }
+    }
+
     /// A removal concerns only a subscriber that has got a value of its topic.
     fn is_news(&self, topic: &Topic, version: Version, is_removal: bool) -> bool {
         let known = self.cursor.value(topic.as_str());

@@ -17,8 +17,7 @@ const PERMITS: i64 = PERMITS_MAX as i64;
 const FOR_COMMANDS: [&str; 7] =
     ["command", "is_job", "quiet", "skipped_exit_code", "grace", "close", "time_limit"];
 /// The other flags of `lock` that make sense only when it acquires the lock.
-const FOR_ACQUIRING: [&str; 7] =
-    ["detach", "ttl", "note", "try_only", "timeout", "shared", "permits"];
+const FOR_ACQUIRING: [&str; 6] = ["detach", "ttl", "note", "try_only", "shared", "permits"];
 
 #[derive(Args)]
 #[command(override_usage = "roundelay lock [OPTIONS] <NAME> -- <COMMAND>...")]
@@ -56,7 +55,7 @@ pub(crate) struct Lock {
     #[arg(long = "try", conflicts_with = "timeout")]
     pub(crate) try_only: bool,
 
-    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 is the same as --try
+    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 waits for no other holder
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
 

@@ -1,27 +1,20 @@
-//! The items that a source passes to the consumer, and the position after them.
+//! The items that a source passes to the consumer.
 
-use crate::{args::receive::Receive, report::MemberLine};
-use anyhow::Context as _;
-use base64::{Engine as _, prelude::BASE64_STANDARD};
+use crate::report::MemberLine;
 use bytes::Bytes;
 use roundelay::{NodeId, core::id::hash64};
-use roundelay_client::api::{
-    cursor::{Cursor, RumorId},
-    v1::{self, delivery::Kind},
+use roundelay_client::{
+    api::{
+        cursor::RumorId,
+        v1::{self, delivery::Kind},
+    },
+    streams::{self, Notice},
 };
 use roundelay_program::output::{Report, Rumor, text_and_base64};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// The most messages in a batch. Saving a file is slow, and a stopping command finishes its batch.
-pub(super) fn batch_max(receive: &Receive) -> u32 {
-    if receive.save.is_some() { 1 } else { 1024 }
-}
+const NEW_GROUP: &str = "a new group has replaced the old one, whose last messages may be missing; positions start at 1 again";
 
-pub(super) struct Batch {
-    pub(super) items: Vec<Item>,
-    /// The position after the items, if the source knows it.
-    pub(super) position: Option<Position>,
-}
+pub(super) type Batch = streams::Batch<Item>;
 
 #[derive(Clone)]
 pub(super) enum Item {
@@ -29,51 +22,30 @@ pub(super) enum Item {
     Message(v1::Message),
     /// The state of a node has changed.
     Member(MemberLine),
-    /// Some messages are missing.
-    Notice(Box<Report>),
+    Notice(Notice),
 }
 
-/// The point at which a subscription continues.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Position {
-    Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
-    Order {
-        group: Group,
-        next: u64,
-        /// Version 0.1.1 neither writes nor reads this.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        landmark: Option<Landmark>,
-    },
-}
-
-/// The last finished message of a reader, or its first unfinished one. A restored group has another one at that position.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Landmark {
-    pub(super) position: u64,
-    pub(super) checksum: u32,
-}
-
-/// Identifies the group whose order a position belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Group {
-    pub(super) id: u64,
-    /// The number of recoveries without a quorum.
-    pub(super) epoch: u64,
-}
-
-impl Landmark {
-    pub(super) fn of(message: &v1::Message) -> Self {
-        let mut checksum = crc32fast::Hasher::new();
-        checksum.update(&message.time.to_be_bytes());
-        checksum.update(&message.payload);
-        Self { position: message.position, checksum: checksum.finalize() }
+impl From<streams::Item> for Item {
+    fn from(item: streams::Item) -> Self {
+        match item {
+            streams::Item::Rumor(rumor) => Self::Rumor(rumor),
+            streams::Item::Message(message) => Self::Message(message),
+            streams::Item::Notice(notice) => Self::Notice(notice),
+        }
     }
 }
 
 impl Item {
-    pub(super) fn notice(message: String) -> Self {
-        Self::Notice(Report::Error { message }.into())
+    pub(super) fn rumor(&self) -> Option<&v1::Rumor> {
+        if let Self::Rumor(rumor) = self { Some(rumor) } else { None }
+    }
+
+    pub(super) fn message(&self) -> Option<&v1::Message> {
+        if let Self::Message(message) = self { Some(message) } else { None }
+    }
+
+    pub(super) fn is_notice(&self) -> bool {
+        matches!(self, Self::Notice(_))
     }
 
     pub(super) fn payload(&self) -> Option<&Bytes> {
@@ -137,48 +109,11 @@ impl Item {
             }
             Self::Message(message) => Kind::Message(message).into(),
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
-            Self::Notice(report) => *report,
-        }
-    }
-}
-
-impl Position {
-    /// The position from which a subscriber receives these earlier items again.
-    pub(super) fn before<'a>(&self, items: impl Iterator<Item = &'a Item>) -> anyhow::Result<Self> {
-        let mut items = items.peekable();
-        match *self {
-            _ if items.peek().is_none() => Ok(self.clone()),
-            Self::Cursor(ref cursor) => {
-                let mut cursor = Cursor::decode(cursor)
-                    .context("the agent uses a newer kind of cursor; upgrade this command")?;
-                for item in items {
-                    let Item::Rumor(rumor) = item else { continue };
-                    cursor.rewind_value(rumor);
-                    if let Some(id) = RumorId::of(rumor) {
-                        cursor.rewind(&id);
-                    }
-                }
-                Ok(Self::Cursor(cursor.encode()))
-            }
-            Self::Order { group, .. } => {
-                // The messages are in their order.
-                let first = items.find_map(|item| match item {
-                    Item::Message(message) => Some(Landmark::of(message)),
-                    _ => None,
-                });
-                Ok(first.map_or_else(
-                    || self.clone(),
-                    |first| Self::Order { group, next: first.position, landmark: Some(first) },
-                ))
+            Self::Notice(Notice::Gap(gap)) => gap.into(),
+            Self::Notice(Notice::Reset) => Report::Error { message: NEW_GROUP.into() },
+            Self::Notice(Notice::MissedRumors(message) | Notice::Warning(message)) => {
+                Report::Error { message }
             }
         }
     }
-}
-
-fn to_base64<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(&BASE64_STANDARD.encode(bytes))
-}
-
-fn from_base64<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-    BASE64_STANDARD.decode(String::deserialize(from)?).map(Bytes::from).map_err(D::Error::custom)
 }

@@ -1,16 +1,21 @@
 //! Prints, saves or handles the items of a source. The saved position covers only finished items.
 
 use super::{
-    batch::{Batch, Item, Position},
+    batch::{Batch, Item},
     files,
-    handler::Handler,
-    place::Place,
+    handler::{Handler, Outcome},
 };
 use crate::{args::receive::Receive, report::Answer};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use roundelay::file::Staged;
+use roundelay_client::{
+    api::v1,
+    streams::{Notice, Place, Position, Update},
+};
 use roundelay_program::{Shutdown, output::Output};
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    iter,
+};
 use tokio::sync::mpsc;
 
 pub(super) struct Consumer<'a> {
@@ -23,14 +28,20 @@ pub(super) struct Consumer<'a> {
     pub(super) batches: mpsc::Receiver<Batch>,
     /// The number of messages after which the command exits.
     pub(super) left: u64,
+    /// Whether a notice has reported missing messages.
+    pub(super) has_missed: bool,
 }
 
 impl Consumer<'_> {
     /// Writes the messages to stdout or to files.
-    pub(super) async fn print(mut self) -> anyhow::Result<()> {
+    pub(super) async fn print(&mut self) -> anyhow::Result<()> {
         while let Some(Batch { mut items, position }) = self.next().await {
             let wanted = items.iter().take_while(|item| self.admit(item)).count();
             let rest = items.split_off(wanted);
+            for item in &items {
+                self.note(item, Place::finish);
+            }
+
             // Staging is slow and comes first, so that a crash before the commit is unlikely.
             let staged = self.stage(position.as_ref(), rest.iter())?;
             self.write(items).await?;
@@ -48,7 +59,7 @@ impl Consumer<'_> {
 
     /// Runs the handler for each item, at most `parallel` at a time.
     pub(super) async fn handle(
-        mut self,
+        &mut self,
         handler: &Handler<'_>,
         parallel: usize,
     ) -> anyhow::Result<()> {
@@ -58,19 +69,27 @@ impl Consumer<'_> {
         let mut position = None;
         let mut number = 0_u64;
         let mut is_open = true;
+        // The topics whose current value has yet to come.
+        let mut replaced = BTreeSet::new();
         let mut ended = Ok(());
+
         loop {
             let has_room = running.len() < parallel && !self.stop.is_requested();
             let is_next = |item: &mut Item| {
                 let may_start = has_room && !waits_for_value(item, started.values());
-                (may_start || matches!(item, Item::Notice(_))) && self.admit(item)
+                (may_start || item.is_notice()) && self.admit(item)
             };
             match waiting.pop_front_if(is_next) {
-                Some(Item::Notice(report)) => self.output.report(*report).await,
+                Some(Item::Notice(notice)) => self.tell(notice).await,
                 Some(item) => {
                     number += 1;
+                    self.note(&item, Place::begin);
+                    if let Some(topic) = item.value_topic() {
+                        replaced.remove(topic);
+                    }
+
                     started.insert(number, item.clone());
-                    running.push(async move { (number, handler.handle(&item).await) });
+                    running.push(async move { (number, handler.handle(&item).await, item) });
                 }
                 None => {
                     let staged = self.stage(position.as_ref(), started.values().chain(&waiting));
@@ -79,15 +98,23 @@ impl Consumer<'_> {
                         self.stop.request();
                     }
                     tokio::select! {
-                        Some((number, handled)) = running.next() => match handled {
-                            Ok(true) => drop(started.remove(&number)),
-                            Ok(false) => {}
+                        Some((number, handled, item)) = running.next() => match handled {
+                            Ok(Outcome::Finished) => {
+                                started.remove(&number);
+                                self.note(&item, Place::finish);
+                            }
+                            Ok(Outcome::Replaced) => {
+                                started.remove(&number);
+                                replaced.extend(item.value_topic().map(String::from));
+                                self.left += 1;
+                            }
+                            Ok(Outcome::Stopped) => {}
                             Err(error) => {
                                 ended = Err(error);
                                 self.stop.request();
                             }
                         },
-                        batch = self.next(), if is_open && has_room && waiting.is_empty() => match batch {
+                        batch = self.next(), if is_open && self.left > 0 && has_room && waiting.is_empty() => match batch {
                             Some(batch) => (waiting, position) = (batch.items.into(), batch.position),
                             None => is_open = false,
                         },
@@ -96,8 +123,25 @@ impl Consumer<'_> {
                 }
             }
         }
+
         self.output.flush().await;
         ended?;
+        self.check_handled(handler, number, &replaced)
+    }
+
+    /// Fails if the handler has not applied all of its `number` items, unless the command was stopped.
+    fn check_handled(
+        &self,
+        handler: &Handler<'_>,
+        number: u64,
+        replaced: &BTreeSet<String>,
+    ) -> anyhow::Result<()> {
+        if let Some(topic) = replaced.first().filter(|_| !self.stop.is_requested()) {
+            anyhow::bail!(
+                "the handler has not got the current value of {topic}; run the command again"
+            );
+        }
+
         let failures = handler.failures.get();
         anyhow::ensure!(
             failures == 0 || self.stop.is_requested(),
@@ -120,30 +164,56 @@ impl Consumer<'_> {
 
     /// Counts an item. Returns false if it is beyond `--count`.
     fn admit(&mut self, item: &Item) -> bool {
-        if matches!(item, Item::Notice(_)) {
+        if item.is_notice() {
             return true;
         }
         self.left.checked_sub(1).map(|left| self.left = left).is_some()
     }
 
+    /// Passes a rumor to the place, if there is one.
+    fn note(&mut self, item: &Item, step: fn(&mut Place, &v1::Rumor)) {
+        if let Some((place, rumor)) = self.place.as_mut().zip(item.rumor()) {
+            step(place, rumor);
+        }
+    }
+
     fn stage<'i>(
-        &self,
+        &mut self,
         position: Option<&Position>,
-        unfinished: impl Iterator<Item = &'i Item>,
-    ) -> anyhow::Result<Option<Staged>> {
-        let Some((place, position)) = self.place.as_ref().zip(position) else { return Ok(None) };
-        place.stage(position.before(unfinished)?).map(Some)
+        unfinished: impl Iterator<Item = &'i Item> + Clone,
+    ) -> anyhow::Result<Option<Update>> {
+        let Some((place, position)) = self.place.as_mut().zip(position) else { return Ok(None) };
+        let first = unfinished.clone().find_map(Item::message);
+        place.stage(position.before(unfinished.filter_map(Item::rumor), first)?).map(Some)
     }
 
-    fn commit(&self, staged: Option<Staged>) -> anyhow::Result<()> {
-        self.place.as_ref().zip(staged).map_or(Ok(()), |(place, staged)| place.commit(staged))
+    fn commit(&mut self, staged: Option<Update>) -> anyhow::Result<()> {
+        self.place.as_mut().zip(staged).map_or(Ok(()), |(place, staged)| place.commit(staged))
     }
 
-    async fn write(&self, items: Vec<Item>) -> anyhow::Result<()> {
+    /// Prints a notice. As text, it must not end up among the messages.
+    async fn tell(&mut self, notice: Notice) {
+        self.has_missed |= matches!(notice, Notice::Gap(_) | Notice::MissedRumors(_));
+        match notice {
+            Notice::Warning(line) => self.output.stderr_line(line).await,
+            notice => self.output.report_aside(Item::Notice(notice).into_report(false)).await,
+        }
+    }
+
+    async fn write(&mut self, items: Vec<Item>) -> anyhow::Result<()> {
+        let mut items = items.into_iter().peekable();
+        loop {
+            self.write_messages(iter::from_fn(|| items.next_if(|it| !it.is_notice()))).await?;
+            let Some(Item::Notice(notice)) = items.next() else { return Ok(()) };
+            self.tell(notice).await;
+        }
+    }
+
+    async fn write_messages(&self, items: impl Iterator<Item = Item>) -> anyhow::Result<()> {
         let Self { receive: Receive { raw, save, .. }, output, .. } = self;
         let shows_topic = self.shows_topic || !output.is_human();
         if !raw && save.is_none() {
-            output.report_all(items.into_iter().map(|item| item.into_report(shows_topic))).await;
+            output.report_all(items.map(|item| item.into_report(shows_topic))).await;
             return Ok(());
         }
         for item in items {

@@ -10,6 +10,7 @@ use crate::{
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
+use roundelay_client::{link::Target, values};
 use roundelay_program::{
     Shutdown, Usage,
     output::{Output, to_json},
@@ -45,10 +46,23 @@ pub(super) struct Handler<'a> {
     args: &'a Handle,
     output: &'a Output,
     stop: &'a Shutdown,
+    target: Target,
+    /// Whether any run has failed. From then on, values may have waited for long.
+    has_failed: Cell<bool>,
     /// The number of items whose last attempt has failed.
     pub(super) failures: Cell<u64>,
     /// The lock that the running handlers of a named subscription hold.
     pub(super) lock: Option<File>,
+}
+
+/// The end of all runs for an item.
+pub(super) enum Outcome {
+    /// The program has succeeded, or has no retries left.
+    Finished,
+    /// The item is a value, and a newer one follows.
+    Replaced,
+    /// The command stops, and the item stays unfinished.
+    Stopped,
 }
 
 /// The end of one run.
@@ -65,6 +79,7 @@ impl<'a> Handler<'a> {
         args: &'a Handle,
         output: &'a Output,
         stop: &'a Shutdown,
+        target: Target,
     ) -> Result<Option<Self>, Usage> {
         let Some(program) = &args.exec else { return Ok(None) };
         if !is_program(program) {
@@ -76,19 +91,35 @@ impl<'a> Handler<'a> {
             let text = format!("--exec: \"{}\" is not an executable file", program.display());
             return Err(Usage(format!("{text}; {remedy}")));
         }
-        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0), lock: None }))
+        Ok(Some(Self {
+            program,
+            args,
+            output,
+            stop,
+            target,
+            has_failed: Cell::new(false),
+            failures: Cell::new(0),
+            lock: None,
+        }))
     }
 
-    /// Runs the program until it succeeds or has no retries left. Returns false if stopped earlier.
-    pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<bool> {
+    /// Runs the program until it succeeds or has no retries left.
+    pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<Outcome> {
         let mut attempt = 1;
         let mut pause = RETRY_DELAY;
         loop {
+            if self.is_replaced(item).await {
+                let text = format!("{}: skipped, because it has been replaced", subject(item));
+                self.output.stderr_line(text).await;
+                return Ok(Outcome::Replaced);
+            }
+
             let started = Instant::now();
             let Run { status, timed_out, is_interrupted } = self.run(item, attempt).await?;
             let ok = status.success() && !timed_out && !is_interrupted;
             let is_stopping = self.stop.is_requested();
             let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
+            self.has_failed.update(|has_failed| has_failed || !ok);
 
             let handled = Handled {
                 origin: item.origin().to_owned(),
@@ -111,13 +142,18 @@ impl<'a> Handler<'a> {
                 self.give_up(item).await?;
             }
             if !retries {
-                return Ok(ok || !is_stopping);
+                return Ok(if ok || !is_stopping { Outcome::Finished } else { Outcome::Stopped });
             }
             if timeout(pause, self.stop.requested()).await.is_ok() {
-                return Ok(false);
+                return Ok(Outcome::Stopped);
             }
             (attempt, pause) = (attempt + 1, RETRY_DELAY_MAX.min(2 * pause));
         }
+    }
+
+    async fn is_replaced(&self, item: &Item) -> bool {
+        let Some(value) = item.rumor().filter(|it| !it.version.is_empty()) else { return false };
+        self.has_failed.get() && values::is_replaced(&self.target, value).await
     }
 
     /// Does what `--on-failure` asks for.

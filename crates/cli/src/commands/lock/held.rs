@@ -1,42 +1,32 @@
-//! A lock that the keeper holds: its deadline, the command that runs under it, and its release.
+//! A lock that the keeper holds: the command that runs under it, and the signals that stop that.
 
-use super::{
-    call::{CallEvent, LockCall},
-    leftover::Leftover,
-    time_limit::TimeLimit,
-};
+use super::{leftover::Leftover, shared::SharedConnection, time_limit::TimeLimit};
 use crate::{
     args::client::Lock,
     commands::{
-        deadline::Deadline,
         front::{Front, FrontEvent, USER_SIGNALS},
         guarded::{self, SCAN_INTERVAL, signal_all},
-        lock_request::Grant,
         reporter::Reporter,
     },
     os,
     report::LockReport,
 };
-use futures_util::FutureExt as _;
-use roundelay_client::{
-    api::{Failure, v1},
-    boot,
-    connection::Agent,
-    link::RESTART_MAX,
-};
+use roundelay_client::{boot, locking::Holder};
 use rustix::process::{Signal, setsid};
 use std::{
-    io,
-    os::unix::process::ExitStatusExt as _,
-    pin::pin,
+    io, mem,
+    os::{
+        fd::{AsFd as _, BorrowedFd},
+        unix::process::ExitStatusExt as _,
+    },
     process::ExitStatus,
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
     process::Child,
     signal::unix::{Signal as Listener, SignalKind, signal},
-    task::yield_now,
-    time::{sleep, timeout},
+    time::sleep,
 };
 
 /// A repeated signal counts as a second request only after this time, because `timeout` sends its
@@ -44,10 +34,6 @@ use tokio::{
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
 /// Stands for no time limit.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
-/// The time limit for the agent to confirm the release.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time limit for recording a job, which may wait until the group removes a silent member.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Printed if the command cannot be stopped.
 const CANNOT_STOP: &str = "the command runs as another user, so roundelay cannot stop it and waits for it to exit; run \
@@ -55,14 +41,11 @@ const CANNOT_STOP: &str = "the command runs as another user, so roundelay cannot
 
 /// A lock that the agent has granted.
 pub(super) struct HeldLock {
-    pub(super) call: LockCall,
-    pub(super) granted: v1::Granted,
-    /// The reason if the lock was lost. It never changes back (H7).
-    pub(super) lost: Option<String>,
+    pub(super) holder: Holder,
+    shared: Arc<SharedConnection>,
     pub(super) time_limit: TimeLimit,
     leftover: Leftover,
     name: String,
-    deadline: Deadline,
     /// Whether to release the lock when the command exits, even if its descendants still run.
     ends_with_command: bool,
     /// Notified when a child exits, including adopted ones.
@@ -71,25 +54,27 @@ pub(super) struct HeldLock {
 }
 
 impl HeldLock {
-    pub(super) fn new(
-        agent: Agent,
-        grant: Grant,
-        args: &Lock,
-        reporter: Reporter,
-    ) -> io::Result<Self> {
-        let Grant { granted, deadline, events, resume, .. } = grant;
+    pub(super) fn new(mut holder: Holder, args: &Lock, reporter: Reporter) -> io::Result<Self> {
+        let shared = Arc::new(SharedConnection::new()?);
+        let sharing = Arc::clone(&shared);
+        holder.call.share = Box::new(move |connection| sharing.replace(connection));
+
         Ok(Self {
-            call: LockCall::new(agent, args.target.clone(), resume, granted.ticket, events)?,
-            granted,
-            lost: None,
+            holder,
+            shared,
             time_limit: TimeLimit::start(args),
             leftover: Leftover::default(),
             name: args.name.to_string(),
-            deadline,
             ends_with_command: args.close,
             child_exits: signal(SignalKind::child())?,
             reporter,
         })
+    }
+
+    /// The descriptors that keep this connection and all later ones open, and that a restarted agent looks for.
+    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 3] {
+        let [connection, presence] = self.holder.call.descriptors();
+        [connection, self.shared.receiver.as_fd(), presence]
     }
 
     /// Waits for the command to exit. If the lock is lost, ends the command with all of its
@@ -112,7 +97,7 @@ impl HeldLock {
         let mut term_sent = None::<Instant>;
         let mut explained = false;
         loop {
-            if guarded::has_foreign_process() && !std::mem::replace(&mut explained, true) {
+            if guarded::has_foreign_process() && !mem::replace(&mut explained, true) {
                 self.reporter.error(CANNOT_STOP);
             }
             if let Some(status) = ended
@@ -122,12 +107,13 @@ impl HeldLock {
             }
 
             let is_stopping = stop_until.is_some_and(|until| Instant::now() < until);
-            self.check_deadline().await;
+            self.holder.check_deadline().await;
+            self.report_resumption();
             if ended.is_some() && term_sent.is_none() {
                 self.leftover.check(
                     &self.name,
-                    self.granted.fence,
-                    &self.call.agent,
+                    self.holder.granted.fence,
+                    &self.holder.call.agent,
                     self.reporter,
                 );
             }
@@ -142,13 +128,13 @@ impl HeldLock {
                         stop_until = stop_until.max(stop_request_end(Signal::INT));
                     }
                 }
-                event = self.call.next() => self.on_event(event),
+                () = self.holder.changed() => {}
                 event = front.next() => match event {
                     FrontEvent::Signal { signal, from_terminal } => {
                         let until = stop_request_end(signal);
                         stop_until = stop_until.max(until);
                         is_terminated |= signal == Signal::TERM;
-                        if ended.is_none() || self.lost.is_some() {
+                        if ended.is_none() || self.holder.lost.is_some() {
                             if !from_terminal {
                                 forward(signal, child, group);
                             }
@@ -165,73 +151,6 @@ impl HeldLock {
         }
     }
 
-    /// Checks the clock. The lock counts as lost when only the time to stop the command remains.
-    pub(super) async fn check_deadline(&mut self) {
-        if self.lost.is_some() || boot::now() < self.deadline.term_at() {
-            return;
-        }
-
-        self.catch_up().await;
-        if self.deadline.term_at() <= boot::now() {
-            self.lost.get_or_insert_with(|| self.call.delay_reason());
-            self.call.stop_resuming();
-        }
-    }
-
-    /// Releases the lock, so that the next command on this machine finds it free. Returns the
-    /// reason if the agent has not confirmed that, and so may not have recorded the job's exit
-    /// code. If the agent is away, this waits for it, but only briefly once `stop` has completed.
-    pub(super) async fn release(
-        &mut self,
-        exit_code: Option<u8>,
-        stop: impl Future<Output = ()>,
-    ) -> Option<String> {
-        let valid_for = self.deadline.expires().saturating_sub(boot::now());
-        let patience = timeout(valid_for.min(RESTART_MAX), async {
-            stop.await;
-            sleep(RELEASE_TIMEOUT).await;
-        });
-        let released = self.unlock(exit_code, patience.map(drop)).await;
-
-        // If the agent has not confirmed the release, closing the connection has the same effect.
-        // Without an agent, the hold expires.
-        self.call.close();
-        released.err()
-    }
-
-    /// Calls `Unlock`, again after each restart of the agent until `patience` completes.
-    async fn unlock(
-        &mut self,
-        exit_code: Option<u8>,
-        patience: impl Future<Output = ()>,
-    ) -> Result<(), String> {
-        let limit = if exit_code.is_some() { RECORD_TIMEOUT } else { RELEASE_TIMEOUT };
-        let exit_code = exit_code.map(u32::from);
-        let mut patience = pin!(patience);
-
-        loop {
-            let ticket = tokio::select! {
-                biased;
-                ticket = self.call.resumed() => ticket?,
-                () = &mut patience => return Err(self.call.delay_reason()),
-            };
-
-            let agent = &mut self.call.agent;
-            let answer =
-                timeout(limit, agent.calls.unlock(v1::UnlockRequest { ticket, exit_code })).await;
-            let Err(status) = answer.map_err(|_| agent.silent().to_string())? else {
-                return Ok(());
-            };
-
-            let reason = agent.explain(&status).to_string();
-            let is_restart = Failure::of(&status).is_temporary()
-                && timeout(RELEASE_TIMEOUT, self.call.is_interrupted()).await == Ok(true);
-            if !is_restart {
-                return Err(reason);
-            }
-        }
-    }
-
     /// Sends SIGTERM and SIGKILL if their time has come. `has_leftovers` is set if the command has
     /// exited on request, but its descendants have not. Returns the time until the next check.
     fn send_due_signals(
@@ -241,7 +160,7 @@ impl HeldLock {
         term_sent: &mut Option<Instant>,
     ) -> Duration {
         let now = boot::now();
-        let by_loss = self.lost.is_some().then(|| self.deadline.kill_at(now));
+        let by_loss = self.holder.lost.is_some().then(|| self.holder.deadline.kill_at(now));
         let kill_at = by_loss.into_iter().chain(self.time_limit.kill_at(now)).min();
 
         if kill_at.is_some_and(|kill_at| kill_at <= now) {
@@ -256,10 +175,10 @@ impl HeldLock {
         }
 
         let (next, shortest) = match kill_at {
-            None => (self.deadline.term_at(), Duration::from_millis(1)),
+            None => (self.holder.deadline.term_at(), Duration::from_millis(1)),
             // The lock may be lost during the grace period of the time limit.
             Some(kill_at) if now < kill_at && by_loss.is_none() => {
-                (kill_at.min(self.deadline.term_at()), Duration::from_millis(1))
+                (kill_at.min(self.holder.deadline.term_at()), Duration::from_millis(1))
             }
             Some(kill_at) if now < kill_at => (kill_at, Duration::ZERO),
             Some(_) if guarded::has_foreign_process() => return boot::POLL,
@@ -268,52 +187,27 @@ impl HeldLock {
         next.saturating_sub(boot::now()).clamp(shortest, boot::POLL)
     }
 
+    fn report_resumption(&mut self) {
+        if mem::take(&mut self.holder.has_resumed) {
+            self.leftover.on_resumed();
+            let lock = self.name.clone();
+            self.reporter.report(&LockReport::Resumed { lock, fence: self.holder.granted.fence });
+        }
+    }
+
     fn must_stop(&self) -> bool {
-        self.lost.is_some() || self.time_limit.has_passed()
+        self.holder.lost.is_some() || self.time_limit.has_passed()
     }
 
     /// The front was killed, so the command must end. If it had received SIGTERM before, its
     /// supervisor has given it all the time that it should get.
     fn on_front_killed(&mut self, was_terminated: bool) {
         if was_terminated {
-            self.deadline.end_by(Duration::ZERO);
+            self.holder.deadline.end_by(Duration::ZERO);
         } else {
-            self.deadline.end_soon(boot::now());
+            self.holder.deadline.end_soon(boot::now());
         }
-        self.lost.get_or_insert("`roundelay lock` was killed".into());
-    }
-
-    /// Handles the events that arrived while this process was stopped.
-    async fn catch_up(&mut self) {
-        const TURNS: u32 = 8;
-        for _ in 0..TURNS {
-            yield_now().await;
-            while let Some(event) = self.call.next().now_or_never() {
-                self.on_event(event);
-            }
-        }
-    }
-
-    fn on_event(&mut self, event: CallEvent) {
-        match event {
-            CallEvent::Lost { reason, deadline } => {
-                match deadline {
-                    Some(deadline) => self.deadline.end_by(deadline),
-                    // The end of the call does not shorten a grace period that has begun.
-                    None if self.lost.is_some() => {}
-                    None => self.deadline.end_within_lease(boot::now()),
-                }
-                self.lost.get_or_insert(reason);
-            }
-            CallEvent::Renewed(expires) if self.lost.is_none() => self.deadline.renew(expires),
-            CallEvent::Resumed(expires) if self.lost.is_none() => {
-                self.deadline.renew(expires);
-                self.leftover.on_resumed();
-                let lock = self.name.clone();
-                self.reporter.report(&LockReport::Resumed { lock, fence: self.granted.fence });
-            }
-            CallEvent::Renewed(_) | CallEvent::Resumed(_) | CallEvent::Interrupted => {}
-        }
+        self.holder.lost.get_or_insert("`roundelay lock` was killed".into());
     }
 }
 

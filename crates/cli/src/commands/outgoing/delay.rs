@@ -1,10 +1,11 @@
-//! Waits for the answer to a message, and explains a delay.
+//! Explains why a message waits for its answer.
 
-use crate::commands::calls::{CHECK_DELAY, CHECK_DELAY_MAX, long_call, members, status};
 use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::v1,
-    connection::{Agent, NoAgent},
+    calls::{CHECK_DELAY, CHECK_DELAY_MAX, members, status},
+    connection::Agent,
+    writer::{Channel, Retention},
 };
 use roundelay_program::output::Output;
 use std::{cell::Cell, convert::Infallible};
@@ -23,7 +24,7 @@ const UNORDERED: &str =
 
 /// What the answer to a message depends on.
 #[derive(Clone, Copy)]
-pub(super) enum Awaited {
+enum Awaited {
     /// Its position in the order.
     Position,
     /// Room in the agent for a published message.
@@ -41,30 +42,19 @@ pub(super) struct Delay {
 }
 
 impl Delay {
-    pub(super) fn new(awaited: Awaited) -> Self {
+    pub(super) fn new(channel: &Channel) -> Self {
+        let awaited = match channel {
+            Channel::Order => Awaited::Position,
+            Channel::Topic { audience: None, retention: Retention::None, .. } => Awaited::Room,
+            Channel::Topic { audience: None, .. } => Awaited::Value,
+            Channel::Topic { .. } => Awaited::Audience,
+        };
+
         Self { awaited, explained: Cell::default() }
     }
 
-    /// Waits for a call that may take long. Fails if the agent stops responding.
-    pub(super) async fn wait<T>(
-        &self,
-        agent: &Agent,
-        output: &Output,
-        call: impl Future<Output = T>,
-    ) -> Result<T, NoAgent> {
-        let answer = tokio::select! {
-            biased;
-            answer = long_call(agent, call, async |_| {}) => answer,
-            never = Box::pin(self.explain(agent, output)) => match never {},
-        };
-
-        answer.map_err(|silent| {
-            NoAgent(format!("{silent}; it may still deliver the message when it continues"))
-        })
-    }
-
     /// Prints why the message waits, and again whenever the reason changes.
-    async fn explain(&self, agent: &Agent, output: &Output) -> Infallible {
+    pub(super) async fn explain(&self, agent: &Agent, output: &Output) -> Infallible {
         let mut pause = CHECK_DELAY;
         loop {
             sleep(pause).await;

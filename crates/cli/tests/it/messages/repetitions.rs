@@ -28,6 +28,16 @@ fn same_id_takes_effect_once_through_any_agent() {
 }
 
 #[test]
+fn pipe_beyond_the_window_is_not_sent_again() {
+    let group = agents(1, 0);
+    group.spawn(0, "send --id long").pipe(&numbers(10_002)).reports(0, "cannot protect");
+    group.spawn(0, "send --id long").pipe("1\n").reports(1, "no longer protects");
+
+    let ended = group.run(0, "deliveries --from 1 --once").reports(1, "positions 1 to 2:");
+    assert_eq!(ended.stdout.lines().count(), 10_000);
+}
+
+#[test]
 fn repeated_value_reaches_a_subscriber_once_and_never_returns() {
     let group = agents(2, 0);
     group.ok(0, "publish config v0 --retain --wait all");

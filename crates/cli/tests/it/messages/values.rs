@@ -132,12 +132,26 @@ fn agent_catches_up_after_it_was_suspended() {
 }
 
 #[test]
+fn failing_handler_moves_on_to_the_current_value() {
+    let group = agents(1, 0);
+    assert_eq!(group.spawn(0, "set config --output json").pipe("broken").json()["value"], "set");
+    let handler =
+        handle(&group, "subscribe config --count 1 --retries 9", "grep fixed || ! echo failed");
+    handler.wait_stderr("failed");
+
+    group.ok(0, "set config fixed");
+    handler.pipe("").reports(0, "has been replaced");
+    assert_eq!(group.json(0, "publish config other")["value"], "unchanged");
+}
+
+#[test]
 fn unusable_values_are_refused() {
     let group = agents(1, 0);
     group.dir.write("large", vec![0; (1 << 20) + 1]);
 
     group.run(0, "publish config --retain --file large").reports(2, "larger than 1 MiB");
     group.spawn(0, "publish config --retain").pipe("a\nb\n").reports(2, "--file");
+    group.run(0, "set config").reports(2, "empty");
     group.run(0, "publish config text --remove").reports(2, "--remove");
     group.run(0, "get config").reports(5, "no value");
 }

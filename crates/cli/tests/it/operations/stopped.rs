@@ -26,12 +26,12 @@ fn stopped_command_ends_with_its_lock() {
     holder.finish().reports(76, "lost the lock nightly");
 }
 
-/// A client may wait for its turn indefinitely, but not for an agent that does not answer.
+/// New clients give up a frozen agent. One that has been waiting allows it the time of a restart.
 #[test]
 fn stopped_agent_is_reported() {
     let group = Group::joined(2, "");
     let _holder = group.hold(0, "nightly");
-    let waiter = group.enqueue(0, 1, "nightly -- true");
+    let mut waiter = group.enqueue(0, 1, "nightly -- true");
     group[0].signal("STOP");
     let lines = [
         "lock other -- true",
@@ -41,11 +41,12 @@ fn stopped_agent_is_reported() {
         "publish topic text",
         "status",
     ];
-    for mut client in lines.map(|line| group.spawn(0, line)).into_iter().chain([waiter]) {
+    for mut client in lines.map(|line| group.spawn(0, line)) {
         client.expect_exit_within(3, secs(20));
         let ended = client.finish().reports(3, "does not respond");
         assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
     }
+    assert!(waiter.is_running());
 }
 
 #[test]

@@ -1,16 +1,15 @@
 //! Waits until an agent vouches for its answers, and tells the user if it does not.
 
-use super::calls::POLL;
-use roundelay_client::{
+use crate::{
     api::{
         readiness::Subject,
         v1::{self, Reason},
         versions,
     },
+    calls::POLL,
     connection::NoAgent,
     link::{Link, Patience},
 };
-use roundelay_program::output::Output;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -20,18 +19,18 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 /// Tells a user who follows the group when the output may be out of date, and when it is current again.
-#[derive(Default)]
-pub(super) struct Warning {
+#[derive(Debug, Default)]
+pub struct Warning {
     shown: Option<String>,
 }
 
 /// Returns the reason why an answer may be empty or old. A stray answers for its own group.
-pub(super) fn doubt_of(status: &v1::StatusResponse, subject: Subject) -> Option<Reason> {
+pub fn doubt_of(status: &v1::StatusResponse, subject: Subject) -> Option<Reason> {
     versions::doubt(status, subject).filter(|reason| *reason != Reason::Stray)
 }
 
 /// Returns the doubt that has come with some values or messages. Earlier versions have a part of it only in their status.
-pub(super) async fn doubt_in(
+pub async fn doubt_in(
     catch_up: v1::CatchUp,
     doubt: Option<v1::Doubt>,
     link: &mut Link,
@@ -44,25 +43,22 @@ pub(super) async fn doubt_in(
 }
 
 impl Warning {
-    /// Prints a problem, or its end, unless it was the last one printed.
-    pub(super) async fn update(&mut self, problem: Option<String>, output: &Output) {
+    /// Returns the line for a problem, or for its end, unless that was the last one.
+    pub fn update(&mut self, problem: Option<String>) -> Option<String> {
         if problem == self.shown {
-            return;
+            return None;
         }
 
-        match &problem {
-            Some(problem) => output.stderr_line(format!("warning: {problem}")).await,
-            None => output.stderr_line("the agent is up to date with its group again").await,
-        }
         self.shown = problem;
+        Some(match &self.shown {
+            Some(problem) => format!("warning: {problem}"),
+            None => "the agent is up to date with its group again".into(),
+        })
     }
 }
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
-pub(super) async fn settle(
-    link: &mut Link,
-    patience: Patience,
-) -> anyhow::Result<v1::StatusResponse> {
+pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::StatusResponse> {
     let now = Instant::now();
     // The work needs a part of the time limit, especially with the old state of an agent without a majority.
     let (group_by, majority_by) = match patience.deadline() {

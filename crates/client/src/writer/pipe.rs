@@ -1,41 +1,41 @@
 //! Sends each line of the input as a message, with many of them under way.
 
-use super::{Channel, Sender};
+use super::{Channel, Listener, Receipt, Writer, wait};
 use crate::{
-    commands::{calls::status, texts::Lines},
-    failure::TimedOut,
-    report::Answer,
+    api::{Failure, v1},
+    calls::{TimedOut, status},
+    connection::{Agent, NoAgent},
+    link::{Link, Patience},
 };
 use bytes::Bytes;
 use futures_util::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use roundelay_client::{
-    api::{Failure, v1},
-    connection::{Agent, NoAgent},
-    link::{Link, Patience},
-};
-use roundelay_program::output::Output;
-use std::{convert::Infallible, future::pending};
+use std::{convert::Infallible, future::pending, sync::atomic::Ordering};
 use tokio::{sync::mpsc, time::sleep_until};
 use tonic::Status;
 
-/// The sequence numbers or positions of the messages in a stream.
-type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
+/// The answers for the messages in a stream.
+type Answers = BoxStream<'static, Result<Vec<Receipt>, Status>>;
 
-impl Sender {
+impl Writer {
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
-    pub(super) async fn send_lines(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
+    pub async fn send_lines(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        next_line: impl AsyncFnMut() -> anyhow::Result<Option<Bytes>>,
+    ) -> anyhow::Result<()> {
         // A refusal should not wait for the first line.
         link.repeat(async |link| self.prepare(link).await).await?;
 
-        let mut lines = Lines::start(output).await;
         let time_over = self.time_over(link.patience());
         let sending = async {
             loop {
                 self.backlog.first().await;
-                if let Err(error) = link.repeat(async |link| self.stream(link, output).await).await
+                if let Err(error) =
+                    link.repeat(async |link| self.stream(link, listener).await).await
                 {
                     return error;
                 }
@@ -43,25 +43,14 @@ impl Sender {
         };
 
         let name_lines = |error: anyhow::Error| {
-            Err(error.context(self.backlog.describe(self.series.borrow().in_doubt())))
+            Err(error.context(self.backlog.describe(self.series().in_doubt())))
         };
         tokio::select! {
             biased;
-            filled = self.backlog.fill(&mut lines) => filled?,
-            error = Box::pin(sending) => return name_lines(error),
-            error = time_over => return name_lines(error.into()),
+            filled = self.backlog.fill(next_line) => filled,
+            error = Box::pin(sending) => name_lines(error),
+            error = time_over => name_lines(error.into()),
         }
-
-        if let Channel::Topic { topic, .. } = &self.channel
-            && lines.read == 0
-        {
-            let text = format!(
-                "warning: the input is empty, so nothing was published on \"{topic}\"; the form for one message is \
-                 `roundelay publish TOPIC TEXT`"
-            );
-            output.stderr_line(text).await;
-        }
-        Ok(())
     }
 
     /// Waits until the time limit has passed while lines are under way.
@@ -74,18 +63,18 @@ impl Sender {
     }
 
     /// Sends lines over the current connection. Returns without an error if that ends while no line waits.
-    async fn stream(&self, link: &mut Link, output: &Output) -> anyhow::Result<()> {
+    async fn stream(&self, link: &mut Link, listener: &impl Listener) -> anyhow::Result<()> {
         self.prepare(link).await?;
         let (batches, queue) = mpsc::channel(1);
         let opened = link.agent.promptly(self.open(&link.agent, queue)).await?;
         let Some(answers) = link.check(opened)? else {
-            let Err(error) = self.send_singly(link, output).await;
+            let Err(error) = self.send_singly(link, listener).await;
             return Err(error);
         };
 
         let ended = tokio::select! {
             biased;
-            ended = self.print_answers(link, output, answers) => ended,
+            ended = self.read_answers(link, listener, answers) => ended,
             never = self.backlog.forward(batches) => match never {},
         };
         let status = ended.inspect_err(|_| link.is_final = true)?;
@@ -113,7 +102,7 @@ impl Sender {
     ) -> Result<Option<Answers>, Status> {
         let mut calls = agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
-        let mut id = self.series.borrow().id();
+        let mut id = self.series().id().map(|id| v1::MessageId { is_sequential: true, ..id });
 
         let opened = match &self.channel {
             Channel::Topic { audience: Some(_), .. } => return Ok(None),
@@ -125,13 +114,21 @@ impl Sender {
                     id: id.take(),
                 };
                 let call = calls.publish_stream(batches.map(batch)).await;
-                call.map(|call| call.into_inner().map_ok(|it| it.sequences).boxed())
+                call.map(|call| {
+                    call.into_inner()
+                        .map_ok(|it| receipts(it.sequences, &it.repetitions, it.keeps_value))
+                        .boxed()
+                })
             }
             Channel::Order => {
                 let batch =
                     move |payloads| v1::SendBatch { payloads, id: id.take(), ..<_>::default() };
                 let call = calls.send_stream(batches.map(batch)).await;
-                call.map(|call| call.into_inner().map_ok(|it| it.positions).boxed())
+                call.map(|call| {
+                    call.into_inner()
+                        .map_ok(|it| receipts(it.positions, &it.repetitions, false))
+                        .boxed()
+                })
             }
         };
 
@@ -141,36 +138,40 @@ impl Sender {
         }
     }
 
-    async fn send_singly(&self, link: &mut Link, output: &Output) -> anyhow::Result<Infallible> {
+    async fn send_singly(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+    ) -> anyhow::Result<Infallible> {
         loop {
             self.backlog.first().await;
             self.prepare(link).await?;
 
             while !self.backlog.is_empty() {
-                self.attempt(link, output, self.backlog.first().await).await?;
-                self.has_open_call.set(false);
+                self.attempt(link, listener, self.backlog.first().await).await?;
+                self.has_open_call.store(false, Ordering::Relaxed);
                 self.backlog.finish(1);
             }
         }
     }
 
-    /// Prints the answer for each line. Returns the error that ends the call.
-    async fn print_answers(
+    /// Passes on the answer for each line. Returns the error that ends the call.
+    async fn read_answers(
         &self,
         link: &mut Link,
-        output: &Output,
+        listener: &impl Listener,
         mut answers: Answers,
     ) -> Result<Status, NoAgent> {
-        let mut needs_status = self.series.borrow().needs_status();
+        let mut needs_status = self.series().needs_status();
         loop {
             let watching = async {
                 self.backlog.sent().await;
-                self.delay.wait(&link.agent, output, pending::<Infallible>()).await
+                wait(&link.agent, listener, pending::<Infallible>()).await
             };
-            let numbers = tokio::select! {
+            let mut receipts = tokio::select! {
                 biased;
                 next = answers.next() => match next {
-                    Some(Ok(numbers)) => numbers,
+                    Some(Ok(receipts)) => receipts,
                     Some(Err(status)) => return Ok(status),
                     None => return Ok(Status::aborted("no answer")),
                 },
@@ -178,17 +179,12 @@ impl Sender {
             };
             link.confirm();
 
-            let report = |number: &u64| match self.channel {
-                Channel::Topic { .. } => Answer::Published { sequence: *number, reach: None },
-                Channel::Order => Answer::Sent { position: *number },
-            };
-            output.report_all(numbers.iter().map(report)).await;
-            self.series.borrow_mut().on_answers(&numbers);
-            self.backlog.finish(numbers.len());
+            self.finish(&mut receipts, listener).await;
+            self.backlog.finish(receipts.len());
 
-            if let Some(position) = numbers.last().filter(|_| needs_status) {
+            if let Some(last) = receipts.last().filter(|_| needs_status) {
                 needs_status = false;
-                self.note_group(&link.agent, *position).await;
+                self.note_group(&link.agent, last.number).await;
             }
         }
     }
@@ -197,7 +193,15 @@ impl Sender {
     async fn note_group(&self, agent: &Agent, position: u64) {
         // The stream reports a failure of the agent.
         if let Ok(status) = status(agent).await {
-            drop(self.series.borrow_mut().prepare(&v1::StatusResponse { position, ..status }));
+            drop(self.series().prepare(&v1::StatusResponse { position, ..status }));
         }
     }
+}
+
+fn receipts(numbers: Vec<u64>, repetitions: &[u32], keeps_value: bool) -> Vec<Receipt> {
+    let receipt = |(index, number)| {
+        let is_repetition = repetitions.binary_search(&index).is_ok();
+        Receipt { number, is_repetition, keeps_value, reach: None }
+    };
+    (0..).zip(numbers).map(receipt).collect()
 }

@@ -1,8 +1,6 @@
 //! The lines of a pipe that have no answer yet. They outlast a connection to the agent.
 
-use crate::commands::texts::Lines;
 use bytes::Bytes;
-use roundelay_program::Usage;
 use std::{collections::VecDeque, convert::Infallible, future::pending};
 use tokio::sync::{mpsc, watch};
 
@@ -12,10 +10,10 @@ const BYTES_MAX: usize = 16 << 20;
 const BATCH_LINES: usize = 1024;
 const BATCH_BYTES: usize = 64 << 10;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Backlog(watch::Sender<State>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct State {
     lines: VecDeque<Bytes>,
     bytes: usize,
@@ -27,9 +25,12 @@ struct State {
 
 impl Backlog {
     /// Reads all lines, and waits for their answers. A bad line ends the input.
-    pub(super) async fn fill(&self, lines: &mut Lines) -> Result<(), Usage> {
+    pub(super) async fn fill(
+        &self,
+        mut next_line: impl AsyncFnMut() -> anyhow::Result<Option<Bytes>>,
+    ) -> anyhow::Result<()> {
         let ended = loop {
-            match lines.next().await {
+            match next_line().await {
                 Ok(Some(line)) => _ = self.0.send_if_modified(|state| state.push(line)),
                 ended => break ended.map(drop),
             }

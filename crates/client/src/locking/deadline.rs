@@ -1,6 +1,6 @@
 //! When a command under a lock gets SIGTERM and SIGKILL (H11). All times are on the boot clock.
 
-use roundelay_client::api::grace::{KILL_TIME, STOP_GRACE};
+use crate::api::grace::{KILL_TIME, STOP_GRACE};
 use std::time::Duration;
 
 /// Without `--grace`, SIGTERM is sent this fraction of a lease before the deadline.
@@ -10,7 +10,8 @@ const NOTICE_DIVISOR: u32 = 5;
 const MARGIN_DIVISOR: u32 = 25;
 
 /// The time that a command has left under its lock.
-pub(super) struct Deadline {
+#[derive(Debug)]
+pub struct Deadline {
     /// After this time, somebody else may hold the lock.
     expires: Duration,
     /// An earlier limit, such as that of a leaving agent.
@@ -25,45 +26,45 @@ pub(super) struct Deadline {
 }
 
 impl Deadline {
-    pub(super) fn new(expires: Duration, lease: Duration, grace: Option<Duration>) -> Self {
+    pub fn new(expires: Duration, lease: Duration, grace: Option<Duration>) -> Self {
         let margin = lease / MARGIN_DIVISOR;
         // A quarter of the margin more, so that a late timer does not shorten the grace period.
         let notice = grace.map_or(lease / NOTICE_DIVISOR, |grace| grace + margin + margin / 4);
         Self { expires, wanted: Duration::MAX, stopping_since: None, lease, margin, notice, grace }
     }
 
-    pub(super) fn renew(&mut self, expires: Duration) {
+    pub fn renew(&mut self, expires: Duration) {
         self.expires = self.expires.max(expires);
     }
 
-    pub(super) fn expires(&self) -> Duration {
+    pub fn expires(&self) -> Duration {
         self.expires
     }
 
     /// Gives up the time that a hold has beyond a lease, so that a lost one ends like any other lock.
-    pub(super) fn end_within_lease(&mut self, now: Duration) {
+    pub fn end_within_lease(&mut self, now: Duration) {
         self.expires = self.expires.min(now + self.lease);
     }
 
     /// Asks for the command to be gone by this time, although the lock may last longer.
-    pub(super) fn end_by(&mut self, time: Duration) {
+    pub fn end_by(&mut self, time: Duration) {
         self.wanted = self.wanted.min(time);
     }
 
     /// Gives the command as long as a leaving agent would.
-    pub(super) fn end_soon(&mut self, now: Duration) {
+    pub fn end_soon(&mut self, now: Duration) {
         if self.grace.is_none() {
             self.end_by(now + STOP_GRACE);
         }
     }
 
     /// Returns when SIGTERM is due, unless the lock is renewed before.
-    pub(super) fn term_at(&self) -> Duration {
+    pub fn term_at(&self) -> Duration {
         self.expires.saturating_sub(self.notice)
     }
 
     /// Starts the grace period with the first call, and returns when it ends.
-    pub(super) fn kill_at(&mut self, now: Duration) -> Duration {
+    pub fn kill_at(&mut self, now: Duration) -> Duration {
         let since = *self.stopping_since.get_or_insert(now);
         // If the stop begins late, the command and the kill share the time that is left.
         let before = |end: Duration, margin: Duration| {
@@ -81,8 +82,8 @@ impl Deadline {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::grace::stop_time;
     use roundelay_agent_core::timing::longest_grace;
-    use roundelay_client::api::grace::stop_time;
 
     const NOW: Duration = Duration::from_hours(1);
     const LEASES: [u64; 7] = [1, 3, 5, 50, 60, 3600, 30 * 86_400];

@@ -1,34 +1,26 @@
-//! The `Lock` call of a running command, which continues across restarts of the agent.
+//! The `Lock` call of a holder, which continues across restarts of the agent.
 //!
 //! The agent releases a lock as soon as it sees its call or its connection end. So this module ends
-//! neither while the command may run: a call has no time limit, even after the lock is lost.
+//! neither while the work may run: a call has no time limit, even after the lock is lost.
 
+use super::request::local_status;
 use crate::{
-    args::client::AgentTarget,
-    commands::{
-        front::{receive, send},
-        lock_request::local_status,
-    },
-    failure::error_text,
-};
-use futures_util::{FutureExt as _, future::BoxFuture};
-use roundelay_client::{
     api::{
         Failure, Reply,
         v1::{self, lock_event::Kind},
         versions,
     },
     connection::{Agent, NoAgent},
+    link::{Patience, Target},
     presence::Presence,
 };
+use futures_util::{FutureExt as _, future::BoxFuture};
 use std::{
+    fmt,
     future::pending,
     io,
     net::Shutdown,
-    os::{
-        fd::{AsFd as _, BorrowedFd},
-        unix::net::UnixStream,
-    },
+    os::fd::{AsFd as _, BorrowedFd},
     time::Duration,
 };
 use tokio::time::sleep;
@@ -38,10 +30,12 @@ use tonic::{Status, Streaming};
 const RESUME_DELAY: Duration = Duration::from_millis(100);
 const STOPPED: &str = "the agent has stopped";
 
-/// The call through which the keeper holds its lock.
-pub(super) struct LockCall {
-    pub(super) agent: Agent,
-    target: AgentTarget,
+type Share = Box<dyn Fn(BorrowedFd<'_>) -> io::Result<()> + Send>;
+
+/// The call through which a client holds its lock.
+pub struct LockCall {
+    pub agent: Agent,
+    target: Target,
     /// The request that resumes the lock. Its `resume` is empty unless the lock is a hold.
     request: v1::LockRequest,
     state: State,
@@ -52,8 +46,9 @@ pub(super) struct LockCall {
     /// Why the hold is not resumed yet.
     obstacle: Option<String>,
     /// Whether somebody has broken the lock.
-    pub(super) is_broken: bool,
-    shared: SharedConnection,
+    pub is_broken: bool,
+    /// Passes each further connection to the other processes of the work.
+    pub share: Share,
     presence: Presence,
 }
 
@@ -77,18 +72,11 @@ enum State {
     Closed,
 }
 
-/// Shares a connection with processes that have started before it was opened. A descriptor that
-/// waits in a socket stays open as long as any process has the receiving end.
-struct SharedConnection {
-    sender: UnixStream,
-    receiver: UnixStream,
-}
-
 impl LockCall {
     /// Takes over a call that has just been granted.
     pub(super) fn new(
         agent: Agent,
-        target: AgentTarget,
+        target: Target,
         request: v1::LockRequest,
         ticket: u64,
         events: Streaming<v1::LockEvent>,
@@ -103,13 +91,13 @@ impl LockCall {
             may_resume: true,
             obstacle: None,
             is_broken: false,
-            shared: SharedConnection::new()?,
+            share: Box::new(|_| Ok(())),
         })
     }
 
-    /// The descriptors that keep this connection and all later ones open, and that a restarted agent looks for.
-    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 3] {
-        [self.agent.socket.as_fd(), self.shared.receiver.as_fd(), self.presence.as_fd()]
+    /// The descriptors that keep this connection open, and that a restarted agent looks for.
+    pub fn descriptors(&self) -> [BorrowedFd<'_>; 2] {
+        [self.agent.socket.as_fd(), self.presence.as_fd()]
     }
 
     /// Waits until the agent is there. Returns the ticket that releases the lock, or the reason why
@@ -245,7 +233,7 @@ impl LockCall {
         let target = self.target.clone();
         let connecting = async move {
             sleep(RESUME_DELAY).await;
-            let agent = target.reach().await?;
+            let agent = target.reach(Patience::Brief).await?;
             let status = local_status(&agent).await?;
             // An earlier version would take the request for a new one.
             anyhow::ensure!(
@@ -262,7 +250,7 @@ impl LockCall {
         // Sharing comes first: if this process were killed after the call, the connection would
         // close under a running command.
         let shared = connected.and_then(|agent| {
-            self.shared.replace(agent.socket.as_fd())?;
+            (self.share)(agent.socket.as_fd())?;
             Ok(agent)
         });
 
@@ -274,53 +262,15 @@ impl LockCall {
                 self.state = State::Calling(async move { calls.lock(request).await }.boxed());
             }
             Err(error) => {
-                self.obstacle = (!error.is::<NoAgent>()).then(|| error_text(&error));
+                self.obstacle = (!error.is::<NoAgent>()).then(|| format!("{error:#}"));
                 self.connect();
             }
         }
     }
 }
 
-impl SharedConnection {
-    fn new() -> io::Result<Self> {
-        let (sender, receiver) = UnixStream::pair()?;
-        receiver.set_nonblocking(true)?;
-        Ok(Self { sender, receiver })
-    }
-
-    /// Shares a connection instead of the previous one, whose call must have ended.
-    fn replace(&self, connection: BorrowedFd<'_>) -> io::Result<()> {
-        // An error means that there is no previous one.
-        drop(receive(&self.receiver, &mut [0]));
-        send(&self.sender, &[0], &[connection])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::Read as _;
-
-    #[test]
-    fn shared_connection_lives_as_long_as_the_receiver() {
-        let shared = SharedConnection::new().unwrap();
-        let share = || {
-            let (own, agent) = UnixStream::pair().unwrap();
-            shared.replace(own.as_fd()).unwrap();
-            agent.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-            agent
-        };
-        let mut first = share();
-        let mut second = share();
-        assert_eq!(first.read(&mut [0]).unwrap(), 0, "the previous connection is closed");
-
-        let SharedConnection { sender, receiver } = shared;
-        drop(sender);
-        second.set_nonblocking(true).unwrap();
-        assert_eq!(second.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
-
-        drop(receiver);
-        second.set_nonblocking(false).unwrap();
-        assert_eq!(second.read(&mut [0]).unwrap(), 0);
+impl fmt::Debug for LockCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LockCall").field("request", &self.request).finish_non_exhaustive()
     }
 }

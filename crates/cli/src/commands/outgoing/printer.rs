@@ -1,0 +1,58 @@
+//! Prints the answers to messages.
+
+use super::delay::Delay;
+use crate::report::{Answer, Reach, ValueEffect};
+use roundelay_client::{
+    connection::Agent,
+    writer::{Channel, Listener, Receipt, Retention},
+};
+use roundelay_program::output::Output;
+use std::{cell::Cell, convert::Infallible};
+
+pub(super) struct Printer {
+    pub(super) output: Output,
+    pub(super) channel: Channel,
+    /// Whether any message has got its answer.
+    pub(super) has_answers: Cell<bool>,
+    has_repetitions: Cell<bool>,
+    delay: Delay,
+}
+
+impl Printer {
+    pub(super) fn new(channel: Channel, output: Output) -> Self {
+        let delay = Delay::new(&channel);
+        Self { output, channel, has_answers: false.into(), has_repetitions: false.into(), delay }
+    }
+
+    fn answer(&self, receipt: &Receipt) -> Answer {
+        let repeated = receipt.is_repetition;
+        let Channel::Topic { retention, .. } = self.channel else {
+            return Answer::Sent { position: receipt.number, repeated };
+        };
+
+        let value = match retention {
+            Retention::None => receipt.keeps_value.then_some(ValueEffect::Unchanged),
+            _ if repeated => Some(ValueEffect::Unchanged),
+            Retention::Retain => Some(ValueEffect::Set),
+            Retention::Remove => Some(ValueEffect::Removed),
+        };
+        let reach = receipt.reach.clone().map(Reach::from);
+        Answer::Published { sequence: receipt.number, repeated, value, reach }
+    }
+}
+
+impl Listener for Printer {
+    async fn on_receipts(&self, receipts: &[Receipt]) {
+        self.has_answers.set(true);
+        if receipts.iter().any(|it| it.is_repetition) && !self.has_repetitions.replace(true) {
+            let note = "this --id was sent before, so readers do not get the same message again";
+            self.output.stderr_line(note).await;
+        }
+
+        self.output.report_all(receipts.iter().map(|it| self.answer(it))).await;
+    }
+
+    async fn while_waiting(&self, agent: &Agent) -> Infallible {
+        self.delay.explain(agent, &self.output).await
+    }
+}

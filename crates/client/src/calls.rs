@@ -1,0 +1,79 @@
+//! Single calls to the agent, with their time limits.
+
+use crate::{
+    api::{Reply, v1},
+    connection::{Agent, NoAgent},
+    link::RESTART_MAX,
+};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The interval between calls that watch for changes.
+pub const POLL: Duration = Duration::from_millis(250);
+/// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
+/// that thousands of waiting clients cause little load.
+pub const CHECK_DELAY: Duration = Duration::from_secs(2);
+pub const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
+
+/// The time limit of the caller has expired.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TimedOut(pub String);
+
+/// Fails if `work` exceeds the time limit, if there is one.
+pub async fn within<T>(
+    limit: Option<Duration>,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let Some(limit) = limit else { return work.await };
+    timeout(limit, work).await.map_err(|_| {
+        TimedOut(format!("no answer within {limit:?}; the request may still take effect"))
+    })?
+}
+
+/// Returns the response of a call that needs no time, or an error for the user.
+pub async fn ask<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {
+    response(agent, agent.promptly(call).await?)
+}
+
+/// Returns the response of a call, or an error for the user.
+pub fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+    reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
+}
+
+pub async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+    ask(agent, agent.calls.clone().status(v1::StatusRequest::default())).await
+}
+
+pub async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
+    ask(agent, agent.calls.clone().members(v1::MembersRequest {})).await
+}
+
+/// Waits for a call that may take long. A frozen agent gets as much time as one that restarts.
+pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+    tokio::select! {
+        biased;
+        answer = call => Ok(answer),
+        () = Box::pin(until_silent(agent)) => Err(agent.silent()),
+    }
+}
+
+async fn until_silent(agent: &Agent) {
+    let mut calls = agent.calls.clone();
+    let mut pause = CHECK_DELAY;
+
+    loop {
+        sleep(pause).await;
+        pause = (2 * pause).min(CHECK_DELAY_MAX);
+
+        // If the connection has failed, the call itself reports that.
+        let check = calls.status(v1::StatusRequest::default());
+        let is_silent = match agent.waits_until {
+            Some(_) => agent.promptly(check).await.is_err(),
+            None => timeout(RESTART_MAX, check).await.is_err(),
+        };
+        if is_silent {
+            return;
+        }
+    }
+}

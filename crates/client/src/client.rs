@@ -1,0 +1,217 @@
+//! The public interface: the calls, and their connection to the agent.
+
+#![warn(missing_docs)]
+
+pub(crate) mod error;
+pub(crate) mod jobs;
+pub(crate) mod lock;
+pub(crate) mod read;
+pub(crate) mod stream;
+pub(crate) mod write;
+
+use crate::{
+    DeliveriesBuilder, Error, Job, JobBuilder, LOG_TARGET, LockBuilder, PublishBuilder, Run,
+    Schedule, SendBuilder, SubscribeBuilder, Value,
+    address::DEFAULT_PORT,
+    calls::within,
+    connection::Agent,
+    link::{Link, Patience, Target},
+    writer::Retention,
+};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::{
+    env,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+/// A connection to the agent of this machine. Clones share it.
+///
+/// A call waits 30 seconds for an agent that restarts or is frozen, or as long as [`Client::with_timeout`] says.
+/// Calls with options return a builder, which starts when it is awaited.
+#[derive(Clone, Debug)]
+pub struct Client {
+    target: Target,
+    timeout: Option<Duration>,
+    agent: Arc<Mutex<Agent>>,
+}
+
+impl Client {
+    /// Connects to the agent that `$ROUNDELAY_AGENT` names, or else to `127.0.0.1:7464`.
+    pub async fn connect() -> Result<Self, Error> {
+        let named = env::var("ROUNDELAY_AGENT").ok().filter(|address| !address.is_empty());
+        Self::connect_to(&named.unwrap_or_else(|| format!("127.0.0.1:{DEFAULT_PORT}"))).await
+    }
+
+    /// Connects to the agent at a loopback address, or at the path of its socket. Fails if it is not running.
+    pub async fn connect_to(address: &str) -> Result<Self, Error> {
+        let target = Target { address: address.into(), credentials: None };
+        let mut link = Link::open(target.clone(), Patience::Brief, log).await.map_err(Error::of)?;
+        link.local_status().await.map_err(Error::of)?;
+
+        Ok(Self { target, timeout: None, agent: Arc::new(Mutex::new(link.agent)) })
+    }
+
+    /// Returns a clone whose calls each have this time limit. For a lock or a stream, it limits the wait until that begins.
+    ///
+    /// With zero, a lock does not wait for another holder. The answer about a lock or an audience may take three seconds longer.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self.clone() }
+    }
+
+    /// Acquires a lock, which is exclusive across the group by default. Locks are not reentrant.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// let guard = client.lock("gpu").permits(4).note("training").await?;
+    /// println!("using card {:?}", guard.slot());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn lock(&self, name: &str) -> LockBuilder {
+        LockBuilder::new(self.clone(), name)
+    }
+
+    /// Acquires a lock if its job is due. Call this on every machine: one runs the job, and the next takes over if that fails.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// use roundelay_client::{Schedule, Turn};
+    ///
+    /// if let Turn::Due(guard) = client.job("report", Schedule::Cron("@daily".into())).await? {
+    ///     println!("writing the report");
+    ///     guard.finish(0).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn job(&self, lock: &str, schedule: Schedule) -> JobBuilder {
+        JobBuilder::new(self.lock(lock), schedule)
+    }
+
+    /// Returns the jobs of the group. Fails if the agent cannot know that they are current.
+    pub async fn jobs(&self) -> Result<Vec<Job>, Error> {
+        self.call(|link| Box::pin(jobs::list(link))).await
+    }
+
+    /// Returns the last twenty runs of a job, oldest first.
+    pub async fn history(&self, job: &str) -> Result<Vec<Run>, Error> {
+        self.call(|link| Box::pin(jobs::history(link, job.into()))).await
+    }
+
+    /// Makes all machines skip a job. A run that has begun goes on.
+    pub async fn pause(&self, job: &str) -> Result<(), Error> {
+        self.call(|link| Box::pin(jobs::set_paused(link, job.into(), true))).await
+    }
+
+    /// Ends the pause of a job.
+    pub async fn resume(&self, job: &str) -> Result<(), Error> {
+        self.call(|link| Box::pin(jobs::set_paused(link, job.into(), false))).await
+    }
+
+    /// Publishes a message to every machine, in no particular order. The value of the topic stays unchanged.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// client.publish("deploys", "web 2.1").wait(roundelay_client::Audience::All).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn publish(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
+        PublishBuilder::new(self.clone(), topic, payload.into(), Retention::None)
+    }
+
+    /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.
+    pub fn set(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
+        PublishBuilder::new(self.clone(), topic, payload.into(), Retention::Retain)
+    }
+
+    /// Removes the value of a topic from every machine.
+    pub fn remove(&self, topic: &str) -> PublishBuilder {
+        PublishBuilder::new(self.clone(), topic, Bytes::new(), Retention::Remove)
+    }
+
+    /// Sends a message that all machines receive in the same order. It has its position once a majority has it.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// let sent = client.send("pay 100").id("order-17").await?;
+    /// println!("position {}", sent.position);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn send(&self, payload: impl Into<Bytes>) -> SendBuilder {
+        SendBuilder::new(self.clone(), payload.into())
+    }
+
+    /// Returns the value of a topic. Fails if the agent has none, but cannot know that its group has none.
+    pub async fn get(&self, topic: &str) -> Result<Option<Value>, Error> {
+        Ok(self.call(|link| Box::pin(read::values(link, topic.into(), false))).await?.pop())
+    }
+
+    /// Like [`Client::get`], for all topics that match, sorted by topic. A `*` stands for any text.
+    pub async fn values(&self, pattern: &str) -> Result<Vec<Value>, Error> {
+        self.call(|link| Box::pin(read::values(link, pattern.into(), true))).await
+    }
+
+    /// Follows the current values of a topic or pattern, and then its new messages. A `*` stands for any text.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// use roundelay_client::Event;
+    ///
+    /// let mut changes = client.subscribe("config/*").name("proxy").await?;
+    /// while let Some(event) = changes.next().await? {
+    ///     match event {
+    ///         Event::Message(message) => println!("{}: {:?}", message.topic, message.payload),
+    ///         notice => eprintln!("{notice:?}"),
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn subscribe(&self, topic: &str) -> SubscribeBuilder {
+        SubscribeBuilder::new(self.clone()).topic(topic)
+    }
+
+    /// Follows the messages of [`Client::send`] in their order.
+    pub fn deliveries(&self) -> DeliveriesBuilder {
+        DeliveriesBuilder::new(self.clone())
+    }
+
+    /// Runs a call on the shared connection, within the time limit.
+    async fn call<T>(
+        &self,
+        work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
+    ) -> Result<T, Error> {
+        let mut link = self.link()?;
+        let answer = within(self.timeout, work(&mut link)).await;
+
+        self.keep(link);
+        answer.map_err(Error::of)
+    }
+
+    fn link(&self) -> Result<Link, Error> {
+        let agent = self.agent().try_clone().map_err(Error::of)?;
+        Ok(Link::over(agent, self.target.clone(), Patience::within(self.timeout), log))
+    }
+
+    /// Lets later calls use the connection of a link, which is a new one after a restart.
+    fn keep(&self, link: Link) {
+        *self.agent() = link.agent;
+    }
+
+    fn agent(&self) -> MutexGuard<'_, Agent> {
+        self.agent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn log(outage: &str) {
+    tracing::info!(target: LOG_TARGET, "{outage}");
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,213 @@
+//! Jobs and their runs.
+
+use super::millis;
+use crate::{
+    Error, Guard, LockBuilder,
+    api::{Failure, readiness::Subject, v1, versions},
+    calls::{ask, long_call},
+    connection::Misconfigured,
+    doubt::settle,
+    link::Link,
+    locking::NotRun,
+};
+use futures_util::future::BoxFuture;
+use roundelay::calendar::Zone;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The times at which a job is due.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Schedule {
+    /// Once per period, counted from the last success.
+    Every(Duration),
+    /// Once for each time of a cron expression, such as `0 2 * * 1-5`.
+    Cron(String),
+    /// Out of turn, without an effect on other calls.
+    Now,
+}
+
+/// The answer to the call of a job.
+#[derive(Debug)]
+#[must_use = "a job that is due has to run"]
+#[non_exhaustive]
+pub enum Turn {
+    /// Run the job, and then call [`Guard::finish`].
+    Due(Guard),
+    /// This run has already succeeded.
+    Skipped(Run),
+    /// The job is paused, or was given up for this time. The text says which.
+    Withheld(String),
+}
+
+/// A job that the group knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Job {
+    /// The name of the job.
+    pub name: String,
+    /// The name of its lock.
+    pub lock: String,
+    /// The last run that has begun.
+    pub last: Option<Run>,
+    /// Whether that run still holds the lock.
+    pub running: bool,
+    /// Whether all machines skip the job.
+    pub paused: bool,
+    /// The time at which it is due again.
+    pub next: Option<SystemTime>,
+}
+
+/// One run of a job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Run {
+    /// The name of its agent.
+    pub machine: String,
+    /// The time of its call.
+    pub called: SystemTime,
+    /// Its duration, once it has reported back.
+    pub duration: Option<Duration>,
+    /// Its result, once it has reported back: 0 for a success.
+    pub exit_code: Option<u32>,
+}
+
+/// The options of [`Client::job`](crate::Client::job).
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct JobBuilder {
+    lock: LockBuilder,
+    job: v1::Job,
+}
+
+impl JobBuilder {
+    pub(super) fn new(lock: LockBuilder, schedule: Schedule) -> Self {
+        let timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
+        let mut job = v1::Job { timezone, ..<_>::default() };
+        match schedule {
+            Schedule::Every(period) => job.every_ms = millis(period),
+            Schedule::Cron(expression) => job.schedule = expression,
+            Schedule::Now => job.now = true,
+        }
+        Self { lock, job }
+    }
+
+    /// Names the job, so that several jobs can share a lock. The default is the name of the lock.
+    pub fn name(mut self, name: &str) -> Self {
+        self.job.name = name.into();
+        self
+    }
+
+    /// Sets the time zone of the schedule, such as `Europe/Berlin`. The default is that of this machine.
+    pub fn timezone(mut self, zone: &str) -> Self {
+        self.job.timezone = zone.into();
+        self
+    }
+
+    /// Limits the runs for one time, on all machines together.
+    pub fn attempts(mut self, attempts: u32) -> Self {
+        self.job.attempts = attempts;
+        self
+    }
+
+    /// See [`LockBuilder::ttl`].
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.lock = self.lock.ttl(ttl);
+        self
+    }
+
+    /// See [`LockBuilder::grace`].
+    pub fn grace(mut self, grace: Duration) -> Self {
+        self.lock = self.lock.grace(grace);
+        self
+    }
+
+    /// See [`LockBuilder::note`].
+    pub fn note(mut self, note: &str) -> Self {
+        self.lock = self.lock.note(note);
+        self
+    }
+
+    async fn call(mut self) -> Result<Turn, Error> {
+        self.lock.message.job = Some(self.job);
+        match self.lock.acquire().await.map_err(anyhow::Error::downcast) {
+            Ok(guard) => Ok(Turn::Due(guard)),
+            Err(Ok(NotRun::Skipped(success))) => Ok(Turn::Skipped(to_run(*success))),
+            Err(Ok(NotRun::Withheld(_, reason))) => Ok(Turn::Withheld(reason)),
+            Err(Err(error)) => Err(Error::of(error)),
+        }
+    }
+}
+
+impl IntoFuture for JobBuilder {
+    type Output = Result<Turn, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.call())
+    }
+}
+
+pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Job>> {
+    Ok(read(link, "").await?.into_iter().map(to_job).collect())
+}
+
+pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec<Run>> {
+    let job = read(link, &name).await?.into_iter().find(|job| job.name == name);
+    let job =
+        job.ok_or_else(|| Misconfigured(format!("the agent has no history of a job {name}")))?;
+    Ok(job.history.into_iter().map(to_run).collect())
+}
+
+pub(super) async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
+    let request = v1::PauseJobRequest { name, paused, machine: String::new() };
+    loop {
+        let mut calls = link.agent.calls.clone();
+        let error = match long_call(&link.agent, calls.pause_job(request.clone())).await? {
+            Ok(_) => return Ok(()),
+            Err(status) if Failure::of(&status).is_temporary() => link.postpone(&status),
+            Err(status) => link.agent.explain(&status),
+        };
+        link.recover(error).await?;
+    }
+}
+
+async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
+    loop {
+        match attempt(link, name).await {
+            Err(error) => link.recover(error).await?,
+            jobs => return jobs,
+        }
+    }
+}
+
+async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
+    let status = settle(link, link.patience()).await?;
+    if let Some(doubt) = versions::doubt(&status, Subject::Group) {
+        anyhow::bail!(doubt);
+    }
+
+    let request = v1::JobsRequest { name: name.into(), call: None };
+    Ok(ask(&link.agent, link.agent.calls.clone().jobs(request)).await?.jobs)
+}
+
+fn to_job(job: v1::JobInfo) -> Job {
+    Job {
+        // Version 0.1.1 names only the lock.
+        name: if job.name.is_empty() { job.lock.clone() } else { job.name },
+        lock: job.lock,
+        last: job.last.map(to_run),
+        running: job.running,
+        paused: job.paused_ms.is_some(),
+        next: job.next_ms.map(|ms| UNIX_EPOCH + Duration::from_millis(ms)),
+    }
+}
+
+fn to_run(run: v1::Run) -> Run {
+    Run {
+        machine: run.machine,
+        called: UNIX_EPOCH + Duration::from_millis(run.called_ms),
+        duration: run.duration_ms.map(Duration::from_millis),
+        exit_code: run.exit_code,
+    }
+}

@@ -1,0 +1,196 @@
+//! Locks and their guards.
+
+use super::millis;
+use crate::{
+    Client, Error, ErrorKind,
+    api::v1,
+    boot,
+    locking::{Holder, Options, Request},
+};
+use futures_util::future::BoxFuture;
+use std::{future::pending, time::Duration};
+use tokio::{
+    sync::{oneshot, watch},
+    task::JoinHandle,
+};
+
+/// The options of [`Client::lock`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct LockBuilder {
+    client: Client,
+    pub(super) message: v1::LockRequest,
+}
+
+/// Holds a lock until it is dropped.
+///
+/// Nothing interrupts the work when the lock is lost, so run it beside [`Guard::lost`]. A task applies the renewals: if
+/// the work blocks the runtime for seconds, the lock counts as lost.
+#[derive(Debug)]
+#[must_use = "dropping the guard releases the lock"]
+#[non_exhaustive]
+pub struct Guard {
+    granted: v1::Granted,
+    state: watch::Sender<State>,
+    exit_code: oneshot::Sender<Option<u8>>,
+    /// Returns the reason if the agent has not confirmed the release.
+    task: JoinHandle<Option<String>>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// The time at which the work has to begin to stop, on the boot clock.
+    stop_at: Duration,
+    lost: Option<String>,
+}
+
+impl LockBuilder {
+    pub(super) fn new(client: Client, name: &str) -> Self {
+        Self { client, message: v1::LockRequest { lock: name.into(), ..<_>::default() } }
+    }
+
+    /// Shares the lock with other clients that set this, such as readers.
+    pub fn shared(mut self) -> Self {
+        self.message.shared = true;
+        self
+    }
+
+    /// Lets up to this many clients hold the lock. All of them have to give the same number.
+    pub fn permits(mut self, permits: u16) -> Self {
+        self.message.permits = permits.into();
+        self
+    }
+
+    /// Sets how long the lock outlasts its last renewal, as while the agent restarts. The default is twice the lease.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.message.ttl_ms = millis(ttl);
+        self
+    }
+
+    /// Sets the time that the work needs to stop after [`Guard::lost`]. The default is a fifth of the lease.
+    pub fn grace(mut self, grace: Duration) -> Self {
+        self.message.grace_ms = millis(grace);
+        self
+    }
+
+    /// Sets one line for others who want the lock.
+    pub fn note(mut self, note: &str) -> Self {
+        self.message.note = note.into();
+        self
+    }
+
+    pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
+        let Self { client: Client { target, timeout, .. }, message } = self;
+        let options = Options { message, timeout, has_answered: true, ..Options::default() };
+        Ok(Guard::new(Request::new(target, options, ())?.until_granted().await?))
+    }
+}
+
+impl IntoFuture for LockBuilder {
+    type Output = Result<Guard, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async { self.acquire().await.map_err(Error::of) })
+    }
+}
+
+impl Guard {
+    fn new(holder: Holder) -> Self {
+        let granted = holder.granted;
+        let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
+        let (exit_code, ended) = oneshot::channel();
+
+        let task = tokio::spawn(hold(holder, state.clone(), ended));
+        Self { granted, state, exit_code, task }
+    }
+
+    /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
+    /// than it has seen is safe even from a holder that was suspended.
+    pub fn fence(&self) -> u64 {
+        self.granted.fence
+    }
+
+    /// Returns the number of the permit, from 0, if the lock has permits.
+    pub fn slot(&self) -> Option<u32> {
+        self.granted.slot
+    }
+
+    /// Fails if the lock is lost. A lost lock never comes back.
+    pub fn check(&self) -> Result<(), Error> {
+        // The task may not have run since the deadline.
+        self.state.send_if_modified(|state| {
+            let has_expired = state.lost.is_none() && boot::now() >= state.stop_at;
+            if has_expired {
+                state.lost = Some("it was not renewed in time".into());
+            }
+            has_expired
+        });
+
+        match &self.state.borrow().lost {
+            Some(reason) => Err(Error::new(ErrorKind::Lost, format!("lost the lock: {reason}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until the lock is lost. Stop the work then, and drop the guard. This is cancel safe.
+    pub async fn lost(&self) -> Error {
+        let mut changes = self.state.subscribe();
+        loop {
+            if let Err(error) = self.check() {
+                return error;
+            }
+            changes.changed().await.expect("`self` holds a sender");
+        }
+    }
+
+    /// Releases the lock, and waits briefly for the agent to confirm that. Fails if the lock was lost before.
+    pub async fn release(self) -> Result<(), Error> {
+        self.end(None).await.map(drop)
+    }
+
+    /// Like [`Guard::release`], and records the result of a job: 0 for a success. Otherwise the job may run again.
+    pub async fn finish(self, exit_code: u8) -> Result<(), Error> {
+        let Some(reason) = self.end(Some(exit_code)).await? else { return Ok(()) };
+        Err(Error::new(
+            ErrorKind::UnknownOutcome,
+            format!("the result may not be recorded: {reason}"),
+        ))
+    }
+
+    async fn end(self, exit_code: Option<u8>) -> Result<Option<String>, Error> {
+        // J2: a run that has lost its lock has no result.
+        let held = self.check();
+        let _ = self.exit_code.send(exit_code.filter(|_| held.is_ok()));
+
+        held.and(self.task.await.map_err(Error::of))
+    }
+}
+
+/// Keeps the call open until the guard ends, even after a loss: the next holder may start as soon as it is closed.
+async fn hold(
+    mut holder: Holder,
+    state: watch::Sender<State>,
+    mut ended: oneshot::Receiver<Option<u8>>,
+) -> Option<String> {
+    let exit_code = loop {
+        holder.check_deadline().await;
+        let stop_at = holder.deadline.term_at();
+        state.send_modify(|state| {
+            state.stop_at = stop_at;
+            state.lost = state.lost.take().or_else(|| holder.lost.clone());
+        });
+
+        let is_held = holder.lost.is_none();
+        tokio::select! {
+            biased;
+            () = holder.changed() => {}
+            exit_code = &mut ended => break exit_code.ok().flatten(),
+            () = boot::sleep_until(stop_at), if is_held => {}
+        }
+    };
+
+    let unconfirmed = holder.release(exit_code.filter(|_| holder.lost.is_none()), pending()).await;
+    holder.lost.or(unconfirmed)
+}

@@ -1,0 +1,83 @@
+//! The messages and values that a client reads.
+
+use crate::{api::v1, link::Link};
+use bytes::Bytes;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The value of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Value {
+    /// Its topic.
+    pub topic: String,
+    /// Its content.
+    pub payload: Bytes,
+    /// The name of the agent that has published it.
+    pub origin: String,
+    /// The time of publication, on the clock of that machine.
+    pub time: SystemTime,
+    /// Whether the agent is cut off or behind, so that its group may have a newer value.
+    pub may_be_old: bool,
+}
+
+/// A published message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Message {
+    /// Its topic.
+    pub topic: String,
+    /// Its content.
+    pub payload: Bytes,
+    /// The name of the agent that has published it.
+    pub origin: String,
+    /// The time of publication, on the clock of that machine.
+    pub time: SystemTime,
+    /// Whether it changes the value of its topic.
+    pub retained: bool,
+    /// Whether it removes that value. The payload is then empty.
+    pub removed: bool,
+}
+
+/// An ordered message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// Its number in the sequence that all machines share.
+    pub position: u64,
+    /// Its content.
+    pub payload: Bytes,
+    /// The name of the agent through which it was sent.
+    pub sender: String,
+}
+
+impl Message {
+    pub(super) fn new(rumor: v1::Rumor) -> Self {
+        let v1::Rumor { topic, payload, origin, time_ms, version, removed, .. } = rumor;
+        let time = UNIX_EPOCH + Duration::from_millis(time_ms);
+        Self { topic, payload, origin, time, retained: !version.is_empty(), removed }
+    }
+}
+
+impl Delivery {
+    pub(super) fn new(v1::Message { position, payload, sender, .. }: v1::Message) -> Self {
+        Self { position, payload, sender }
+    }
+}
+
+pub(super) async fn values(
+    link: &mut Link,
+    topic: String,
+    is_pattern: bool,
+) -> anyhow::Result<Vec<Value>> {
+    let request = v1::ValuesRequest { topic, is_pattern, ..<_>::default() };
+    let (values, doubt) = crate::values::read(link, &request).await?;
+
+    let to_value = |Message { topic, payload, origin, time, .. }| Value {
+        topic,
+        payload,
+        origin,
+        time,
+        may_be_old: doubt.is_some(),
+    };
+    Ok(values.into_iter().filter_map(|it| it.message).map(Message::new).map(to_value).collect())
+}

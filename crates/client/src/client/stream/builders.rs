@@ -1,0 +1,209 @@
+//! Opens streams.
+
+use super::Stream;
+use crate::{
+    Client, Delivery, Error, Message,
+    api::v1::listen_request::Start,
+    calls::within,
+    client::{log, millis},
+    connection::Misconfigured,
+    link::{Link, Patience},
+    streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
+};
+use futures_util::{TryFutureExt as _, future::BoxFuture};
+use std::{env, path::PathBuf, time::Duration};
+use tokio::{sync::mpsc, task::spawn_blocking};
+
+/// The options of [`Client::subscribe`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct SubscribeBuilder {
+    setup: Setup,
+    options: rumors::Options,
+}
+
+/// The options of [`Client::deliveries`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct DeliveriesBuilder {
+    setup: Setup,
+    start: Option<u64>,
+    once: bool,
+}
+
+#[derive(Debug)]
+struct Setup {
+    client: Client,
+    name: Option<String>,
+    state_dir: Option<PathBuf>,
+}
+
+impl SubscribeBuilder {
+    pub(crate) fn new(client: Client) -> Self {
+        Self { setup: Setup::new(client), options: <_>::default() }
+    }
+
+    /// Adds a topic or pattern.
+    pub fn topic(mut self, topic: &str) -> Self {
+        self.options.topics.insert(topic.into());
+        self
+    }
+
+    /// Continues where the stream of this name has stopped, like `--as`. The start then applies only to its first run.
+    pub fn name(mut self, name: &str) -> Self {
+        self.setup.name = Some(name.into());
+        self
+    }
+
+    /// Sets the directory in which a named stream keeps its place. The default is that of the commands.
+    pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.setup.state_dir = Some(dir.into());
+        self
+    }
+
+    /// Begins with all stored messages by default, and ends after those that the agent has now.
+    pub fn once(mut self) -> Self {
+        self.options.once = true;
+        self
+    }
+
+    /// Returns the messages of each machine in the order of their publication.
+    pub fn fifo(mut self) -> Self {
+        self.options.fifo = true;
+        self
+    }
+
+    /// Treats `*` as an ordinary character.
+    pub fn exact(mut self) -> Self {
+        self.options.exact = true;
+        self
+    }
+
+    /// Begins with this many earlier messages.
+    pub fn last(mut self, count: u64) -> Self {
+        self.options.start = Some(Start::Last(count));
+        self
+    }
+
+    /// Begins with the messages that were published within this time.
+    pub fn since(mut self, age: Duration) -> Self {
+        self.options.start = Some(Start::SinceMs(millis(age)));
+        self
+    }
+
+    async fn open(self) -> anyhow::Result<Stream<Message>> {
+        let Self { setup, options } = self;
+        let (link, place) = setup.open(options.subject()).await?;
+        let saved = place.as_ref().and_then(|place| place.saved.clone());
+        let report =
+            place.as_ref().map(|place| place.report(setup.client.target, options.filter()));
+
+        let options =
+            rumors::Options { is_named: place.is_some(), batch_max: BATCH_MAX, ..options };
+        let (sender, batches) = mpsc::channel(1);
+        let read = rumors::read(options, link, saved, sender);
+
+        let convert = |item| if let Item::Rumor(it) = item { Some(Message::new(it)) } else { None };
+        Stream::start(read, report, batches, place, convert).await
+    }
+}
+
+impl IntoFuture for SubscribeBuilder {
+    type Output = Result<Stream<Message>, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(within(self.setup.client.timeout, Box::pin(self.open())).map_err(Error::of))
+    }
+}
+
+impl DeliveriesBuilder {
+    pub(crate) fn new(client: Client) -> Self {
+        Self { setup: Setup::new(client), start: None, once: false }
+    }
+
+    /// Continues where the stream of this name has stopped, like `--as`. The start then applies only to its first run.
+    pub fn name(mut self, name: &str) -> Self {
+        self.setup.name = Some(name.into());
+        self
+    }
+
+    /// Sets the directory in which a named stream keeps its place. The default is that of the commands.
+    pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.setup.state_dir = Some(dir.into());
+        self
+    }
+
+    /// Begins with all stored messages by default, and ends after those that the agent has now.
+    pub fn once(mut self) -> Self {
+        self.once = true;
+        self
+    }
+
+    /// Begins at this position, counted from 1, instead of with new messages.
+    pub fn start(mut self, position: u64) -> Self {
+        self.start = Some(position.max(1));
+        self
+    }
+
+    async fn open(self) -> anyhow::Result<Stream<Delivery>> {
+        let Self { setup, start, once } = self;
+        let once = once.then(|| Patience::within(setup.client.timeout));
+        let (link, place) = setup.open(order::SUBJECT.into()).await?;
+        let saved = place.as_ref().and_then(|place| place.saved.clone());
+        let report = place.as_ref().map(|place| place.report(setup.client.target, None));
+
+        let path = place.as_ref().map(|place| place.path.clone());
+        let options =
+            order::Options { start, once, resets: true, place: path, batch_max: BATCH_MAX };
+        let (sender, batches) = mpsc::channel(1);
+        let read = order::Source::new(options, saved, sender).read(link);
+
+        let convert =
+            |item| if let Item::Message(it) = item { Some(Delivery::new(it)) } else { None };
+        Stream::start(read, report, batches, place, convert).await
+    }
+}
+
+impl IntoFuture for DeliveriesBuilder {
+    type Output = Result<Stream<Delivery>, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(within(self.setup.client.timeout, Box::pin(self.open())).map_err(Error::of))
+    }
+}
+
+impl Setup {
+    fn new(client: Client) -> Self {
+        let state_dir = env::var_os("ROUNDELAY_STATE_DIR").filter(|dir| !dir.is_empty());
+        Self { client, name: None, state_dir: state_dir.map(PathBuf::from) }
+    }
+
+    /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
+    async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
+        let mut shared = self.client.link()?;
+        let agent = loop {
+            match shared.local_status().await {
+                Ok(status) => break status.node,
+                Err(error) => shared.recover(error).await?,
+            }
+        };
+        self.client.keep(shared);
+
+        let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
+        let link = Link::open(self.client.target.clone(), patience, log).await?;
+        let Some(name) = &self.name else { return Ok((link, None)) };
+
+        let name = subscription_name(name).map_err(Misconfigured)?;
+        let dir = self.state_dir.clone();
+        let place =
+            spawn_blocking(move || Place::open(dir.as_deref(), &agent, &name, &subject)).await??;
+
+        // A command of this name may have left handlers that still run.
+        place.lock_handlers(async {}).await?;
+        Ok((link, Some(place)))
+    }
+}

@@ -1,0 +1,156 @@
+//! The calls that send messages and change values.
+
+use crate::{
+    Client, Error, ErrorKind,
+    api::{series_name, topic},
+    calls::within,
+    writer::{Channel, Receipt, Retention, Writer},
+};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+/// The nodes that have to receive a message before its call returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Audience {
+    /// All nodes that are alive.
+    All,
+    /// This many nodes, including the own one.
+    Nodes(u64),
+}
+
+/// The answer for a published message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Published {
+    /// The number of the message, counted since the agent has started.
+    pub sequence: u64,
+    /// Whether an earlier call had the same id, so that this one has changed nothing.
+    pub repeated: bool,
+    /// Whether the topic has a value, which [`Client::publish`] leaves unchanged.
+    pub keeps_value: bool,
+}
+
+/// The answer for an ordered message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Sent {
+    /// The number of the message in the sequence that all machines share.
+    pub position: u64,
+    /// Whether an earlier call had the same id, so that this one has changed nothing.
+    pub repeated: bool,
+}
+
+/// The options of [`Client::publish`], [`Client::set`] and [`Client::remove`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct PublishBuilder {
+    message: SendBuilder,
+    topic: String,
+    retention: Retention,
+    audience: Option<u64>,
+}
+
+/// The options of [`Client::send`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct SendBuilder {
+    client: Client,
+    payload: Bytes,
+    id: Option<String>,
+}
+
+impl PublishBuilder {
+    pub(super) fn new(client: Client, topic: &str, payload: Bytes, retention: Retention) -> Self {
+        Self {
+            message: SendBuilder::new(client, payload),
+            topic: topic.into(),
+            retention,
+            audience: None,
+        }
+    }
+
+    /// Makes the call safe to repeat on any machine, as long as its message is stored.
+    pub fn id(mut self, id: &str) -> Self {
+        self.message.id = Some(id.into());
+        self
+    }
+
+    /// Waits until these nodes have the message. After the time limit, the outcome is unknown: the message keeps spreading.
+    pub fn wait(mut self, audience: Audience) -> Self {
+        self.audience = Some(match audience {
+            Audience::All => 0,
+            Audience::Nodes(nodes) => nodes.max(1),
+        });
+        self
+    }
+
+    async fn publish(self) -> Result<Published, Error> {
+        let Self { message, retention, audience, .. } = self;
+        let topic = topic(&self.topic).map_err(Error::invalid)?;
+        if retention == Retention::Retain && message.payload.is_empty() {
+            return Err(Error::invalid("a value cannot be empty; remove it instead"));
+        }
+
+        let Receipt { number, is_repetition, keeps_value, .. } =
+            message.write(Channel::Topic { topic, retention, audience }).await?;
+        Ok(Published { sequence: number, repeated: is_repetition, keeps_value })
+    }
+}
+
+impl IntoFuture for PublishBuilder {
+    type Output = Result<Published, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.publish())
+    }
+}
+
+impl SendBuilder {
+    pub(super) fn new(client: Client, payload: Bytes) -> Self {
+        Self { client, payload, id: None }
+    }
+
+    /// Makes the call safe to repeat on any machine, for the next 10,000 messages of the group or 64 MiB of them.
+    pub fn id(mut self, id: &str) -> Self {
+        self.id = Some(id.into());
+        self
+    }
+
+    async fn write(self, channel: Channel) -> Result<Receipt, Error> {
+        let Self { client, payload, id } = self;
+        let id = id.as_deref().map(series_name).transpose().map_err(Error::invalid)?;
+        if payload.len() > channel.bytes_max() {
+            let mib = channel.bytes_max() >> 20;
+            return Err(Error::invalid(format!("this kind of message can have at most {mib} MiB")));
+        }
+
+        let limit = channel.limit(client.timeout);
+        let writer = Writer::new(channel, id);
+        let mut link = client.link()?;
+        let sent = within(limit, Box::pin(writer.send_one(&mut link, &(), payload))).await;
+        client.keep(link);
+
+        match sent.map_err(|error| writer.explain(error)) {
+            Err(error) if writer.may_have_sent() => {
+                Err(Error::new(ErrorKind::UnknownOutcome, format!("{error:#}")))
+            }
+            sent => sent.map_err(Error::of),
+        }
+    }
+}
+
+impl IntoFuture for SendBuilder {
+    type Output = Result<Sent, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async {
+            let receipt = self.write(Channel::Order).await?;
+            Ok(Sent { position: receipt.number, repeated: receipt.is_repetition })
+        })
+    }
+}

@@ -1,0 +1,11 @@
+//! The client's half of the lock protocol.
+
+mod call;
+mod deadline;
+mod holder;
+mod request;
+
+pub use call::LockCall;
+pub use deadline::Deadline;
+pub use holder::Holder;
+pub use request::{NotRun, Options, Refused, Request, Waiter};

@@ -1,0 +1,406 @@
+//! Requests a lock until the agent grants or refuses it.
+
+use super::{Deadline, Holder, LockCall};
+use crate::{
+    api::{
+        Failure,
+        jobs::{self, Withheld},
+        lock_name, random_id,
+        v1::{self, lock_event::Kind},
+        versions,
+    },
+    boot,
+    calls::{CHECK_DELAY, ask, long_call, status},
+    connection::{Agent, Misconfigured, NoAgent},
+    link::{ANSWER_MARGIN, Patience, RETRY_DELAY, Target},
+};
+use roundelay::{LockName, jobs::JobError};
+use std::{
+    future::pending,
+    mem,
+    sync::atomic::{AtomicU32, Ordering},
+    time::{Duration, UNIX_EPOCH},
+};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+/// Printed if an agent refuses a job because it finds no period in the request.
+const OLD_JOBS: &str = "the agent or its member runs a version that knows only jobs with plain --every; upgrade it first";
+
+/// The agent refuses the lock.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Refused {
+    reason: String,
+    /// Whether another client has held the lock until the time limit.
+    pub is_busy: bool,
+}
+
+/// The reason why a call does not run its job.
+#[derive(Debug, thiserror::Error)]
+pub enum NotRun {
+    #[error("the job is not due")]
+    Skipped(Box<v1::Run>),
+    #[error("{1}")]
+    Withheld(Withheld, String),
+}
+
+/// A temporary failure: the agent does not know who holds the lock, or has exited.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Unavailable(String);
+
+/// The lock that a client wants.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The fields that are the same in all attempts. A period is in `every_ms`.
+    pub message: v1::LockRequest,
+    /// Limits the whole request, while `wait_ms` only limits the wait for other holders.
+    pub timeout: Option<Duration>,
+    /// Whether a job waits for its agent as long as for its lock.
+    pub is_patient: bool,
+    /// Whether the agent has answered before, so that its absence counts as a restart.
+    pub has_answered: bool,
+    pub is_detached: bool,
+}
+
+/// Learns why a request takes time.
+pub trait Waiter {
+    /// Gets the first status of the agent.
+    fn on_status(&self, _: v1::StatusResponse) {}
+
+    fn on_outage(&self, _: &anyhow::Error) {}
+
+    /// Runs beside an attempt that has waited for a while.
+    fn on_delay(&self, _: &Agent) -> impl Future<Output = ()> {
+        async {}
+    }
+}
+
+impl Waiter for () {}
+
+/// One request for a lock. Its attempts share the start time.
+#[derive(Debug)]
+pub struct Request<W> {
+    target: Target,
+    options: Options,
+    waiter: W,
+    /// The time of the call, on the boot clock.
+    called: Duration,
+    /// How long a job may wait for the lock (J4).
+    job_limit: Option<Duration>,
+    /// The longest wait.
+    limit: Option<Duration>,
+    patience: Patience,
+    /// With this and the id of the request, the agent finds what an earlier attempt has left in the group.
+    attempts: AtomicU32,
+}
+
+impl<W: Waiter> Request<W> {
+    pub fn new(target: Target, mut options: Options, waiter: W) -> Result<Self, Misconfigured> {
+        let message = &mut options.message;
+        message.hold = true;
+        message.request_id = random_id();
+
+        let lock = lock_name(&message.lock).map_err(Misconfigured)?;
+        let job_limit = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?.flatten();
+        let wait = message.wait_ms.map(Duration::from_millis);
+        let limit = [wait, options.timeout, job_limit].into_iter().flatten().min();
+
+        let is_patient = options.is_patient || options.timeout.is_some_and(|it| !it.is_zero());
+        let patience = if is_patient { Patience::within(limit) } else { Patience::Brief };
+        Ok(Self {
+            target,
+            options,
+            waiter,
+            called: boot::now(),
+            job_limit,
+            limit,
+            patience,
+            attempts: AtomicU32::new(0),
+        })
+    }
+
+    pub fn waited(&self) -> Duration {
+        boot::now().saturating_sub(self.called)
+    }
+
+    /// Requests the lock until the agent grants it, also across a restart of the agent.
+    pub async fn until_granted(&self) -> anyhow::Result<Holder> {
+        self.in_time(Box::pin(self.repeat(|agent| self.attempt(agent)))).await
+    }
+
+    /// Requests a detached hold until the agent grants it, also across a restart of the agent.
+    pub async fn until_detached(&self) -> anyhow::Result<(Agent, v1::Hold)> {
+        self.in_time(Box::pin(self.repeat(|agent| self.detach(agent)))).await
+    }
+
+    /// Keeps the time limit, even if the agent does not. The end of the connection withdraws the request.
+    async fn in_time<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+        let Some(limit) = self.options.timeout else { return work.await };
+        let left = limit.saturating_sub(self.waited()).saturating_add(ANSWER_MARGIN);
+
+        timeout(left, work).await.map_err(|_| {
+            let reason =
+                "the agent does not respond, or cannot tell in time whether the lock is free";
+            self.give_up(&NoAgent(reason.into()).into())
+        })?
+    }
+
+    /// Repeats an attempt while the agent is away or unavailable.
+    async fn repeat<T, F>(&self, attempt: impl Fn(Agent) -> F) -> anyhow::Result<T>
+    where
+        F: Future<Output = anyhow::Result<T>>,
+    {
+        let mut absent_since: Option<Instant> = None;
+        let mut has_connected = false;
+
+        loop {
+            let asked = Instant::now();
+            let awaits_agent = absent_since.is_some()
+                || self.options.has_answered
+                || self.patience != Patience::Brief;
+
+            let error = match self.connect().await {
+                Ok((agent, status)) => {
+                    if !mem::replace(&mut has_connected, true) {
+                        self.waiter.on_status(status);
+                    }
+
+                    // The time limit ends with the grant.
+                    let attempt = attempt(Agent { waits_until: None, ..agent.try_clone()? });
+                    match self.watch(&agent, attempt).await {
+                        Err(error) if error.is::<Unavailable>() => error,
+                        answered => return answered,
+                    }
+                }
+                Err(error) if awaits_agent && error.is::<NoAgent>() => error,
+                Err(error) => return Err(error),
+            };
+
+            // The agent has accepted the request in between, so this is a new absence.
+            absent_since =
+                absent_since.filter(|_| error.is::<NoAgent>() || asked.elapsed() < CHECK_DELAY);
+            let deadline = absent_since.and_then(|since| self.patience.after_loss(since));
+            if self.wait_ms() == Some(0) || deadline.is_some_and(|it| it <= Instant::now()) {
+                return Err(self.give_up(&error));
+            }
+
+            if absent_since.is_none() {
+                absent_since = Some(Instant::now());
+                self.waiter.on_outage(&error);
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Waits for an attempt, unless the agent stays frozen.
+    async fn watch<T>(
+        &self,
+        agent: &Agent,
+        attempt: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        let explain = async {
+            sleep(CHECK_DELAY).await;
+            self.waiter.on_delay(agent).await;
+            pending().await
+        };
+
+        tokio::select! {
+            biased;
+            answer = long_call(agent, attempt) => answer.map_err(|it| self.give_up(&it.into()))?,
+            never = explain => never,
+        }
+    }
+
+    /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
+    fn give_up(&self, error: &anyhow::Error) -> anyhow::Error {
+        let may_be_stored = self.attempts.load(Ordering::Relaxed) > 0 && error.is::<NoAgent>();
+        let outcome = match (self.options.is_detached, may_be_stored) {
+            (false, _) => "; the command was not run",
+            (true, true) => {
+                "; if the group has stored the hold before that, `roundelay locks` shows its id"
+            }
+            (true, false) => "",
+        };
+        NoAgent(self.failure(&format!("{error}{outcome}"))).into()
+    }
+
+    async fn detach(&self, mut agent: Agent) -> anyhow::Result<(Agent, v1::Hold)> {
+        let reply = agent.calls.detach(self.next_attempt()).await;
+        let hold = reply.map_err(|status| self.explain(&agent, &status))?;
+        Ok((agent, hold.into_inner()))
+    }
+
+    /// Connects to the agent, and checks that it knows all flags. After a grant, a refusal would
+    /// leave a job with a run that never happened.
+    async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
+        let Options { message, is_detached, .. } = &self.options;
+        let agent = self.target.reach(self.patience).await?;
+        let status =
+            if *is_detached { status(&agent).await? } else { local_status(&agent).await? };
+
+        if message.grace_ms > 0 && versions::lacks_grace(&status) {
+            return Err(self.too_old(&agent, "does not know --grace").await);
+        }
+
+        let flags = [
+            ("--detach", *is_detached),
+            ("--ttl", message.ttl_ms > 0),
+            ("--note", !message.note.is_empty()),
+        ];
+        let used = flags.into_iter().find(|(_, is_used)| *is_used);
+        match used.and_then(|(flag, _)| versions::upgrade_for_holds(&status, flag)) {
+            Some(reason) => Err(Misconfigured(self.failure(&reason)).into()),
+            None => Ok((agent, status)),
+        }
+    }
+
+    /// Makes one `Lock` call, and waits for the grant.
+    async fn attempt(&self, agent: Agent) -> anyhow::Result<Holder> {
+        let failed = |status| self.explain(&agent, &status);
+        let mut calls = agent.calls.clone();
+        let request = self.next_attempt();
+        let mut events = calls.lock(request.clone()).await.map_err(failed)?.into_inner();
+        let mut granted = None::<v1::Granted>;
+        let mut due = None;
+        let mut resume = v1::LockRequest { wait_ms: None, ..request };
+
+        while let Some(event) = events.message().await.map_err(failed)? {
+            match event.kind {
+                Some(Kind::Granted(now)) if now.grace_ms < resume.grace_ms => {
+                    return Err(self.too_old(&agent, "does not know --grace").await);
+                }
+                Some(Kind::Granted(now)) => granted = Some(now),
+                Some(Kind::Renewed(renewed)) => {
+                    if let Some(granted) = &mut granted {
+                        granted.deadline_ns = renewed.deadline_ns.max(granted.deadline_ns);
+                    }
+                }
+                Some(Kind::Held(held)) => resume.resume = held.hold,
+                Some(Kind::Due(job)) => due = Some(job),
+                Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
+                // The command has not started, so the request can be repeated.
+                Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
+                Some(Kind::Waiting(_)) | None => {}
+            }
+
+            // An agent that was just cut off grants locks until its lease expires, but cannot renew them.
+            let leaves_time = |granted: &mut _| boot::now() < self.deadline(granted).term_at();
+            let Some(granted) = granted.take_if(leaves_time) else { continue };
+
+            if resume.job.is_some() && due.is_none() {
+                return Err(self.too_old(&agent, "cannot remember jobs").await);
+            }
+            if self.job_limit.is_some_and(|longest| self.waited() > longest) {
+                anyhow::bail!(Refused { reason: JobError::TooLate.to_string(), is_busy: false });
+            }
+
+            let deadline = self.deadline(&granted);
+            let call = LockCall::new(agent, self.target.clone(), resume, granted.ticket, events)?;
+            return Ok(Holder { call, granted, due, deadline, lost: None, has_resumed: false });
+        }
+        Err(stopped(&agent))
+    }
+
+    fn next_attempt(&self) -> v1::LockRequest {
+        let message = self.options.message.clone();
+        let must_wait = message.job.as_ref().is_some_and(|job| !job.now);
+
+        v1::LockRequest {
+            wait_ms: self.wait_ms().map(|wait| wait.max(must_wait.into())),
+            attempt: self.attempts.fetch_add(1, Ordering::Relaxed),
+            ..message
+        }
+    }
+
+    fn deadline(&self, granted: &v1::Granted) -> Deadline {
+        let lease = Duration::from_millis(granted.lease_ms);
+        let grace =
+            Some(self.options.message.grace_ms).filter(|ms| *ms > 0).map(Duration::from_millis);
+        Deadline::new(Duration::from_nanos(granted.deadline_ns), lease, grace)
+    }
+
+    /// The rest of the time limit.
+    fn wait_ms(&self) -> Option<u64> {
+        self.limit.map(|limit| limit.saturating_sub(self.waited()).as_millis() as u64)
+    }
+
+    fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {
+        let reason = status.message();
+        if let Some(withheld) = Withheld::of(status) {
+            return NotRun::Withheld(withheld, reason.into()).into();
+        }
+
+        match Failure::of(status) {
+            _ if versions::lacks_schedules(status) => Misconfigured(self.failure(OLD_JOBS)).into(),
+            Failure::Unsupported => agent.explain(status),
+            Failure::Disconnected => stopped(agent),
+            // The lock may be free, so the caller must not assume that the work runs elsewhere.
+            Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(reason.into()).into(),
+            // Waiting would not help.
+            Failure::Refused(Code::FailedPrecondition) => {
+                Misconfigured(self.failure(reason)).into()
+            }
+            Failure::Refused(code) => {
+                Refused { reason: reason.into(), is_busy: code == Code::DeadlineExceeded }.into()
+            }
+        }
+    }
+
+    /// The error for an agent whose version ignores a flag.
+    async fn too_old(&self, agent: &Agent, lack: &str) -> anyhow::Error {
+        let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
+        let name = if through.is_empty() { node } else { format!("{node} or {through}") };
+        let reason = format!("{name} runs a version that {lack}; upgrade it first");
+        Misconfigured(self.failure(&reason)).into()
+    }
+
+    fn failure(&self, reason: &str) -> String {
+        format!("cannot acquire the lock {}: {reason}", self.options.message.lock)
+    }
+}
+
+/// Fills in the call of a job. Returns how long it may wait for the lock.
+fn complete(job: &mut v1::Job, lock: &LockName) -> Result<Option<Duration>, Misconfigured> {
+    job.called_ms = Some(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
+    // The agent puts its own name here.
+    job.machine = "caller".into();
+    if job.name == lock.as_str() {
+        job.name.clear();
+    }
+
+    // Earlier versions know only `period_ms`. They have to refuse a call whose other fields they would ignore.
+    if job.name.is_empty() && job.attempts == 0 {
+        job.period_ms = mem::take(&mut job.every_ms);
+    }
+    Ok(jobs::request(job, lock).map_err(Misconfigured)?.longest_wait())
+}
+
+/// Reads the status of the agent. It has to be on this machine, because deadlines refer to its clock.
+pub(super) async fn local_status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+    if !agent.is_here {
+        let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
+                    --agent";
+        return Err(Misconfigured(text.into()).into());
+    }
+
+    let asked = boot::now();
+    let status = ask(agent, agent.calls.clone().status(v1::StatusRequest { local: true })).await?;
+    if !shares_boot_clock(&status, asked) {
+        let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
+                    `roundelay lock` needs an agent on the machine where the command runs; start one here";
+        return Err(Misconfigured(text.into()).into());
+    }
+    Ok(status)
+}
+
+fn stopped(agent: &Agent) -> anyhow::Error {
+    Unavailable(agent.stopped().0).into()
+}
+
+/// Whether the deadlines of an agent refer to the boot clock of this machine.
+fn shares_boot_clock(status: &v1::StatusResponse, asked: Duration) -> bool {
+    let read = Duration::from_nanos(status.clock_ns);
+    read.is_zero() || (asked..=boot::now()).contains(&read)
+}

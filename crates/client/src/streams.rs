@@ -1,0 +1,69 @@
+//! Follows published and ordered messages across restarts.
+//!
+//! A source reads batches from the agent. Their consumer saves its progress in a [`Place`].
+
+mod journal;
+pub mod ledger;
+pub mod order;
+mod place;
+mod position;
+mod progress;
+pub mod rumors;
+
+pub use place::{Place, Update, subscription_name};
+pub use position::Position;
+
+use crate::{
+    api::v1::{self, delivery::Kind},
+    calls::long_call,
+    connection::NoAgent,
+    link::Link,
+};
+
+/// The most messages in a batch, unless the consumer is slow.
+pub const BATCH_MAX: u32 = 1024;
+
+/// The items that have arrived together.
+#[derive(Debug)]
+pub struct Batch<I = Item> {
+    pub items: Vec<I>,
+    /// The position after the items, if the source knows it.
+    pub position: Option<Position>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Item {
+    Rumor(v1::Rumor),
+    Message(v1::Message),
+    Notice(Notice),
+}
+
+/// An item that is no message.
+#[derive(Clone, Debug)]
+pub enum Notice {
+    /// Published messages are missing. The text says which.
+    MissedRumors(String),
+    /// Ordered messages are missing.
+    Gap(Kind),
+    /// Another history begins, at position 1.
+    Reset,
+    /// A line for people, about messages that may be old or incomplete.
+    Warning(String),
+}
+
+impl<I: From<Item>> Batch<I> {
+    fn new(items: Vec<Item>, position: Option<Position>) -> Self {
+        Self { items: items.into_iter().map(I::from).collect(), position }
+    }
+}
+
+impl Item {
+    fn warning(problem: impl std::fmt::Display) -> Self {
+        Self::Notice(Notice::Warning(format!("warning: {problem}")))
+    }
+}
+
+/// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.
+async fn wait<T>(link: &Link, has_end: bool, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+    if has_end { long_call(&link.agent, call).await } else { Ok(call.await) }
+}

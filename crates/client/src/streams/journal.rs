@@ -1,0 +1,117 @@
+//! The changes of a large place since its file was written, one JSON object per line.
+//!
+//! Writing all values after each message would take quadratic time.
+
+use super::{
+    ledger::Ledger,
+    position::{decode, from_base64, to_base64},
+};
+use bytes::Bytes;
+use roundelay::file;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    io::{self, Write as _},
+    path::PathBuf,
+};
+
+/// A place up to this size is always written as a whole.
+const SMALL_BYTES: usize = 8 << 10;
+
+#[derive(Debug)]
+pub(super) struct Journal {
+    path: PathBuf,
+    /// The checksum of the place that this process has written last.
+    base: u32,
+    /// The size at which the place is written again.
+    limit: usize,
+    pub(super) bytes: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Line {
+    /// Ties the line to one content of the place. Earlier versions replace that, and leave the journal.
+    base: u32,
+    /// Empty if it is unchanged.
+    #[serde(default, serialize_with = "to_base64", deserialize_with = "from_base64")]
+    cursor: Bytes,
+    /// The new versions in hexadecimal digits. A removed topic has none.
+    values: BTreeMap<String, Option<String>>,
+}
+
+impl Journal {
+    pub(super) fn new(path: PathBuf) -> Self {
+        Self { path, base: 0, limit: 0, bytes: 0 }
+    }
+
+    /// Applies the changes to the cursor of a place with this content. A crash may have torn the last line.
+    pub(super) fn replay(&self, content: &[u8], cursor: &[u8]) -> anyhow::Result<Bytes> {
+        let base = crc32fast::hash(content);
+        let mut cursor = decode(cursor)?;
+        let mut ledger = Ledger::take_from(&mut cursor);
+
+        let text = if_found(fs::read(&self.path))?.unwrap_or_default();
+        let lines = text
+            .split(|byte| *byte == b'\n')
+            .map_while(|it| serde_json::from_slice::<Line>(it).ok());
+        for line in lines.take_while(|line| line.base == base) {
+            if !line.cursor.is_empty() {
+                cursor = decode(&line.cursor)?;
+            }
+            for (topic, digits) in line.values {
+                ledger.set(&topic, digits.map(|it| u128::from_str_radix(&it, 16)).transpose()?);
+            }
+        }
+        Ok(ledger.complete(cursor).encode())
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.bytes < self.limit
+    }
+
+    pub(super) fn line(
+        &self,
+        cursor: Bytes,
+        topics: &BTreeSet<String>,
+        ledger: &Ledger,
+    ) -> io::Result<String> {
+        let digits = |topic| ledger.version(topic).map(|version| format!("{version:032x}"));
+        let values = topics.iter().map(|topic| (topic.clone(), digits(topic))).collect();
+        Ok(serde_json::to_string(&Line { base: self.base, cursor, values })? + "\n")
+    }
+
+    pub(super) fn append(&mut self, line: &str) -> io::Result<()> {
+        // After a failure, no line may follow the torn one.
+        let limit = std::mem::take(&mut self.limit);
+
+        let mut journal = file::options().create(true).append(true).open(&self.path)?;
+        journal.write_all(line.as_bytes())?;
+        journal.sync_data()?;
+        if self.bytes == 0 {
+            file::sync_name(&self.path)?;
+        }
+
+        self.limit = limit;
+        self.bytes += line.len();
+        Ok(())
+    }
+
+    /// Starts again, after the place has got this content.
+    pub(super) fn clear(&mut self, content: &[u8]) -> io::Result<()> {
+        self.limit = 0;
+        if_found(fs::remove_file(&self.path))?;
+
+        self.base = crc32fast::hash(content);
+        self.limit = if content.len() > SMALL_BYTES { content.len() } else { 0 };
+        self.bytes = 0;
+        Ok(())
+    }
+}
+
+pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

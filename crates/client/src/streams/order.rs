@@ -1,0 +1,345 @@
+//! Reads totally ordered messages from the agent. [`Reader`] decides what they mean.
+
+use super::{Batch, Item, Notice, Position, wait};
+use crate::{
+    api::{
+        FROM,
+        readiness::Subject,
+        v1::{self, delivery::Kind},
+        versions::current_position,
+    },
+    boot,
+    calls::CHECK_DELAY,
+    connection::{ANSWER_TIMEOUT, Client},
+    doubt::{Warning, doubt_of, settle},
+    history::{Reader, Step, Verdict},
+    link::{Link, Patience, RESTART_MAX, RETRY_DELAY},
+};
+use futures_util::FutureExt as _;
+use std::{
+    mem::{replace, take},
+    path::PathBuf,
+    time::Duration,
+};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, timeout},
+};
+use tonic::{Code, Status, Streaming};
+
+/// The subject in the place of a named reader.
+pub const SUBJECT: &str = "deliveries";
+/// The size at which a batch is full.
+const BATCH_BYTES: usize = 1 << 20;
+
+const SILENT: &str = "the agent does not respond, so later messages may be missing; check whether its process is \
+                      suspended or overloaded";
+
+/// The messages that a reader wants.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The first position. None for new messages, or for all with `once`.
+    pub start: Option<u64>,
+    /// Set if the reader ends with the present messages: how long it waits for a current answer.
+    pub once: Option<Patience>,
+    /// Whether the reader begins at position 1 after a restore, instead of failing.
+    pub resets: bool,
+    /// The file of a named reader.
+    pub place: Option<PathBuf>,
+    pub batch_max: u32,
+}
+
+/// Reads the order into batches. Each call to the agent begins with an empty one.
+#[derive(Debug)]
+pub struct Source<I> {
+    options: Options,
+    reader: Reader,
+    /// The position at which `once` ends.
+    end: Option<u64>,
+    /// Whether the open call is of no further use.
+    must_reopen: bool,
+    has_warned_of_restore: bool,
+    /// The reason why the agent may not get new messages, and since when.
+    problem: Option<(String, Instant)>,
+    warning: Warning,
+    /// The items of the next batch.
+    items: Vec<Item>,
+    batches: mpsc::Sender<Batch<I>>,
+}
+
+impl<I: From<Item>> Source<I> {
+    pub fn new(options: Options, saved: Option<Position>, batches: mpsc::Sender<Batch<I>>) -> Self {
+        let saved = if let Some(Position::Order(saved)) = saved { Some(saved) } else { None };
+        let reader = Reader::new(options.start.or(options.once.map(|_| 1)), saved);
+
+        Self {
+            options,
+            reader,
+            end: None,
+            must_reopen: false,
+            has_warned_of_restore: false,
+            problem: None,
+            warning: Warning::default(),
+            items: Vec::new(),
+            batches,
+        }
+    }
+
+    /// Reads until the end, also across restarts of the agent.
+    pub async fn read(mut self, mut link: Link) -> anyhow::Result<()> {
+        while let Err(error) = self.attempt(&mut link).await {
+            link.recover(error).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads until the end, or until the connection fails.
+    pub async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        self.reader.on_connected();
+        loop {
+            self.prepare(link).await?;
+            let order = self.open(link).await?;
+            self.follow(order, link).await?;
+
+            if !self.must_reopen {
+                return Ok(());
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Makes sure that the positions of the agent are those of this reader, and finds the end for `once`.
+    async fn prepare(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        // A position means nothing without its group.
+        if self.options.place.is_some() || self.reader.position().is_some() {
+            while self.on_status(&link.status().await?)? == Verdict::Wait {
+                link.confirm();
+                self.send_items().await?;
+                sleep(RETRY_DELAY).await;
+            }
+        }
+
+        let Some(patience) = self.options.once.filter(|_| self.end.is_none()) else {
+            return Ok(());
+        };
+        let mut status = settle(link, patience).await?;
+        let deadline = Instant::now() + RESTART_MAX;
+        while self.on_status(&status)? == Verdict::Behind
+            && doubt_of(&status, Subject::Group).is_none()
+        {
+            anyhow::ensure!(Instant::now() < deadline, v1::Reason::Behind);
+            sleep(RETRY_DELAY).await;
+            status = link.status().await?;
+        }
+
+        if let Some(doubt) = doubt_of(&status, Subject::Group) {
+            let next = self.reader.position().map(|it| it.next).or(self.options.start);
+            anyhow::ensure!(status.position >= next.unwrap_or(1) || !doubt.lacks_state(), doubt);
+            self.items.push(Item::warning(doubt));
+        }
+        self.end = Some(current_position(&status));
+        Ok(())
+    }
+
+    async fn open(&mut self, link: &mut Link) -> anyhow::Result<Streaming<v1::Delivery>> {
+        self.must_reopen = false;
+        let from = self.reader.open();
+        let mut calls = link.agent.calls.clone();
+        let answer =
+            wait(link, self.end.is_some(), calls.deliveries(v1::DeliveriesRequest { from }))
+                .await?;
+        let (metadata, order, _) = link.check(answer)?.into_parts();
+
+        // The end would never come if the agent has dropped its messages since. An open call reports that itself.
+        if let Some(end) = self.end
+            && current_position(&link.local_status().await?) < end
+        {
+            self.reopen();
+        }
+
+        let first = metadata.get(FROM).and_then(|first| first.to_str().ok()?.parse::<u64>().ok());
+        if from == 0 {
+            self.reader = Reader::new(first.filter(|first| *first > 0), None);
+        }
+        // Version 0.1 does not report where its stream begins, so the reader cannot resume.
+        link.is_final |= first.is_none() && self.reader.position().is_none();
+
+        link.confirm();
+        self.send_items().await?;
+        self.send_batch().await?;
+        Ok(order)
+    }
+
+    async fn follow(
+        &mut self,
+        mut order: Streaming<v1::Delivery>,
+        link: &mut Link,
+    ) -> anyhow::Result<()> {
+        let has_group = self.reader.position().is_some();
+        let pause = if has_group { CHECK_DELAY } else { Duration::ZERO };
+        let mut check = Box::pin(status_after(pause, link.agent.calls.clone()));
+
+        while !self.is_call_over() {
+            tokio::select! {
+                biased;
+                status = &mut check => {
+                    let pause = self.on_check(status, link)?;
+                    check.set(status_after(pause, link.agent.calls.clone()));
+                    self.send_items().await?;
+                }
+                first = order.message() => {
+                    let ended = self.read_batch(first, &mut order, link);
+                    if ended.is_ok() { self.send_batch().await? } else { self.send_items().await? }
+                    ended?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Collects the messages that have arrived.
+    fn read_batch(
+        &mut self,
+        first: Result<Option<v1::Delivery>, Status>,
+        order: &mut Streaming<v1::Delivery>,
+        link: &mut Link,
+    ) -> anyhow::Result<()> {
+        let outlives_group = self.options.resets || self.options.place.is_some();
+        let ready = std::iter::from_fn(|| order.message().now_or_never());
+        let mut bytes = 0;
+
+        for next in [first].into_iter().chain(ready).take(self.options.batch_max as usize) {
+            if outlives_group && next.as_ref().is_err_and(|it| it.code() == Code::Aborted) {
+                self.reopen();
+                break;
+            }
+
+            // A newer agent may have events that this version cannot interpret.
+            match link.stream_item(next)?.kind.map(|kind| self.reader.on_delivery(kind)) {
+                Some(Step::Deliver(Kind::Message(message))) => {
+                    bytes += message.payload.len();
+                    self.items.push(Item::Message(message));
+                }
+                Some(Step::Deliver(gap)) => {
+                    self.items.push(Item::Notice(Notice::Gap(gap)));
+                    break;
+                }
+                Some(Step::Restored(_)) if self.options.resets => self.reset(),
+                Some(Step::Restored(position)) => anyhow::bail!(self.restored(&format!(
+                    "the message at position {position} is not the one that this reader has seen there"
+                ))),
+                Some(Step::Skip) | None => {}
+            }
+
+            if bytes >= BATCH_BYTES || self.is_call_over() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the result of a regular check. Returns the pause before the next one.
+    fn on_check(
+        &mut self,
+        status: Option<Result<v1::StatusResponse, Status>>,
+        link: &Link,
+    ) -> anyhow::Result<Duration> {
+        match status {
+            Some(Ok(status)) => _ = self.on_status(&status)?,
+            // The call reports a lost connection.
+            Some(Err(_)) => {}
+            None if self.options.once.is_some() => anyhow::bail!(link.agent.silent()),
+            None => self.note_problem(Some(SILENT.into())),
+        }
+        Ok(if self.reader.position().is_some() { CHECK_DELAY } else { RETRY_DELAY })
+    }
+
+    fn on_status(&mut self, status: &v1::StatusResponse) -> anyhow::Result<Verdict> {
+        if self.options.once.is_none() {
+            self.note_problem(doubt_of(status, Subject::Group).map(|doubt| doubt.to_string()));
+        }
+
+        let verdict = self.reader.on_status(status, boot::now());
+        match verdict {
+            Verdict::Replaced => self.announce_reset(),
+            Verdict::Restored if self.options.resets => self.reset(),
+            Verdict::Restored => self.on_shorter_order(status.position)?,
+            Verdict::Wait | Verdict::Own | Verdict::Behind => {}
+        }
+        Ok(verdict)
+    }
+
+    /// A follower fails later, when the order has grown to its last message. A place without one may come from an earlier `--from`.
+    fn on_shorter_order(&mut self, last: u64) -> anyhow::Result<()> {
+        let seen = self.reader.seen();
+        let problem = self.restored(&format!(
+            "this reader has reached position {seen}, but the agent has only {last} messages"
+        ));
+
+        let has_proof = self.reader.position().is_some_and(|it| it.fingerprint.is_some());
+        anyhow::ensure!(self.options.once.is_none() || !has_proof, problem);
+        if !replace(&mut self.has_warned_of_restore, true) {
+            self.items.push(Item::warning(problem));
+        }
+        Ok(())
+    }
+
+    /// Warns of a problem that lasts. A start or a change of the members passes before that.
+    fn note_problem(&mut self, problem: Option<String>) {
+        let earlier = self.problem.take().filter(|(text, _)| Some(text) == problem.as_ref());
+        self.problem = earlier.or_else(|| Some((problem.clone()?, Instant::now())));
+
+        if self.problem.as_ref().is_none_or(|(_, since)| since.elapsed() >= CHECK_DELAY) {
+            self.items.extend(self.warning.update(problem).map(Notice::Warning).map(Item::Notice));
+        }
+    }
+
+    fn restored(&self, evidence: &str) -> String {
+        let remove =
+            self.options.place.as_ref().map(|path| format!("remove {} and ", path.display()));
+        format!(
+            "{evidence}. If the group was restored from a backup, {}start again with --from and the first position \
+             after that backup",
+            remove.unwrap_or_default()
+        )
+    }
+
+    fn reset(&mut self) {
+        self.reader.restart();
+        self.announce_reset();
+    }
+
+    fn announce_reset(&mut self) {
+        self.items.push(Item::Notice(Notice::Reset));
+        self.reopen();
+    }
+
+    fn reopen(&mut self) {
+        self.must_reopen = true;
+        self.end = None;
+    }
+
+    fn is_call_over(&self) -> bool {
+        self.must_reopen || self.end.is_some_and(|end| self.reader.has_passed(end))
+    }
+
+    async fn send_items(&mut self) -> anyhow::Result<()> {
+        if self.items.is_empty() { Ok(()) } else { self.send_batch().await }
+    }
+
+    async fn send_batch(&mut self) -> anyhow::Result<()> {
+        let room = self.batches.reserve().await?;
+        room.send(Batch::new(take(&mut self.items), self.reader.position().map(Position::Order)));
+        Ok(())
+    }
+}
+
+/// None if the agent does not respond.
+async fn status_after(
+    pause: Duration,
+    mut calls: Client,
+) -> Option<Result<v1::StatusResponse, Status>> {
+    sleep(pause).await;
+    let answer = timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await.ok()?;
+    Some(answer.map(tonic::Response::into_inner))
+}

@@ -1,0 +1,55 @@
+//! The point at which a subscription continues.
+
+use crate::{
+    api::{
+        cursor::{Cursor, RumorId},
+        v1,
+    },
+    history::{Fingerprint, OrderPosition},
+};
+use anyhow::Context as _;
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Position {
+    Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
+    Order(OrderPosition),
+}
+
+impl Position {
+    /// The position from which a reader gets its unfinished items again: these rumors, or all messages from this one on.
+    pub fn before<'a>(
+        &self,
+        rumors: impl Iterator<Item = &'a v1::Rumor>,
+        message: Option<&v1::Message>,
+    ) -> anyhow::Result<Self> {
+        Ok(match (self, message) {
+            (Self::Cursor(cursor), _) => {
+                let mut cursor = decode(cursor)?;
+                rumors.filter_map(RumorId::of).for_each(|id| cursor.rewind(&id));
+                Self::Cursor(cursor.encode())
+            }
+            (Self::Order(after), Some(first)) => {
+                let fingerprint = Some(Fingerprint::of(first));
+                Self::Order(OrderPosition { next: first.position, fingerprint, ..*after })
+            }
+            (Self::Order(_), None) => self.clone(),
+        })
+    }
+}
+
+pub(super) fn decode(cursor: &[u8]) -> anyhow::Result<Cursor> {
+    Cursor::decode(cursor)
+        .context("the cursor is invalid, or needs a newer version of this program")
+}
+
+pub(super) fn to_base64<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(&BASE64_STANDARD.encode(bytes))
+}
+
+pub(super) fn from_base64<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    BASE64_STANDARD.decode(String::deserialize(from)?).map(Bytes::from).map_err(D::Error::custom)
+}

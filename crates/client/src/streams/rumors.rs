@@ -1,0 +1,245 @@
+//! Reads published messages from the agent.
+
+use super::{Batch, Item, Notice, Position, ledger::Ledger, position::decode, wait};
+use crate::{
+    api::{
+        Failure,
+        readiness::Subject,
+        v1::{
+            self,
+            listen_request::{Start, Topics},
+        },
+    },
+    connection::{Misconfigured, NoAgent},
+    doubt::doubt_of,
+    link::Link,
+};
+use std::{
+    collections::BTreeSet,
+    mem::{replace, take},
+};
+use tokio::sync::mpsc;
+
+const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
+
+/// The messages that a subscriber wants.
+#[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct Options {
+    /// Topics and patterns. Empty for all topics.
+    pub topics: BTreeSet<String>,
+    pub exact: bool,
+    pub fifo: bool,
+    pub once: bool,
+    pub is_named: bool,
+    pub start: Option<Start>,
+    pub batch_max: u32,
+}
+
+impl Options {
+    /// The command and topics that the name of a subscription belongs to.
+    pub fn subject(&self) -> String {
+        let is_exact = self.exact && self.topics.iter().any(|text| text.contains('*'));
+        let command = if is_exact { "subscribe --exact" } else { "subscribe" };
+        self.topics.iter().fold(command.into(), |subject, text| format!("{subject} '{text}'"))
+    }
+
+    pub fn filter(&self) -> Option<Topics> {
+        let is_pattern = |text: &String| text.contains('*') && !self.exact;
+
+        let mut texts = self.topics.clone();
+        if texts.len() > 1 {
+            let (patterns, topics) = texts.into_iter().partition(is_pattern);
+            return Some(Topics::List(v1::TopicList { topics, patterns }));
+        }
+
+        let text = texts.pop_first()?;
+        Some(if is_pattern(&text) { Topics::Pattern(text) } else { Topics::Topic(text) })
+    }
+}
+
+/// Reads from the `saved` position, also across restarts of the agent.
+pub async fn read<I: From<Item>>(
+    options: Options,
+    mut link: Link,
+    saved: Option<Position>,
+    batches: mpsc::Sender<Batch<I>>,
+) -> anyhow::Result<()> {
+    let mut source =
+        Source { options, received: Ledger::default(), doubt: Doubt::default(), batches };
+    if let Some(Position::Cursor(cursor)) = saved {
+        source.received = Ledger::take_from(&mut decode(&cursor)?);
+        source.options.start = Some(Start::Cursor(cursor));
+    }
+    source.doubt.wants_earlier = source.options.start.is_some() || source.options.once;
+
+    while let Err(error) = source.attempt(&mut link).await {
+        link.recover(error).await?;
+    }
+    Ok(())
+}
+
+struct Source<I> {
+    /// Its start moves with each event.
+    options: Options,
+    received: Ledger,
+    doubt: Doubt,
+    batches: mpsc::Sender<Batch<I>>,
+}
+
+impl<I: From<Item>> Source<I> {
+    fn request(&self) -> anyhow::Result<v1::ListenRequest> {
+        let Options { fifo, once, batch_max: batch, .. } = self.options;
+        let mut start = self.options.start.clone();
+        if let Some(Start::Cursor(cursor)) = &mut start {
+            *cursor = self.received.complete(decode(cursor)?).encode();
+        }
+
+        let topics = self.options.filter();
+        Ok(v1::ListenRequest {
+            topics,
+            start,
+            fifo,
+            batch,
+            once,
+            values: true,
+            tracks_values: true,
+        })
+    }
+
+    async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        let Options { fifo, once, is_named, .. } = self.options;
+        let request = self.request()?;
+        ensure_features(link, &request).await?;
+
+        let mut calls = link.agent.calls.clone();
+        let answer = wait(link, once, calls.listen(request.clone())).await?;
+        if answer.as_ref().is_err_and(|error| Failure::of(error) == Failure::Unsupported) {
+            return read_without_cursor(link, &request, is_named, &self.batches).await;
+        }
+        let mut events = link.check(answer)?.into_inner();
+        link.confirm();
+
+        let mut is_first = true;
+        let mut has_reverted = false;
+        loop {
+            let room = self.batches.reserve().await?;
+            let next = wait(link, once, events.message()).await?;
+            let event = link.stream_item(next)?;
+
+            let mut items = Vec::from_iter(self.doubt.check(&event, once)?);
+            // The first event fixes the end of `--once`. A slow consumer gets the last one much later.
+            if take(&mut is_first) && once && event.catch_up() == v1::CatchUp::Complete {
+                items.extend(doubt_of(&link.status().await?, Subject::Values).map(Item::warning));
+            }
+            if event.rumors.iter().any(|it| it.reverted) && !replace(&mut has_reverted, true) {
+                items.push(Item::warning(REVERTED));
+            }
+
+            items.extend(event.gaps.iter().map(|gap| gap_notice(gap, fifo)));
+            for rumor in event.rumors {
+                self.received.finish(&rumor);
+                items.push(Item::Rumor(rumor));
+            }
+            room.send(Batch::new(items, Some(Position::Cursor(event.cursor.clone()))));
+
+            self.options.start = Some(Start::Cursor(event.cursor));
+            if event.is_last {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Tells the user if the earlier messages or the values come from an agent that has not caught up.
+#[derive(Default)]
+struct Doubt {
+    wants_earlier: bool,
+    is_shown: bool,
+    has_message: bool,
+}
+
+impl Doubt {
+    fn check(&mut self, event: &v1::ListenEvent, is_once: bool) -> anyhow::Result<Option<Item>> {
+        self.has_message |= !event.rumors.is_empty();
+        if event.catch_up() != v1::CatchUp::Overdue || self.is_shown {
+            return Ok(None);
+        }
+
+        if is_once && !self.has_message {
+            anyhow::ensure!(!event.is_last, v1::Reason::Behind);
+        } else if self.wants_earlier || event.rumors.iter().any(|it| !it.version.is_empty()) {
+            self.is_shown = true;
+            return Ok(Some(Item::warning(v1::Reason::Behind)));
+        }
+        Ok(None)
+    }
+}
+
+/// Reads from an agent of version 0.1. Reconnecting would repeat messages, so errors are final.
+async fn read_without_cursor<I: From<Item>>(
+    link: &mut Link,
+    request: &v1::ListenRequest,
+    is_named: bool,
+    batches: &mpsc::Sender<Batch<I>>,
+) -> anyhow::Result<()> {
+    link.is_final = true;
+    if is_named || request.start.is_some() {
+        let address = &link.agent.address;
+        anyhow::bail!(NoAgent(format!(
+            "the agent at {address} is too old to return earlier messages; upgrade it, or subscribe without --as, \
+             --since and --last"
+        )));
+    }
+    let topic = match &request.topics {
+        Some(Topics::Topic(topic)) => Some(topic.clone()),
+        Some(Topics::Pattern(_) | Topics::List(_)) | None => None,
+    };
+    let answer =
+        link.agent.calls.subscribe(v1::SubscribeRequest { topic, fifo: request.fifo }).await;
+    let mut rumors = link.check(answer)?.into_inner();
+    batches.reserve().await?.send(Batch::new(Vec::new(), None));
+
+    loop {
+        let rumor = link.stream_item(rumors.message().await)?;
+        let mut items = Vec::new();
+        if rumor.missed > 0 {
+            let text = "messages are missing: they arrived too fast to print, or no node stores them any longer";
+            items.push(missed(format!("{} {text}", rumor.missed)));
+        }
+        if request.topics.as_ref().is_none_or(|topics| topics.matches(&rumor.topic)) {
+            items.push(Item::Rumor(rumor));
+        }
+        batches.reserve().await?.send(Batch::new(items, None));
+    }
+}
+
+/// An earlier version would take a list for all topics, and never end.
+async fn ensure_features(link: &mut Link, request: &v1::ListenRequest) -> anyhow::Result<()> {
+    let lack = match request.topics {
+        Some(Topics::List(_)) => {
+            "that serves one topic per subscription; upgrade it, or use a pattern"
+        }
+        _ if request.once => "without --once; upgrade it, or use --last and --count",
+        _ => return Ok(()),
+    };
+
+    let v1::StatusResponse { node, features, .. } = link.local_status().await?;
+    anyhow::ensure!(features.is_some(), Misconfigured(format!("{node} runs a version {lack}")));
+    Ok(())
+}
+
+fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
+    let what = match count {
+        1 => "1 message is missing".to_owned(),
+        _ => format!("up to {count} messages are missing"),
+    };
+    let late = if is_fifo { " or too late for --fifo" } else { "" };
+    missed(format!(
+        "{what}: published by {origin} on this or another topic, and no longer stored{late}"
+    ))
+}
+
+fn missed(text: String) -> Item {
+    Item::Notice(Notice::MissedRumors(text))
+}

@@ -1,0 +1,100 @@
+//! Reads values, and finds out whether they are current.
+
+use crate::{
+    api::v1::{self, CatchUp, Reason},
+    calls::{self, POLL},
+    doubt::{doubt_in, settle},
+    link::{Link, Patience, Target},
+};
+use tokio::time::{Instant, sleep};
+
+/// Some values, and the reason why they may be out of date.
+pub type Found = (Vec<v1::Value>, Option<Reason>);
+
+/// Reads values. Fails if the agent has none, but cannot know that its group has none.
+pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+    loop {
+        match attempt(link, request).await {
+            Err(error) => link.recover(error).await?,
+            found => return found,
+        }
+    }
+}
+
+/// Whether a subscriber that has got this value or removal is certain to get another one after it.
+pub async fn is_replaced(target: &Target, value: &v1::Rumor) -> bool {
+    let request = v1::ValuesRequest { topic: value.topic.clone(), ..<_>::default() };
+    let Ok(agent) = target.reach(Patience::Brief).await else { return false };
+    let Ok(page) = calls::ask(&agent, agent.calls.clone().values(request)).await else {
+        return false;
+    };
+
+    match page.values.first().and_then(|it| it.message.as_ref()) {
+        // A repeated change has a newer version, too, but subscribers skip it.
+        Some(current) => current.version > value.version && current.payload != value.payload,
+        None => !value.removed && page.catch_up() == CatchUp::Complete && page.doubt.is_none(),
+    }
+}
+
+async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+    let (mut values, mut doubt) = read_pages(link, request).await?;
+    if values.is_empty() && doubt.is_some() {
+        settle(link, link.patience()).await?;
+        (values, doubt) = read_pages(link, request).await?;
+    }
+
+    if let Some(doubt) = doubt {
+        anyhow::ensure!(!values.is_empty(), doubt);
+    }
+    link.confirm();
+    Ok((values, doubt))
+}
+
+async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+    let mut page = first_page(link, request).await?;
+    let doubt = doubt_in(page.catch_up(), page.doubt, link).await?;
+    let mut values = page.values;
+
+    while page.more {
+        let last = values.last().and_then(|value| value.message.as_ref());
+        let after = last.map(|message| message.topic.clone()).unwrap_or_default();
+        page = ask(link, v1::ValuesRequest { after, ..request.clone() }).await?;
+        values.append(&mut page.values);
+    }
+
+    Ok((values, doubt))
+}
+
+/// Waits while the agent catches up. If that is overdue, it still waits for half of a time limit.
+async fn first_page(
+    link: &mut Link,
+    request: &v1::ValuesRequest,
+) -> anyhow::Result<v1::ValuesResponse> {
+    let now = Instant::now();
+    let patient_until = link.patience().deadline().map_or(now, |limit| now + (limit - now) / 2);
+    // The rest of the time is for the answer, or for the reason why there is none.
+    let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
+
+    loop {
+        let page = ask(link, request.clone()).await?;
+        let is_running = page.catch_up() == CatchUp::Running
+            || page.doubt.is_some_and(|it| it.wait_ms.is_some());
+        let is_overdue = page.catch_up() == CatchUp::Overdue
+            || page.doubt.is_some_and(|it| it.reason() == Reason::Behind);
+        let has_time = running_until.is_none_or(|until| Instant::now() < until);
+        let waits = (is_running && has_time) || (is_overdue && Instant::now() < patient_until);
+        if !waits {
+            return Ok(page);
+        }
+
+        // An agent restarts to return to its previous group.
+        link.is_final = false;
+        sleep(POLL / 4).await;
+    }
+}
+
+async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::ValuesResponse> {
+    let mut calls = link.agent.calls.clone();
+    let answer = link.agent.promptly(calls.values(request)).await?;
+    Ok(link.check(answer)?.into_inner())
+}

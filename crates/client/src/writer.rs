@@ -1,0 +1,255 @@
+//! Sends and publishes messages.
+//!
+//! A message is sent again if the agent has refused it, or can recognize it by its id. Otherwise its outcome is unknown.
+
+mod backlog;
+mod pipe;
+
+use crate::{
+    api::{Failure, Reply, v1},
+    calls::{TimedOut, long_call},
+    connection::{Agent, NoAgent},
+    link::{ANSWER_MARGIN, Link},
+    series::Series,
+};
+use backlog::Backlog;
+use bytes::Bytes;
+use roundelay::{Limits, Topic, values::VALUE_BYTES_MAX};
+use std::{
+    convert::Infallible,
+    future::pending,
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+use tokio::time::Instant;
+use tonic::Status;
+
+/// The destination of a message.
+#[derive(Clone, Debug)]
+pub enum Channel {
+    Order,
+    /// The `audience` is the number of nodes to wait for, or 0 for all.
+    Topic {
+        topic: Topic,
+        retention: Retention,
+        audience: Option<u64>,
+    },
+}
+
+/// The effect of a message on the value of its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    None,
+    Retain,
+    Remove,
+}
+
+/// The answer for one message.
+#[derive(Clone, Debug, Default)]
+pub struct Receipt {
+    /// Its position or sequence number.
+    pub number: u64,
+    /// Whether an earlier call with the same id has sent it, so that this one has changed nothing.
+    pub is_repetition: bool,
+    /// Whether its topic has a value, which it leaves unchanged.
+    pub keeps_value: bool,
+    pub reach: Option<v1::Reach>,
+}
+
+/// Follows the progress of a writer.
+pub trait Listener {
+    fn on_receipts(&self, _: &[Receipt]) -> impl Future<Output = ()> {
+        async {}
+    }
+
+    /// Runs as long as a message waits for its answer.
+    fn while_waiting(&self, _: &Agent) -> impl Future<Output = Infallible> {
+        pending()
+    }
+}
+
+impl Listener for () {}
+
+/// Writes one message, or the lines of a pipe.
+#[derive(Debug)]
+pub struct Writer {
+    channel: Channel,
+    series: Mutex<Series>,
+    backlog: Backlog,
+    /// Whether a message with a call of its own has left, and was not refused.
+    has_open_call: AtomicBool,
+}
+
+impl Channel {
+    /// The time limit for a write. With an audience, the agent enforces the limit, and then reports the coverage.
+    pub fn limit(&self, timeout: Option<Duration>) -> Option<Duration> {
+        let has_audience = matches!(self, Self::Topic { audience: Some(_), .. });
+        timeout.map(|it| if has_audience { it.saturating_add(ANSWER_MARGIN) } else { it })
+    }
+
+    pub fn bytes_max(&self) -> usize {
+        match self {
+            Self::Order => Limits::default().message_bytes_max,
+            Self::Topic { retention: Retention::None, .. } => Limits::default().rumor_bytes_max,
+            Self::Topic { .. } => VALUE_BYTES_MAX,
+        }
+    }
+}
+
+impl Writer {
+    pub fn new(channel: Channel, id: Option<String>) -> Self {
+        let series = Mutex::new(Series::new(id, matches!(channel, Channel::Order)));
+        Self { channel, series, backlog: Backlog::default(), has_open_call: AtomicBool::new(false) }
+    }
+
+    /// Whether a message may take effect despite an error. The lines of a pipe that have their answers do not count.
+    pub fn may_have_sent(&self) -> bool {
+        self.has_open_call.load(Ordering::Relaxed)
+            || self.backlog.under_way() > 0
+            || self.series().in_doubt() > 0
+    }
+
+    /// The last attempt may have been refused, although an earlier one has taken effect.
+    pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        if self.series().in_doubt() > 0 { error.context("the outcome is unknown") } else { error }
+    }
+
+    pub async fn send_one(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        payload: Bytes,
+    ) -> anyhow::Result<Receipt> {
+        loop {
+            let attempt = async {
+                self.prepare(link).await?;
+                self.attempt(link, listener, payload.clone()).await
+            };
+            match attempt.await {
+                Err(error) => link.recover(error).await?,
+                sent => return sent,
+            }
+        }
+    }
+
+    fn series(&self) -> MutexGuard<'_, Series> {
+        self.series.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Learns whether the agent can recognize a repetition. This also finds a connection that has ended, on which a
+    /// write would have an unknown outcome.
+    async fn prepare(&self, link: &mut Link) -> anyhow::Result<()> {
+        let status = link.local_status().await?;
+        self.series().prepare(&status)
+    }
+
+    /// Converts the error of a call with this many messages, and decides whether they are sent again.
+    fn check<T>(
+        &self,
+        link: &mut Link,
+        answer: Result<T, Status>,
+        count: u64,
+    ) -> anyhow::Result<T> {
+        match answer {
+            Err(status) if self.series().on_failure(&status, count) => Err(link.postpone(&status)),
+            answer => link.check_write(answer),
+        }
+    }
+
+    /// Sends one message with a call of its own.
+    async fn attempt(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        payload: Bytes,
+    ) -> anyhow::Result<Receipt> {
+        let mut receipt = self.call(link, listener, payload).await?;
+        self.finish(std::slice::from_mut(&mut receipt), listener).await;
+
+        let reason = "too few nodes received the message in time; it keeps spreading";
+        anyhow::ensure!(receipt.reach.as_ref().is_none_or(|it| it.enough), TimedOut(reason.into()));
+        Ok(receipt)
+    }
+
+    async fn call(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        payload: Bytes,
+    ) -> anyhow::Result<Receipt> {
+        let mut calls = link.agent.calls.clone();
+        let id = self.series().id();
+
+        let Channel::Topic { topic, retention, audience } = &self.channel else {
+            let request = v1::SendRequest { payload, id, ..<_>::default() };
+            let v1::SendResponse { position, is_repetition } =
+                self.write(link, listener, calls.send(request)).await?;
+            return Ok(Receipt { number: position, is_repetition, ..Receipt::default() });
+        };
+
+        let left = link.patience().deadline().map(|deadline| deadline - Instant::now());
+        let within_ms = left.map(|left| left.as_millis() as u64);
+        let audience = audience.map(|nodes| v1::Audience { nodes, within_ms });
+        let message = v1::PublishRequest { topic: topic.to_string(), payload, audience, id };
+
+        let published = if *retention == Retention::None {
+            self.write(link, listener, calls.publish(message)).await?
+        } else {
+            let remove = *retention == Retention::Remove;
+            let request = v1::RetainRequest { message: Some(message), remove };
+            self.write(link, listener, calls.retain(request)).await?
+        };
+
+        let v1::PublishResponse { sequence, reach, is_repetition, keeps_value } = published;
+        Ok(Receipt { number: sequence, is_repetition, keeps_value, reach })
+    }
+
+    /// Passes on the answers for the next messages.
+    async fn finish(&self, receipts: &mut [Receipt], listener: &impl Listener) {
+        let numbers: Vec<u64> = receipts.iter().map(|it| it.number).collect();
+        for (index, it) in (0..).zip(&mut *receipts) {
+            it.is_repetition = self.series().was_sent_before(index, it.number, it.is_repetition);
+        }
+
+        listener.on_receipts(receipts).await;
+        self.series().on_answers(&numbers);
+    }
+
+    async fn write<T>(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        call: impl Future<Output = Reply<T>>,
+    ) -> anyhow::Result<T> {
+        self.has_open_call.store(true, Ordering::Relaxed);
+        let answer = wait(&link.agent, listener, call).await;
+        let answer = answer.inspect_err(|_| link.is_final = true)?;
+
+        let is_refused = answer.as_ref().is_err_and(|it| !Failure::of(it).is_uncertain());
+        self.has_open_call.store(!is_refused, Ordering::Relaxed);
+
+        let answer = self.check(link, answer, 1)?;
+        link.confirm();
+        Ok(answer.into_inner())
+    }
+}
+
+/// Waits for the answer to a message. Fails if the agent stays frozen.
+async fn wait<T>(
+    agent: &Agent,
+    listener: &impl Listener,
+    call: impl Future<Output = T>,
+) -> Result<T, NoAgent> {
+    let answer = tokio::select! {
+        biased;
+        answer = long_call(agent, call) => answer,
+        never = Box::pin(listener.while_waiting(agent)) => match never {},
+    };
+
+    answer.map_err(|silent| {
+        NoAgent(format!("{silent}; it may still deliver the message when it continues"))
+    })
+}
