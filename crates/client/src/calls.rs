@@ -1,9 +1,9 @@
 //! Single calls to the agent, with their time limits.
 
 use crate::{
-    api::{Reply, v1},
+    api::{Failure, Reply, v1},
     connection::{Agent, NoAgent},
-    link::RESTART_MAX,
+    link::{Link, RESTART_MAX},
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -47,6 +47,20 @@ pub async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
 
 pub async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
     ask(agent, agent.calls.clone().members(v1::MembersRequest {})).await
+}
+
+/// Pauses or resumes a job, which is safe to repeat.
+pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
+    let request = v1::PauseJobRequest { name, paused, machine: String::new() };
+    loop {
+        let mut calls = link.agent.calls.clone();
+        let error = match long_call(&link.agent, calls.pause_job(request.clone())).await? {
+            Ok(_) => return Ok(()),
+            Err(status) if Failure::of(&status).is_temporary() => link.postpone(&status),
+            Err(status) => link.agent.explain(&status),
+        };
+        link.recover(error).await?;
+    }
 }
 
 /// Waits for a call that may take long. A frozen agent gets as much time as one that restarts.

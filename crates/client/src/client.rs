@@ -13,7 +13,7 @@ use crate::{
     DeliveriesBuilder, Error, Job, JobBuilder, LOG_TARGET, LockBuilder, PublishBuilder, Run,
     Schedule, SendBuilder, SubscribeBuilder, Value,
     address::DEFAULT_PORT,
-    calls::within,
+    calls::{set_paused, within},
     connection::Agent,
     link::{Link, Patience, Target},
     writer::Retention,
@@ -25,6 +25,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use tokio::sync::watch;
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -35,6 +36,8 @@ pub struct Client {
     target: Target,
     timeout: Option<Duration>,
     agent: Arc<Mutex<Agent>>,
+    /// Each guard has a receiver.
+    guards: watch::Sender<()>,
 }
 
 impl Client {
@@ -50,12 +53,18 @@ impl Client {
         let mut link = Link::open(target.clone(), Patience::Brief, log).await.map_err(Error::of)?;
         link.local_status().await.map_err(Error::of)?;
 
-        Ok(Self { target, timeout: None, agent: Arc::new(Mutex::new(link.agent)) })
+        Ok(Self {
+            target,
+            timeout: None,
+            agent: Arc::new(Mutex::new(link.agent)),
+            guards: watch::Sender::new(()),
+        })
     }
 
     /// Returns a clone whose calls each have this time limit. For a lock or a stream, it limits the wait until that begins.
     ///
-    /// With zero, a lock does not wait for another holder. The answer about a lock or an audience may take three seconds longer.
+    /// The answer about a lock or an audience may take three seconds longer. Zero suits only a lock, which then does not
+    /// wait for another holder. The limit does not apply to the methods of a guard.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self.clone() }
@@ -103,12 +112,12 @@ impl Client {
 
     /// Makes all machines skip a job. A run that has begun goes on.
     pub async fn pause(&self, job: &str) -> Result<(), Error> {
-        self.call(|link| Box::pin(jobs::set_paused(link, job.into(), true))).await
+        self.call(|link| Box::pin(set_paused(link, job.into(), true))).await
     }
 
     /// Ends the pause of a job.
     pub async fn resume(&self, job: &str) -> Result<(), Error> {
-        self.call(|link| Box::pin(jobs::set_paused(link, job.into(), false))).await
+        self.call(|link| Box::pin(set_paused(link, job.into(), false))).await
     }
 
     /// Publishes a message to every machine, in no particular order. The value of the topic stays unchanged.

@@ -76,6 +76,8 @@ pub enum Step {
 pub struct Lag {
     /// The position at which the agent is idle, and since when.
     idle: Option<(u64, Duration)>,
+    /// Since when the agent lacks the messages, although it has no doubt about its order.
+    behind_since: Option<Duration>,
 }
 
 /// The progress of one reader, across calls and restarts.
@@ -119,13 +121,15 @@ impl Lag {
     pub fn on_status(&mut self, status: &v1::StatusResponse, seen: u64, now: Duration) -> Verdict {
         let length = length(status);
         let earlier = self.idle.take().filter(|(position, _)| *position == length);
+        let has_doubt = doubt_of(status, Subject::Group).is_some();
+        self.behind_since = self.behind_since.or(Some(now)).filter(|_| length < seen && !has_doubt);
         if length >= seen {
             return Verdict::Own;
         }
 
         // An agent that is only slow makes progress, or says what it waits for.
         let is_waiting = status.changing || status.order_wait.is_some();
-        if is_waiting || doubt_of(status, Subject::Group).is_some() {
+        if is_waiting || has_doubt {
             return Verdict::Behind;
         }
 
@@ -163,6 +167,11 @@ impl Reader {
     pub fn seen(&self) -> u64 {
         let passed = self.next.filter(|_| self.was_reached).unwrap_or(0).saturating_sub(1);
         passed.max(self.fingerprint.map_or(0, |it| it.position))
+    }
+
+    /// Whether the agent has been behind for long. It is very slow, or its group was restored and is never idle.
+    pub fn suspects_restore(&self, now: Duration) -> bool {
+        self.lag.behind_since.is_some_and(|since| now >= since + LAG_MAX)
     }
 
     /// Whether the current call has delivered everything up to this position.

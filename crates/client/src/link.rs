@@ -48,6 +48,8 @@ pub struct Link {
     patience: Patience,
     /// Whether the agent has ever answered, so that even a brief patience waits for it.
     has_answered: bool,
+    /// Whether the connection comes from an earlier call, and so may have ended long ago.
+    is_reused: bool,
     /// The start of the current outage.
     lost_at: Option<Instant>,
     /// Tells the user about the start and the end of an outage.
@@ -101,7 +103,12 @@ impl Link {
             reached => reached?,
         };
 
-        Ok(Self { lost_at, has_answered: false, ..Self::over(agent, target, patience, notify) })
+        Ok(Self {
+            lost_at,
+            has_answered: false,
+            is_reused: false,
+            ..Self::over(agent, target, patience, notify)
+        })
     }
 
     /// Continues with an agent that has answered before.
@@ -113,7 +120,16 @@ impl Link {
     ) -> Self {
         agent.waits_until = patience.deadline();
         let notify = Box::new(notify);
-        Self { agent, is_final: false, target, patience, has_answered: true, lost_at: None, notify }
+        Self {
+            agent,
+            is_final: false,
+            target,
+            patience,
+            has_answered: true,
+            is_reused: true,
+            lost_at: None,
+            notify,
+        }
     }
 
     pub fn patience(&self) -> Patience {
@@ -201,6 +217,14 @@ impl Link {
 
     /// Waits until the agent accepts a new connection. Fails with `cause` if it stays away.
     pub async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
+        // The pause before an attempt could use up the time limit of every call.
+        if std::mem::take(&mut self.is_reused)
+            && let Ok(agent) = Box::pin(self.target.reach(self.patience)).await
+        {
+            self.agent = agent;
+            return Ok(());
+        }
+
         let lost_at = self.lost_at.unwrap_or_else(Instant::now);
         let deadline = self.patience.after_loss(lost_at);
 

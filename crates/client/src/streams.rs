@@ -17,7 +17,7 @@ use crate::{
     api::v1::{self, delivery::Kind},
     calls::long_call,
     connection::NoAgent,
-    link::Link,
+    link::{Link, Patience},
 };
 
 /// The most messages in a batch, unless the consumer is slow.
@@ -64,6 +64,16 @@ impl Item {
 }
 
 /// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.
-async fn wait<T>(link: &Link, has_end: bool, call: impl Future<Output = T>) -> Result<T, NoAgent> {
-    if has_end { long_call(&link.agent, call).await } else { Ok(call.await) }
+async fn wait<T>(
+    link: &mut Link,
+    has_end: bool,
+    call: impl Future<Output = T>,
+) -> Result<T, NoAgent> {
+    if !has_end {
+        return Ok(call.await);
+    }
+
+    let answer = long_call(&link.agent, call).await;
+    link.is_final |= answer.is_err() && link.patience() != Patience::Endless;
+    answer
 }

@@ -42,12 +42,20 @@ struct Inputs {
 type Updated = oneshot::Sender<()>;
 
 impl RumorLog {
-    pub(crate) fn new(node: Node, group: Arc<GroupState>, rumors: Rumors) -> Self {
+    pub(crate) fn new(
+        node: Node,
+        group: Arc<GroupState>,
+        rumors: Rumors,
+        is_volatile: bool,
+    ) -> Self {
         let (updates, requests) = mpsc::channel(1);
         let inputs = Inputs { rumors, values: node.value_changes(), requests };
 
         let stored = watch::Sender::<Stored>::default();
-        stored.send_modify(|stored| stored.catch_up = CatchUp::Running);
+        stored.send_modify(|stored| {
+            stored.catch_up = CatchUp::Running;
+            stored.is_volatile = is_volatile;
+        });
         Self { node, group, stored, updates, inputs: Mutex::new(inputs) }
     }
 

@@ -213,7 +213,9 @@ impl Subscription {
         self.is_complete = self.end.is_some() && !self.has_work(log) && self.waiting.is_empty();
 
         let is_due = self.has_moved && now_ms >= self.reported_ms + PROGRESS_MS;
-        let has_news = !self.event.rumors.is_empty() || !self.event.gaps.is_empty();
+        let has_news = !self.event.rumors.is_empty()
+            || !self.event.gaps.is_empty()
+            || self.event.kept_values > 0;
         (has_news || is_due || self.is_complete).then(|| self.take_event(log, now_ms))
     }
 

@@ -80,8 +80,8 @@ pub(super) async fn status_with_holds(
 pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
     let reason = status.message().to_owned();
     match Failure::of(status) {
-// Exit code 1 would say that there is no such hold.
-Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason).into(),
+        // Exit code 1 would say that there is no such hold.
+        Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason).into(),
         Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
         Failure::Unsupported => Usage(format!(
             "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",

@@ -1,7 +1,7 @@
 //! `roundelay jobs`: lists, pauses and forgets jobs.
 
 use super::{
-    calls::{ask, response, with_agent},
+    calls::{ask, long_call, response, with_link},
     show::{Scope, show},
 };
 use crate::{
@@ -9,7 +9,12 @@ use crate::{
     report::{Answer, JobLine},
 };
 use anyhow::Context as _;
-use roundelay_client::{api::v1, connection::Agent};
+use roundelay_client::{
+    api::v1,
+    calls::set_paused,
+    connection::Agent,
+    link::{Link, Patience},
+};
 use roundelay_program::output::escape;
 use std::process::ExitCode;
 
@@ -19,15 +24,24 @@ pub(super) async fn run(
     let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
 
     if pause || resume || forget {
-        return with_agent(&display.call.client, display.call.timeout, async |agent, output| {
-            let effect = if forget {
-                forget_job(agent, &name).await?
-            } else {
-                pause_job(agent, &name, pause).await?
-            };
-            output.note(format!("{} {effect}", escape(&name))).await;
-            Ok(())
-        })
+        let limit = display.call.timeout;
+        return with_link(
+            &display.call.client,
+            limit,
+            Patience::within(limit),
+            async |link, output| {
+                link.confirm();
+                link.is_final = limit.is_none();
+
+                let effect = if forget {
+                    long_call(&link.agent, forget_job(&link.agent, &name)).await??
+                } else {
+                    pause_job(link, &name, pause).await?
+                };
+                output.note(format!("{} {effect}", escape(&name))).await;
+                Ok(())
+            },
+        )
         .await;
     }
 
@@ -54,12 +68,9 @@ pub(crate) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLin
 }
 
 /// Pauses or resumes a job, and returns the effect in words.
-async fn pause_job(agent: &Agent, name: &str, paused: bool) -> anyhow::Result<&'static str> {
-    let request = v1::PauseJobRequest { name: name.into(), paused, machine: String::new() };
-    let reply = agent.calls.clone().pause_job(request).await;
-
+async fn pause_job(link: &mut Link, name: &str, paused: bool) -> anyhow::Result<&'static str> {
     let verb = if paused { "pause" } else { "resume" };
-    response(agent, reply).with_context(|| format!("cannot {verb} {name}"))?;
+    set_paused(link, name.into(), paused).await.with_context(|| format!("cannot {verb} {name}"))?;
     Ok(if paused {
         "is paused: all machines skip it until --resume, and a run that has begun goes on"
     } else {

@@ -36,6 +36,12 @@ fn example_leads_and_follows_through_a_restart() {
     group.ok(0, "unlock leader --break");
     expect("broken");
     expect("leading");
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let guard =
+        runtime.block_on(async { Client::connect_to(&group.address(0)).await?.lock("a").await });
+    drop(runtime);
+    assert_eq!(guard.unwrap().check().unwrap_err().kind(), ErrorKind::Lost);
 }
 
 #[tokio::test]
@@ -75,8 +81,10 @@ async fn calls_work_through_an_agent() {
 
     group.kill(&[0]);
     group.join(0, "--data-dir new");
-    client.send("new").await.unwrap();
-    assert_eq!(again.next().await.unwrap(), Some(Event::Reset));
+    client.with_timeout(secs(60)).send("new").await.unwrap();
+    while let Some(event) = again.next().await.unwrap().filter(|it| *it != Event::Reset) {
+        assert!(matches!(event, Event::Warning(_)), "{event:?}");
+    }
 
     let mut changes = values().await.unwrap();
     assert!(matches!(changes.next().await, Ok(Some(Event::Warning(_)))));

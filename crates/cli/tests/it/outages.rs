@@ -143,6 +143,11 @@ impl Walk {
         self.spawn("get unknown").pipe("").reports(1, "out of date");
 
         let sender = self.spawn("send late");
+        let mut stopped = self.spawn("send stopped --unknown-exit-code 9");
+        stopped.wait_stderr("majority");
+        stopped.signal("TERM");
+        stopped.expect_exit(9);
+
         sender.wait_stderr("majority");
         (0..2).for_each(|index| _ = self.group.start(index, FLAGS));
         sender.pipe("").ok();

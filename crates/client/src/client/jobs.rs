@@ -3,8 +3,8 @@
 use super::millis;
 use crate::{
     Error, Guard, LockBuilder,
-    api::{Failure, readiness::Subject, v1, versions},
-    calls::{ask, long_call},
+    api::{readiness::Subject, v1, versions},
+    calls::ask,
     connection::Misconfigured,
     doubt::settle,
     link::Link,
@@ -157,19 +157,6 @@ pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec
     let job =
         job.ok_or_else(|| Misconfigured(format!("the agent has no history of a job {name}")))?;
     Ok(job.history.into_iter().map(to_run).collect())
-}
-
-pub(super) async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
-    let request = v1::PauseJobRequest { name, paused, machine: String::new() };
-    loop {
-        let mut calls = link.agent.calls.clone();
-        let error = match long_call(&link.agent, calls.pause_job(request.clone())).await? {
-            Ok(_) => return Ok(()),
-            Err(status) if Failure::of(&status).is_temporary() => link.postpone(&status),
-            Err(status) => link.agent.explain(&status),
-        };
-        link.recover(error).await?;
-    }
 }
 
 async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {

@@ -8,7 +8,7 @@ use crate::{
     locking::{Holder, Options, Request},
 };
 use futures_util::future::BoxFuture;
-use std::{future::pending, time::Duration};
+use std::{env, future::pending, time::Duration};
 use tokio::{
     sync::{oneshot, watch},
     task::JoinHandle,
@@ -36,6 +36,7 @@ pub struct Guard {
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
+    _counted: watch::Receiver<()>,
 }
 
 #[derive(Debug)]
@@ -43,6 +44,15 @@ struct State {
     /// The time at which the work has to begin to stop, on the boot clock.
     stop_at: Duration,
     lost: Option<String>,
+}
+
+/// The task's handle of the state. A runtime that shuts down drops the task, which releases the lock.
+struct Reporter(watch::Sender<State>);
+
+impl Drop for Reporter {
+    fn drop(&mut self) {
+        self.0.send_modify(|state| _ = state.lost.get_or_insert("its runtime has stopped".into()));
+    }
 }
 
 impl LockBuilder {
@@ -81,9 +91,15 @@ impl LockBuilder {
     }
 
     pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
-        let Self { client: Client { target, timeout, .. }, message } = self;
+        let Self { client: Client { target, timeout, guards, .. }, mut message } = self;
+        // An agent that drains waits for the outer lock, so it has to grant this one.
+        message.nested = guards.receiver_count() > 0 || env::var_os("ROUNDELAY_LOCK").is_some();
+
         let options = Options { message, timeout, has_answered: true, ..Options::default() };
-        Ok(Guard::new(Request::new(target, options, ())?.until_granted().await?))
+        Ok(Guard::new(
+            Request::new(target, options, ())?.until_granted().await?,
+            guards.subscribe(),
+        ))
     }
 }
 
@@ -97,13 +113,13 @@ impl IntoFuture for LockBuilder {
 }
 
 impl Guard {
-    fn new(holder: Holder) -> Self {
+    fn new(holder: Holder, counted: watch::Receiver<()>) -> Self {
         let granted = holder.granted;
         let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
         let (exit_code, ended) = oneshot::channel();
 
-        let task = tokio::spawn(hold(holder, state.clone(), ended));
-        Self { granted, state, exit_code, task }
+        let task = tokio::spawn(hold(holder, Reporter(state.clone()), ended));
+        Self { granted, state, exit_code, task, _counted: counted }
     }
 
     /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
@@ -171,13 +187,13 @@ impl Guard {
 /// Keeps the call open until the guard ends, even after a loss: the next holder may start as soon as it is closed.
 async fn hold(
     mut holder: Holder,
-    state: watch::Sender<State>,
+    reporter: Reporter,
     mut ended: oneshot::Receiver<Option<u8>>,
 ) -> Option<String> {
     let exit_code = loop {
         holder.check_deadline().await;
         let stop_at = holder.deadline.term_at();
-        state.send_modify(|state| {
+        reporter.0.send_modify(|state| {
             state.stop_at = stop_at;
             state.lost = state.lost.take().or_else(|| holder.lost.clone());
         });

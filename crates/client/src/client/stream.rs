@@ -48,6 +48,8 @@ pub struct Stream<T> {
     current: Option<Item>,
     place: Option<Arc<Mutex<Place>>>,
     convert: fn(Item) -> Option<T>,
+    /// The error that has ended the source.
+    failure: Option<Error>,
 }
 
 impl<T> Stream<T> {
@@ -76,6 +78,7 @@ impl<T> Stream<T> {
             current: None,
             place,
             convert,
+            failure: None,
         };
 
         // A named stream may get warnings before it has a position.
@@ -93,8 +96,11 @@ impl<T> Stream<T> {
             match self.current.clone() {
                 Some(Item::Notice(notice)) => return Ok(Some(to_event(notice))),
                 Some(item) => return Ok((self.convert)(item).map(Event::Message)),
-                None if self.receive().await.map_err(Error::of)? => {}
-                None => return Ok(None),
+                None => match self.receive().await {
+                    Ok(true) => {}
+                    Ok(false) => return self.failure.clone().map_or(Ok(None), Err),
+                    Err(error) => self.failure = Some(Error::of(error)),
+                },
             }
         }
     }
@@ -118,7 +124,7 @@ impl<T> Stream<T> {
 
     /// Saves the position before the waiting items.
     async fn save(&mut self) -> anyhow::Result<()> {
-        let Some((place, position)) = self.place.as_ref().zip(self.position.as_ref()) else {
+        let Some((place, mut position)) = self.place.as_ref().zip(self.position.clone()) else {
             return Ok(());
         };
 
@@ -129,6 +135,12 @@ impl<T> Stream<T> {
 
         let first = match self.waiting.front() {
             // The position has passed the cause of the notice, which has to come again after a crash.
+            Some(Item::Notice(Notice::Gap(gap))) => {
+                if let Position::Order(order) = &mut position {
+                    order.next = gap.positions().0;
+                }
+                None
+            }
             Some(Item::Notice(_)) => return Ok(()),
             Some(Item::Rumor(rumor)) => {
                 place.begin(rumor);

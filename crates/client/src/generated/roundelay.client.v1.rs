@@ -1372,6 +1372,10 @@ pub struct ListenEvent {
     /// Set in the last event of a call with "once".
     #[prost(bool, tag = "5")]
     pub is_last: bool,
+    /// Only with "tracks_values": the subscriber keeps this many values that the agent lacks. An agent without a data directory
+    /// and without any value may only have forgotten them.
+    #[prost(uint64, tag = "6")]
+    pub kept_values: u64,
 }
 /// Messages that the subscriber has not received and that are no longer stored. Their topics are unknown.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

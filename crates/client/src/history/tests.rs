@@ -111,3 +111,15 @@ fn ledger_follows_the_transcripts() {
         }
     }
 }
+
+#[test]
+fn busy_group_that_stays_behind_is_suspect() {
+    let saved = OrderPosition { group: Group::new(1, 0, 1), next: 100, fingerprint: None };
+    let mut reader = Reader::new(None, Some(saved));
+
+    for second in 0..=3 {
+        let now = Duration::from_secs(second);
+        assert_eq!(reader.on_status(&status(&json!({ "position": second })), now), Verdict::Behind);
+        assert_eq!(reader.suspects_restore(now), second == 3);
+    }
+}

@@ -13,7 +13,7 @@ use crate::{
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
     history::{Reader, Step, Verdict},
-    link::{Link, Patience, RESTART_MAX, RETRY_DELAY},
+    link::{Link, Patience, RETRY_DELAY},
 };
 use futures_util::FutureExt as _;
 use std::{
@@ -123,11 +123,10 @@ impl<I: From<Item>> Source<I> {
             return Ok(());
         };
         let mut status = settle(link, patience).await?;
-        let deadline = Instant::now() + RESTART_MAX;
         while self.on_status(&status)? == Verdict::Behind
+            && !self.has_warned_of_restore
             && doubt_of(&status, Subject::Group).is_none()
         {
-            anyhow::ensure!(Instant::now() < deadline, v1::Reason::Behind);
             sleep(RETRY_DELAY).await;
             status = link.status().await?;
         }
@@ -259,11 +258,18 @@ impl<I: From<Item>> Source<I> {
             self.note_problem(doubt_of(status, Subject::Group).map(|doubt| doubt.to_string()));
         }
 
-        let verdict = self.reader.on_status(status, boot::now());
+        let now = boot::now();
+        let verdict = self.reader.on_status(status, now);
         match verdict {
             Verdict::Replaced => self.announce_reset(),
-            Verdict::Restored if self.options.resets => self.reset(),
+            Verdict::Restored if self.options.resets => {
+                self.reset();
+                self.reader.on_status(status, now);
+            }
             Verdict::Restored => self.on_shorter_order(status.position)?,
+            Verdict::Behind if self.reader.suspects_restore(now) => {
+                self.on_shorter_order(status.position)?;
+            }
             Verdict::Wait | Verdict::Own | Verdict::Behind => {}
         }
         Ok(verdict)
@@ -311,6 +317,7 @@ impl<I: From<Item>> Source<I> {
 
     fn announce_reset(&mut self) {
         self.items.push(Item::Notice(Notice::Reset));
+        self.has_warned_of_restore = false;
         self.reopen();
     }
 

@@ -159,6 +159,15 @@ impl Place {
         self.note_change(rumor);
     }
 
+    /// Saves the values that have begun, at the previous position.
+    pub fn save_values(&mut self) -> anyhow::Result<()> {
+        let position = self.committed.borrow().clone().filter(|_| !self.changed.is_empty());
+        let Some(position) = position else { return Ok(()) };
+
+        let update = self.stage(position)?;
+        self.commit(update)
+    }
+
     pub fn has_saved(&self, position: &Position) -> bool {
         self.changed.is_empty() && self.committed.borrow().as_ref() == Some(position)
     }

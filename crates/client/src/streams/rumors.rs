@@ -21,6 +21,7 @@ use std::{
 use tokio::sync::mpsc;
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
+const KEPT: &str = "the agent has neither values nor a data directory, so it may have forgotten them; the subscriber keeps its own until the agent has any value";
 
 /// The messages that a subscriber wants.
 #[derive(Clone, Debug, Default)]
@@ -127,7 +128,13 @@ impl<I: From<Item>> Source<I> {
             let next = wait(link, once, events.message()).await?;
             let event = link.stream_item(next)?;
 
+            if is_first {
+                // The agent names the topics of a place that an earlier version has saved.
+                self.received.shorten(&mut decode(&event.cursor)?);
+            }
+
             let mut items = Vec::from_iter(self.doubt.check(&event, once)?);
+            items.extend((event.kept_values > 0).then(|| Item::warning(KEPT)));
             // The first event fixes the end of `--once`. A slow consumer gets the last one much later.
             if take(&mut is_first) && once && event.catch_up() == v1::CatchUp::Complete {
                 items.extend(doubt_of(&link.status().await?, Subject::Values).map(Item::warning));

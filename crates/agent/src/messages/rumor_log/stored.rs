@@ -54,6 +54,8 @@ pub(crate) struct Stored {
     pub(crate) catch_up: v1::CatchUp,
     /// Whether the agent vouches that these are the values of its group.
     pub(crate) is_current: bool,
+    /// Whether the agent has no data directory, and so forgets its values when it stops.
+    pub(crate) is_volatile: bool,
     /// Whether the node has stopped.
     pub(crate) has_ended: bool,
     bytes: usize,

@@ -356,3 +356,18 @@ fn place_of_an_earlier_version_learns_its_topics() {
     let cursor = Cursor::decode(&track(&log, Vec::new()).take_event(&log, 0).cursor).unwrap();
     assert_eq!((cursor.topics, cursor.values.len()), (vec!["news".into()], 0));
 }
+
+#[test]
+fn agent_that_has_forgotten_all_values_only_warns() {
+    let mut log = Stored::default();
+    log.is_current = true;
+    log.is_volatile = true;
+    let mut subscription = track(&log, vec!["news".into()]);
+
+    let event = subscription.step(&log, 0).unwrap();
+    assert_eq!((event.kept_values, event.rumors.len()), (1, 0));
+    assert!(!subscription.has_work(&log));
+
+    add_value(&mut log, 3, Some("x".into()));
+    assert_eq!(read(&mut subscription, &log, 0), "v3");
+}

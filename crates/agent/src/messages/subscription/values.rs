@@ -22,6 +22,8 @@ use std::{collections::BTreeSet, mem::take};
 pub(super) struct Tracking {
     /// The versions from before this call that were not yet compared with the table.
     unconfirmed: Vec<(Topic, u128)>,
+    /// Whether the subscriber knows that the agent may have forgotten them.
+    is_warned: bool,
 }
 
 impl Tracking {
@@ -29,15 +31,18 @@ impl Tracking {
     pub(super) fn new(cursor: &mut Cursor, log: &Stored) -> Self {
         let mut topics: BTreeSet<String> = take(&mut cursor.topics).into_iter().collect();
         if topics.len() < cursor.values.len() {
-            for topic in log.values.after(None).map(|value| value.topic.as_str()) {
-                if cursor.value(topic).is_some() && topics.insert(topic.into()) {
+            for value in log.values.after(None) {
+                let topic = value.topic.as_str();
+                let is_present =
+                    |known| value.payload.is_some() || known != value.version.to_number();
+                if cursor.value(topic).is_some_and(is_present) && topics.insert(topic.into()) {
                     cursor.topics.push(topic.into());
                 }
             }
         }
 
         let versions = topics.iter().filter_map(|it| Topic::new(it).zip(cursor.value(it)));
-        Self { unconfirmed: versions.collect() }
+        Self { unconfirmed: versions.collect(), is_warned: false }
     }
 }
 
@@ -57,13 +62,20 @@ impl Subscription {
 
     /// Only an agent that vouches for its values may take one back. Any other may just be behind the subscriber.
     pub(super) fn can_compare_values(&self, log: &Stored) -> bool {
-        log.is_current && self.tracking.as_ref().is_some_and(|it| !it.unconfirmed.is_empty())
+        let Some(tracking) = &self.tracking else { return false };
+        let waits_for_value = tracking.is_warned && may_have_forgotten(log);
+        log.is_current && !tracking.unconfirmed.is_empty() && !waits_for_value
     }
 
     /// Replaces the values that the subscriber has and the group lacks, as far as they fit into the event.
     pub(super) fn compare_values(&mut self, log: &Stored) {
-        let Some(mut tracking) = self.tracking.take() else { return };
+        if let Some(tracking) = self.tracking.as_mut().filter(|_| may_have_forgotten(log)) {
+            tracking.is_warned = true;
+            self.event.kept_values = tracking.unconfirmed.len() as u64;
+            return;
+        }
 
+        let Some(mut tracking) = self.tracking.take() else { return };
         for _ in 0..STEP_ENTRIES {
             let is_done = |(topic, known): &mut (Topic, u128)| self.revert(topic, *known, log);
             if tracking.unconfirmed.pop_if(is_done).is_none() {
@@ -167,4 +179,9 @@ impl Subscription {
         let known = self.cursor.value(topic.as_str());
         known.map_or(!is_removal, |known| known < version.to_number())
     }
+}
+
+/// Whether the previous group of the agent may still find it, and bring all values back. Handlers must not delete them meanwhile.
+fn may_have_forgotten(log: &Stored) -> bool {
+    log.is_volatile && log.values.end() == 0
 }

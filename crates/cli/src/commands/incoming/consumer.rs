@@ -38,6 +38,12 @@ impl Consumer<'_> {
         while let Some(Batch { mut items, position }) = self.next().await {
             let wanted = items.iter().take_while(|item| self.admit(item)).count();
             let rest = items.split_off(wanted);
+
+            // The reader may get a value even if this process dies before the end of the batch.
+            for item in &items {
+                self.note(item, Place::begin);
+            }
+            self.place.as_mut().map(Place::save_values).transpose()?;
             for item in &items {
                 self.note(item, Place::finish);
             }
