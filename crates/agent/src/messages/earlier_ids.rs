@@ -90,7 +90,9 @@ impl EarlierIds {
             }
 
             tokio::select! {
-                Some(instance) = requests.next() => _ = asked.remove(&instance),
+                Some(instance) = requests.next() => {
+                    asked.remove(&instance);
+                }
                 _ = timeout(INTERVAL, self.wanted.notified()) => {}
             }
         }

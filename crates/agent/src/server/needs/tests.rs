@@ -240,7 +240,6 @@ impl Agent {
     fn returns_in_vain(&mut self) {
         self.returns_slowly();
         self.progress.has_compared = true;
-        self.progress.lacks_since = None;
         self.loses_source();
         self.pass(1);
     }

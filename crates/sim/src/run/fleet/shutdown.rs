@@ -10,7 +10,13 @@ use crate::{
     scenario::{Machine, Shutdown},
     system::SystemUnderTest,
 };
-use roundelay_core::{id::NodeId, multicast, roles::Storage, stack::Command, view::View};
+use roundelay_core::{
+    id::NodeId,
+    multicast,
+    roles::{Plan, Storage},
+    stack::Command,
+    view::View,
+};
 
 /// The applications count their tickets from 1, and never reach this one.
 const LAST_TICKET: u64 = 1 << 40;
@@ -23,7 +29,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let first = self.view_number();
-        let storage = self.newest_plan().map(|plan| plan.storage());
+        let storage = self.newest_plan().map(Plan::storage);
         let mut leavers = dice.shuffled(self.members());
         let size = self.newest_plan().and_then(|plan| plan.size).unwrap_or(0).min(leavers.len());
         leavers.truncate(self.candidates().len().min(3));
@@ -36,7 +42,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.await_exit(&leavers)?;
 
         // The first successor may have better storage, which makes the other observers unfit (R2).
-        let has_better_storage = self.newest_plan().map(|plan| plan.storage()) > storage;
+        let has_better_storage = self.newest_plan().map(Plan::storage) > storage;
         let unreplaced = if has_better_storage { leavers.len().saturating_sub(1) } else { 0 };
 
         let is_redundant =
