@@ -1,9 +1,10 @@
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
+from fakes import FakeAgent
 from processes import Agent, Machine, group
 
 
@@ -18,6 +19,14 @@ def other(pair: list[Agent], monkeypatch: pytest.MonkeyPatch) -> str:
     """Makes one agent the default, and returns the address of the other."""
     monkeypatch.setenv("ROUNDELAY_AGENT", pair[0].address)
     return pair[1].address
+
+
+@pytest.fixture
+def fake(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeAgent]:
+    """The default agent, which needs no process."""
+    with closing(FakeAgent()) as agent:
+        monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
+        yield agent
 
 
 @pytest.fixture

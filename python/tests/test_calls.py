@@ -4,14 +4,16 @@ import asyncio
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from functools import partial
 
 import grpc
 import pytest
 
 import roundelay
+from fakes import FakeAgent, disconnect
 from processes import PROGRAM, Machine, reserved, run, wait_until
-from roundelay import aio
+from roundelay import _calls, aio
 
 
 def fence_of(name: str, timeout: float | None, agent: str | None = None) -> int:
@@ -44,11 +46,11 @@ def test_calls_with_a_timeout_wait_for_the_agent(local: Machine, topic: str) -> 
 def test_wait_for_a_lock_survives_a_restart(local: Machine, remote: str, topic: str) -> None:
     with ThreadPoolExecutor() as pool:
         with roundelay.lock(topic, agent=remote) as first:
-            waiter = pool.submit(fence_of, topic, 60)
-            wait_until(lambda: '"waiting":1' in run(PROGRAM, "locks", topic, "--output=json"))
+            waiters = [pool.submit(fence_of, topic, timeout) for timeout in (60, None)]
+            wait_until(lambda: '"waiting":2' in run(PROGRAM, "locks", topic, "--output=json"))
             local.stop()
             local.start()
-        assert waiter.result() > first.fence
+        assert all(waiter.result() > first.fence for waiter in waiters)
 
 
 @pytest.mark.parametrize("timeout", [None, 0.3])
@@ -82,27 +84,77 @@ def test_request_to_a_suspended_agent_is_not_sent(stack: ExitStack) -> None:
     assert roundelay.send("after", agent=machine.address) == position + 1
 
 
-def test_write_that_has_arrived_is_not_repeated() -> None:
+def test_write_that_has_arrived_is_not_repeated(fake: FakeAgent) -> None:
     received = []
 
-    def send(request: bytes, context: grpc.ServicerContext) -> None:
+    def send(request: object, context: grpc.ServicerContext) -> None:
         received.append(request)
-        # Without an outcome, this is what the client sees of a connection that breaks.
-        context.abort(grpc.StatusCode.UNAVAILABLE, "Socket closed")
+        disconnect(request, context)
 
-    methods = {"Status": lambda *_: b"", "Send": send}
-    handlers = {name: grpc.unary_unary_rpc_method_handler(method) for name, method in methods.items()}
-    with ThreadPoolExecutor(1) as pool:
-        server = grpc.server(
-            pool, [grpc.method_handlers_generic_handler("roundelay.client.v1.Agent", handlers)]
-        )
-        port = server.add_insecure_port("127.0.0.1:0")
-        server.start()
-        try:
-            with pytest.raises(roundelay.OutcomeUnknown) as failed:
-                roundelay.send("once", timeout=60, agent=f"127.0.0.1:{port}")
-        finally:
-            server.stop(None).wait()
+    fake.methods = {"Status": lambda *_: {}, "Send": send}
+    with pytest.raises(roundelay.OutcomeUnknown) as failed:
+        roundelay.send("once", timeout=60)
 
     assert not isinstance(failed.value, roundelay.NotSent)
     assert len(received) == 1
+
+
+def test_hold_stays_in_doubt_if_its_repetition_is_refused(fake: FakeAgent) -> None:
+    def refuse(_request: object, context: grpc.ServicerContext) -> None:
+        context.set_trailing_metadata([("roundelay-outcome", "refused")])
+        context.abort(grpc.StatusCode.UNAVAILABLE, "the agent is leaving")
+
+    fake.methods["Detach"] = lambda request, context: (refuse if request.attempt else disconnect)(
+        request, context
+    )
+    with pytest.raises(roundelay.OutcomeUnknown):
+        roundelay.acquire("a", ttl=60)
+
+
+@pytest.fixture
+def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_calls, "CHECK_INTERVAL", 0.05)
+    monkeypatch.setattr(_calls, "RESTART_MAX", 1)
+    monkeypatch.setattr(_calls, "MARGIN", 1)
+
+
+@pytest.mark.usefixtures("_impatient")
+def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
+    def freezing(method: str) -> str:
+        def freeze(request: object, context: grpc.ServicerContext) -> None:
+            agent.is_frozen = True
+            agent.status(request, context)
+            disconnect(request, context)
+
+        agent = stack.enter_context(closing(FakeAgent()))
+        agent.methods[method] = freeze
+        return agent.address
+
+    calls = {
+        "Lock": partial(fence_of, "a"),
+        "Detach": partial(roundelay.acquire, "a", ttl=60),
+        "Release": partial(roundelay.release, "a", "id"),
+        "Send": lambda **options: asyncio.run(aio.send("a", **options)),
+    }
+    with ThreadPoolExecutor(12) as pool:
+        results = [
+            pool.submit(call, timeout=timeout, agent=freezing(method))
+            for method, call in calls.items()
+            for timeout in (None, 0, 1)
+        ]
+        assert all(isinstance(result.exception(20), roundelay.OutcomeUnknown) for result in results)
+
+
+@pytest.mark.usefixtures("_impatient")
+def test_call_without_a_timeout_waits_for_an_agent_that_responds(fake: FakeAgent) -> None:
+    fake.methods["Send"] = lambda *_: time.sleep(1.3) or {"position": 7}
+    assert roundelay.send("slow") == 7
+
+
+def test_timeout_of_zero_makes_one_attempt(fake: FakeAgent) -> None:
+    fake.methods["Send"] = lambda *_: {"position": 7}
+    assert roundelay.send("now", timeout=0) == 7
+
+    fake.methods["Values"] = lambda *_: {"catch_up": "CATCH_UP_RUNNING"}
+    with pytest.raises(roundelay.Unavailable, match="caught up"):
+        roundelay.get("config", timeout=0)

@@ -9,7 +9,7 @@ import pytest
 
 import roundelay
 from processes import Machine, wait_until
-from roundelay import _group
+from roundelay import _question
 from roundelay._streams import order, watch
 
 
@@ -19,7 +19,7 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "TOLERANCE", 0.1)
     monkeypatch.setattr(order, "CATCH_UP", 0.3)
     monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
-    monkeypatch.setattr(_group, "SETTLE_TIMEOUT", 0.5)
+    monkeypatch.setattr(_question, "SETTLE_TIMEOUT", 0.5)
 
 
 def read_once(agent: str) -> list[tuple[str, bool]]:

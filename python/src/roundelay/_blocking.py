@@ -4,7 +4,6 @@ import os
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator
-from concurrent import futures
 from contextlib import AbstractContextManager
 
 from . import _api, _calls, _gevent, _group, _holds, _values, _writes
@@ -275,11 +274,9 @@ class _LockContextManager:
         self._interrupter = _gevent.GreenletInterrupter() if _gevent.is_patched() else Interrupter()
 
     def __enter__(self) -> Lock:
-        granted = self._session.request()
+        self._session.request()
         try:
-            if not futures.wait([granted], self._session.patience()).done:
-                raise self._session.unresponsive()
-            held = granted.result()
+            held = run(self._session.await_grant())
             self._watch()
         except BaseException as error:
             self._interrupter.disarm()

@@ -1,4 +1,4 @@
-"""Short calls, which may wait for an agent that starts or restarts.
+"""Short calls, which may wait for an agent that starts, restarts or is frozen.
 
 A call is a generator of steps, so that the blocking client and the one for asyncio share its logic.
 """
@@ -6,15 +6,26 @@ A call is a generator of steps, so that the blocking client and the one for asyn
 import math
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
-from typing import TypeAlias, TypeVar
+from concurrent import futures
+from contextlib import AbstractContextManager, contextmanager, suppress
+from typing import NamedTuple, TypeAlias, TypeVar
+
+import grpc
 
 from . import _api
-from ._errors import NotSent, OutcomeUnknown, Unavailable
+from ._errors import NoAgent, NotSent, OutcomeUnknown, Unavailable
+
+
+class Wait(NamedTuple):
+    """A step that ends when a future is done, or after this many seconds."""
+
+    future: _api.Call
+    seconds: float | None = None
+
 
 T = TypeVar("T")
-#: Yields what it waits for, a call in progress or a pause in seconds, and returns its result.
-Steps: TypeAlias = Generator[_api.Call | float, None, T]
+#: Yields each wait, or the seconds of a pause, and returns its result.
+Steps: TypeAlias = Generator[Wait | float, None, T]
 #: Converts the errors of a call to the agent at an address.
 Explainer: TypeAlias = Callable[[str], AbstractContextManager[None]]
 
@@ -22,21 +33,36 @@ Explainer: TypeAlias = Callable[[str], AbstractContextManager[None]]
 RETRY = 0.1
 #: Seconds within which a working agent answers a question.
 ANSWER_TIMEOUT = 5.0
-#: Seconds after which an agent that owes an answer counts as unresponsive.
-PATIENCE = 30.0
-#: Seconds for which a call without a timeout waits for an agent that it has lost.
+#: Seconds for which a call without a timeout waits for an agent that it has lost, or that is frozen.
 RESTART_MAX = 30.0
+#: Seconds for an answer that is due when the timeout ends. The only attempt of a timeout of 0 has them, too.
+MARGIN = 2.0
+#: Seconds between checks of the agent during a long call.
+CHECK_INTERVAL = 5.0
+
+
+class Frozen(NoAgent):
+    """The agent has not responded for as long as the call may wait for it."""
 
 
 class Deadline:
     """The end of a timeout that begins now."""
 
     def __init__(self, timeout: float | None) -> None:
+        self.timeout = timeout
         self.end = math.inf if timeout is None else time.monotonic() + timeout
 
     def left(self) -> float | None:
         """Returns the remaining seconds, or None without a timeout."""
         return None if self.end == math.inf else max(self.end - time.monotonic(), 0.0)
+
+    def limit(self) -> float | None:
+        """Returns the seconds for the next answer, or None without a timeout."""
+        return MARGIN if self.timeout == 0 else self.left()
+
+    def after_loss(self) -> "Deadline":
+        """Returns the end of the wait for an agent that is away from now on."""
+        return Deadline(RESTART_MAX) if self.timeout is None else self
 
     def allows_retry(self) -> bool:
         """Whether another attempt would have time for its answer. Calls without a timeout make only one."""
@@ -60,9 +86,8 @@ def write(
     deadline = Deadline(timeout)
 
     def attempt() -> Steps[_api.Proto]:
-        if timeout is not None:
-            yield from probe(address, deadline.left())
-        return (yield from ask(address, method, fields, deadline.left(), explained))
+        yield from probe(address, deadline.after_loss().limit())
+        return (yield from ask(address, method, fields, deadline.limit(), explained))
 
     return (yield from repeat(attempt, deadline))
 
@@ -105,17 +130,49 @@ def ask(
     address: str,
     method: str,
     fields: Mapping[str, object],
-    limit: float | None,
+    limit: float | Deadline | None,
     explained: Explainer = _api.explained,
 ) -> Steps[_api.Proto]:
-    """Makes one call."""
-    call = _api.start(_api.shared_channel(address), method, fields, limit)
+    """Makes one call. With a `Deadline` or without a limit, it lasts for as long as the agent responds."""
+    limit = Deadline(None) if limit is None else limit
+    channel = _api.shared_channel(address)
+    call = _api.start(channel, method, fields, None if isinstance(limit, Deadline) else limit)
     try:
-        yield call
+        if isinstance(limit, Deadline):
+            yield from supervise(call, channel, address, limit)
+        else:
+            yield Wait(call)
+
         with explained(address):
             return call.result()
     finally:
         call.cancel()
+
+
+def supervise(answer: _api.Call, channel: grpc.Channel, address: str, deadline: Deadline) -> Steps[None]:
+    """Waits for an answer that may take long. The agent enforces the deadline, unless it is frozen."""
+    while not answer.done():
+        left = deadline.left()
+        if left == 0 and time.monotonic() > deadline.end + RESTART_MAX:
+            raise Frozen(f"the agent at {address} did not answer in time; run `roundelay doctor`")
+
+        yield Wait(answer, CHECK_INTERVAL if left is None else min(left + RETRY, CHECK_INTERVAL))
+        if not answer.done() and (yield from _is_frozen(answer, channel, deadline)):
+            raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
+
+
+def _is_frozen(answer: _api.Call, channel: grpc.Channel, deadline: Deadline) -> Steps[bool]:
+    """Checks the agent, but never delays the answer: it may be a lock, whose lease is already running."""
+    left = deadline.left()
+    check = _api.start(channel, "Status", {"local": True}, RESTART_MAX if left is None else left + MARGIN)
+    try:
+        while not (answer.done() or check.done()):
+            yield Wait(answer, RETRY)
+
+        # The call itself reports a connection that has failed.
+        return not answer.done() and check.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+    finally:
+        check.cancel()
 
 
 def run(steps: Steps[T]) -> T:
@@ -123,10 +180,14 @@ def run(steps: Steps[T]) -> T:
     try:
         while True:
             step = next(steps)
-            if isinstance(step, float):
+            if not isinstance(step, Wait):
                 time.sleep(step)
+            elif isinstance(step.future, futures.Future):
+                # Its own methods raise TimeoutError, and so may a signal handler of the application.
+                futures.wait([step.future], step.seconds)
             else:
-                step.exception()
+                with suppress(grpc.FutureTimeoutError):
+                    step.future.exception(step.seconds)
     except StopIteration as done:
         result: T = done.value
         return result

@@ -4,11 +4,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
 
-from . import _api, _calls
-from ._calls import Deadline, Steps
+from . import _api
+from ._calls import Steps
 from ._errors import Unavailable
 from ._jobs import Job, to_job
-from ._status import SETTLE_TIMEOUT, Doubt, doubt_of
+from ._question import Question
+from ._status import Doubt, doubt_of
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
@@ -45,23 +46,14 @@ def _read(
     agent: _api.Address | None,
 ) -> Steps[_api.Proto]:
     """Asks once the status of the agent leaves no doubt about its answer."""
-    _calls.check_seconds("timeout", timeout)
-    address = _api.address_of(agent)
-    deadline = Deadline(SETTLE_TIMEOUT if timeout is None else timeout)
-
-    def limit() -> float | None:
-        return deadline.left() if timeout else _calls.ANSWER_TIMEOUT
+    question = Question(timeout, agent)
 
     def attempt() -> Steps[_api.Proto]:
-        status = yield from _calls.read(address, "Status", limit())
-        if doubt := doubt_in(status):
-            raise Unavailable(f"the agent at {address} {doubt}")
-        return (yield from _calls.read(address, method, limit()))
+        if doubt := doubt_in((yield from question.ask("Status"))):
+            raise Unavailable(f"the agent at {question.address} {doubt}")
+        return (yield from question.ask(method))
 
-    if timeout is None:
-        # The call then waits for the group, but not for the agent.
-        yield from _calls.probe(address, limit())
-    return (yield from _calls.repeat(attempt, deadline))
+    return (yield from question.repeat(attempt))
 
 
 def _doubt_of_members(status: _api.Proto) -> Doubt | None:

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 import grpc
 
 from . import _api, _calls
-from ._calls import Deadline, Steps
-from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused
+from ._calls import Deadline, Frozen, Steps
+from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused, Unavailable
 from ._lock import is_nested
 from ._request import LockOptions, LockRequest
 
@@ -52,18 +52,21 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     request = LockRequest(options, is_nested(address))
 
     def attempt() -> Steps[_api.Proto]:
-        if options.timeout:
-            yield from _calls.probe(address, request.answer_timeout())
-        return (yield from _calls.ask(address, "Detach", request.fields(), request.patience(), _explained))
+        yield from _calls.probe(address, request.answer_timeout())
+        return (yield from _calls.ask(address, "Detach", request.fields(), request.deadline, _explained))
 
+    doubt = None
     while True:
         try:
             return _to_hold((yield from _calls.repeat(attempt, request.deadline)))
-        except NotSent:
-            raise
-        except NoAgent:
-            deadline = Deadline(_calls.RESTART_MAX) if options.timeout is None else request.deadline
-            if not (yield from _can_repeat(address, deadline)):
+        except (NotSent, Unavailable) as error:
+            # The hold of an earlier attempt may still exist.
+            raise doubt or error from None
+        except NoAgent as error:
+            doubt = error
+            if isinstance(error, Frozen) or not (
+                yield from _can_repeat(address, request.deadline.after_loss())
+            ):
                 raise
 
 

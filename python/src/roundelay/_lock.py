@@ -19,7 +19,7 @@ from contextvars import ContextVar
 import grpc
 
 from . import _api, _calls, _channels
-from ._calls import PATIENCE
+from ._calls import RESTART_MAX, Steps
 from ._errors import LockLost, NoAgent, Refused, Unavailable
 from ._interrupt import protected
 from ._jobs import NotDue, Run, run_in, to_run
@@ -135,6 +135,8 @@ class Session:
         self._due: _api.Proto | None = None
         #: The id with which the lock can be resumed. It is empty for an ordinary lock.
         self._hold = ""
+        #: Whether the agent has queued the current attempt.
+        self._is_queued = False
         #: Whether the lock is no longer requested or resumed.
         self._is_over = False
         #: Why the agent has not confirmed the release, and so may not have recorded the result of a job.
@@ -144,7 +146,7 @@ class Session:
         #: Acquired by the first `close`, and never released.
         self._closed = threading.Lock()
 
-    def request(self) -> Future[Lock]:
+    def request(self) -> None:
         """Requests the lock. The caller has to call `release` or `close` afterwards."""
         if self._granted.running() or self._granted.done():
             raise RuntimeError("this request was already used; call lock() for each block")
@@ -160,18 +162,14 @@ class Session:
         self._request = LockRequest(options, is_nested(self._address))
         self._channel = _channels.take(self._address)
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
-        return self._granted
 
-    def patience(self) -> float | None:
-        """Returns the seconds after which the agent owes an answer."""
-        return self._request.patience()
+    def await_grant(self) -> Steps[Lock]:
+        yield from _calls.supervise(self._granted, self._channel.grpc, self._address, self._request.deadline)
+        return self._granted.result()
 
     def is_inherited(self) -> bool:
         """Whether this is a forked child. The lock belongs to the parent, so the child must not touch it."""
         return os.getpid() != self._process
-
-    def unresponsive(self) -> NoAgent:
-        return NoAgent(f"the agent at {self._address} does not respond; check whether it is suspended")
 
     def watch(self, on_lost: Callable[[LockLost], object]) -> None:
         """Calls `on_lost` in another thread if the granted lock is lost."""
@@ -200,7 +198,7 @@ class Session:
         """
         lock = self._granted.result()
         exit_code = (0 if has_succeeded else 1) if self._options.is_job else None
-        limit = _now() + PATIENCE
+        limit = _now() + RESTART_MAX
         try:
             # After a loss the agent may hang. Closing the connection releases the lock, too.
             while lock._loss is None and not self._unlock(lock, exit_code) and self._is_resumable():
@@ -264,18 +262,22 @@ class Session:
             self._fail(DISCONNECTED, error)
 
     def _follow_attempts(self) -> str:
-        """Requests the lock, again while the timeout lasts and the agent is away. Returns why it is lost."""
+        """Requests the lock, and again while it waits for an agent that is away. Returns why it is lost."""
+        deadline = self._request.deadline
         while True:
             try:
                 return self._attempt()
             except (NoAgent, Unavailable):
                 if self._granted.done() or self._is_over:
                     raise
-                if not self._request.deadline.allows_retry():
-                    time.sleep(self._request.deadline.left() or 0)
+                if self._is_queued:
+                    deadline = self._request.deadline.after_loss()
+                if not deadline.allows_retry():
+                    time.sleep(deadline.left() or 0)
                     raise
 
             # The work has not begun, and the call has ended, so the request can be repeated.
+            self._is_queued = False
             self._lock = None
             self._due = None
             self._hold = ""
@@ -299,7 +301,7 @@ class Session:
     def _check_agent(self) -> None:
         asked = _now()
         with _calls.harmless(), _api.explained(self._address):
-            status = _api.call(self._channel.grpc, "Status", {}, self._request.answer_timeout())
+            status = _api.call(self._channel.grpc, "Status", {"local": True}, self._request.answer_timeout())
         if not asked <= status.clock_ns / 1e9 <= _now():
             raise Refused(
                 f"the agent at {self._address} has another clock; locks need an agent on this machine"
@@ -348,6 +350,8 @@ class Session:
         is_confirmed = not is_resumed
         for event in self._events:
             match event.WhichOneof("kind"):
+                case "waiting":
+                    self._is_queued = True
                 case "held":
                     self._hold = event.held.hold
                     is_confirmed = True

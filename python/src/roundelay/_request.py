@@ -6,7 +6,8 @@ import secrets
 import time
 from dataclasses import dataclass
 
-from ._calls import ANSWER_TIMEOUT, PATIENCE, Deadline, check_seconds
+from . import _calls
+from ._calls import Deadline, check_seconds
 
 #: The limits of a time to live and of the period of a job, in seconds.
 TTL_MIN = 2
@@ -79,13 +80,7 @@ class LockRequest:
 
     def answer_timeout(self) -> float:
         """Returns the seconds for the agent to show that it runs. Even a try needs some."""
-        left = self.deadline.left()
-        return PATIENCE if left is None else max(left, ANSWER_TIMEOUT)
-
-    def patience(self) -> float | None:
-        """Returns the seconds after which the agent owes an answer."""
-        left = self.deadline.left()
-        return None if left is None else left + PATIENCE
+        return max(self.deadline.after_loss().left() or 0, _calls.MARGIN)
 
     def fields(self) -> dict[str, object]:
         """Returns the request for the next attempt."""

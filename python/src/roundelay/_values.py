@@ -6,7 +6,8 @@ from . import _api, _calls
 from ._calls import Deadline, Steps
 from ._errors import Refused, Unavailable
 from ._messages import Rumor, to_rumor
-from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
+from ._question import Question
+from ._status import CatchUp, Doubt, doubt_in, doubt_of
 
 _log = logging.getLogger("roundelay")
 
@@ -20,26 +21,22 @@ def read(
     topic: str, is_pattern: bool, timeout: float | None, agent: _api.Address | None
 ) -> Steps[list[Rumor]]:
     """Returns the values, and logs a warning if they may be out of date."""
-    _calls.check_seconds("timeout", timeout)
-    address = _api.address_of(agent)
-    deadline = Deadline(SETTLE_TIMEOUT if timeout is None else timeout)
+    question = Question(timeout, agent)
+    address = question.address
     patience = Deadline((timeout or 0) / 2)
 
-    def limit() -> float | None:
-        return deadline.left() if timeout else _calls.ANSWER_TIMEOUT
-
     def page(after: str) -> Steps[_api.Proto]:
-        return _calls.read(
-            address, "Values", limit(), {"topic": topic, "is_pattern": is_pattern, "after": after}
-        )
+        return question.ask("Values", {"topic": topic, "is_pattern": is_pattern, "after": after})
 
     def attempt() -> Steps[list[Rumor]]:
-        status = yield from _calls.probe(address, limit())
+        status = yield from question.ask("Status", {"local": True})
         if not status.HasField("features"):
             raise Refused(f"{status.node} runs a version without values; upgrade it")
 
         answer = yield from page("")
         while _is_awaited(answer.catch_up, patience) or answer.doubt.HasField("wait_ms"):
+            if timeout is not None and not question.deadline.allows_retry():
+                raise Unavailable(f"the agent at {address} {doubt_in(answer, 'doubt') or Doubt.BEHIND}")
             yield _calls.RETRY
             answer = yield from page("")
         doubt = doubt_in(answer, "doubt") if answer.catch_up == CatchUp.COMPLETE else Doubt.BEHIND
@@ -50,17 +47,14 @@ def read(
             values += [to_rumor(value.message) for value in answer.values]
 
         # Earlier versions have a part of the doubt only in their status.
-        doubt = doubt or doubt_of((yield from _calls.read(address, "Status", limit())), "values")
+        doubt = doubt or doubt_of((yield from question.ask("Status")), "values")
         if doubt and not values:
             raise Unavailable(f"the agent at {address} {doubt}")
         if doubt:
             _log.warning("the agent at %s %s", address, doubt)
         return values
 
-    if timeout is None:
-        # The call then waits for the group, but not for the agent.
-        yield from _calls.probe(address, limit())
-    return (yield from _calls.repeat(attempt, deadline))
+    return (yield from question.repeat(attempt))
 
 
 def _is_awaited(catch_up: int, patience: Deadline) -> bool:

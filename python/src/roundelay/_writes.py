@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import grpc
 
 from . import _api, _calls
-from ._calls import Deadline, Steps
+from ._calls import Deadline, Frozen, Steps
 from ._errors import Error, NotSent, OutcomeUnknown, Refused, Unavailable
 from ._messages import encode
 
@@ -85,7 +85,7 @@ class _Write:
             return (yield from _calls.repeat(self._first_attempt, self._deadline))
         except OutcomeUnknown as doubt:
             _statuses.pop(self._address, None)
-            if self._attempt is None or isinstance(doubt, NotSent):
+            if self._attempt is None or isinstance(doubt, NotSent | Frozen):
                 raise
             return (yield from self._settle(doubt))
 
@@ -99,11 +99,11 @@ class _Write:
         self._attempt = (
             {"count": 1, "group": status.group, "after": status.position} if is_recognizable else None
         )
-        return (yield from self._ask({"is_new": not self._is_named}, self._deadline.left()))
+        return (yield from self._ask({"is_new": not self._is_named}))
 
     def _settle(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
         """Repeats the message until an agent answers. Otherwise raises the error of the first attempt."""
-        deadline = self._deadline if self._has_timeout else Deadline(_calls.RESTART_MAX)
+        deadline = self._deadline.after_loss()
 
         while deadline.allows_retry():
             yield _calls.RETRY
@@ -111,7 +111,7 @@ class _Write:
                 status = yield from _calls.probe(self._address, deadline.left())
                 if not status.HasField("features"):
                     break
-                return (yield from self._ask({"repetition": self._attempt}, self._deadline.left()))
+                return (yield from self._ask({"repetition": self._attempt}))
             except _Undecidable as error:
                 raise OutcomeUnknown(*error.args) from None
             except (OutcomeUnknown, Unavailable):
@@ -127,15 +127,14 @@ class _Write:
         if known and now - known[0] < STATUS_AGE_MAX:
             return known[1]
 
-        limit = self._deadline.left() if self._has_timeout else _calls.PATIENCE
-        status = yield from _calls.probe(self._address, limit)
+        status = yield from _calls.probe(self._address, self._deadline.after_loss().limit())
         if status.HasField("features"):
             _statuses[self._address] = (now, status)
         return status
 
-    def _ask(self, details: Fields, limit: float | None) -> Steps[_api.Proto]:
+    def _ask(self, details: Fields) -> Steps[_api.Proto]:
         request = self._request({"id": {**self._id, **details}})
-        return _calls.ask(self._address, self._method, request, limit, _explained)
+        return _calls.ask(self._address, self._method, request, self._deadline.limit(), _explained)
 
 
 @contextmanager

@@ -7,10 +7,11 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, closing, suppress
+from functools import lru_cache
 from typing import Any, TypeVar
 
 from . import _api, _calls, _group, _holds, _values, _writes
-from ._calls import Deadline, Steps
+from ._calls import Deadline, Steps, Wait
 from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
@@ -309,13 +310,9 @@ class _LockContextManager:
         self._own_cancellations = 0
 
     async def __aenter__(self) -> Lock:
-        granted = self._session.request()
+        self._session.request()
         try:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(_completion(granted), self._session.patience())
-            if not granted.done():
-                raise self._session.unresponsive()
-            held = granted.result()
+            held = await _run(self._session.await_grant())
             # The event loop may have been blocked since the grant.
             held.check()
         except BaseException:
@@ -348,7 +345,7 @@ class _LockContextManager:
         executor = ThreadPoolExecutor(1)
         released = executor.submit(self._session.release, has_succeeded=error is None)
         executor.shutdown(wait=False)
-        await _completion(released)
+        await _completion(released).wait()
 
         loss = loss or released.result()
         if loss and (error is None or (is_own and isinstance(error, asyncio.CancelledError))):
@@ -366,20 +363,28 @@ def _in_this_loop(function: Callable[[R], object]) -> Callable[[R], None]:
     return schedule
 
 
-async def _completion(future: Future[R]) -> None:
-    """Waits for a future of another thread, or of gRPC."""
+def _completion(future: Future[R]) -> asyncio.Event:
+    """Returns an event for the end of a future of another thread, or of gRPC."""
     done = asyncio.Event()
     future.add_done_callback(_in_this_loop(lambda _: done.set()))
-    await done.wait()
+    return done
 
 
 async def _run(steps: Steps[R]) -> R:
     """Takes the steps of a call in this task."""
+    # A standby waits for the same future for months, and a future cannot drop its callbacks.
+    completion = lru_cache(maxsize=1)(_completion)
+
     with closing(steps):
         try:
             while True:
                 step = next(steps)
-                await (asyncio.sleep(step) if isinstance(step, float) else _completion(step))
+                if isinstance(step, Wait):
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(step.seconds):
+                            await completion(step.future).wait()
+                else:
+                    await asyncio.sleep(step)
         except StopIteration as done:
             result: R = done.value
             return result

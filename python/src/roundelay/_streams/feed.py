@@ -6,7 +6,7 @@ import threading
 from typing import Generic, Protocol
 
 from .. import _api
-from .._calls import ANSWER_TIMEOUT, Deadline, check_seconds
+from .._calls import MARGIN, Deadline, check_seconds
 from .._errors import NoAgent, StreamClosed
 from .inbox import Inbox, T
 from .link import Link
@@ -39,7 +39,7 @@ class Feed(Generic[T]):
 
         self.inbox: Inbox[T] = Inbox()
         #: The stream has to begin by then. With a timeout of 0, it makes one attempt.
-        self.opening = Deadline(ANSWER_TIMEOUT if timeout == 0 else timeout)
+        self.opening = Deadline(MARGIN if timeout == 0 else timeout)
         self.is_named = naming is not None
         self._reports_early = self.is_named or timeout is not None
         self._source = source

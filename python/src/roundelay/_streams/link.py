@@ -12,7 +12,13 @@ from .._calls import ANSWER_TIMEOUT, RESTART_MAX, RETRY
 from .._errors import Error, NoAgent, Refused, StreamClosed
 
 #: A stream may be idle for days, so only pings reveal an agent that hangs or a machine that is gone.
-KEEPALIVE = [("grpc.keepalive_time_ms", 10_000), ("grpc.http2.max_pings_without_data", 0)]
+KEEPALIVE = [
+    ("grpc.keepalive_time_ms", 10_000),
+    ("grpc.http2.max_pings_without_data", 0),
+    # The name of this limit depends on the version of gRPC.
+    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.http2.ping_timeout_ms", 5_000),
+]
 
 _log = logging.getLogger("roundelay")
 

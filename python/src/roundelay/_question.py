@@ -1,0 +1,30 @@
+"""Questions whose answer is only useful if the agent vouches for it."""
+
+from collections.abc import Callable, Mapping
+
+from . import _api, _calls
+from ._calls import Deadline, Steps, T
+from ._status import SETTLE_TIMEOUT
+
+
+class Question:
+    """The agent and the time limits of one question, which may take several calls."""
+
+    def __init__(self, timeout: float | None, agent: _api.Address | None) -> None:
+        _calls.check_seconds("timeout", timeout)
+        self.address = _api.address_of(agent)
+        self.deadline = Deadline(timeout)
+
+    def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
+        limit = self.deadline.limit()
+        return _calls.read(self.address, method, _calls.ANSWER_TIMEOUT if limit is None else limit, fields)
+
+    def repeat(self, attempt: Callable[[], Steps[T]]) -> Steps[T]:
+        """Repeats an attempt that raises `Unavailable`, or that finds no agent."""
+        deadline = self.deadline
+        if deadline.timeout is None:
+            # The question then waits for the group, but not for the start of the agent.
+            yield from self.ask("Status", {"local": True})
+            deadline = Deadline(SETTLE_TIMEOUT)
+
+        return (yield from _calls.repeat(attempt, deadline))
