@@ -153,3 +153,43 @@ def test_place_is_private_and_its_loss_ends_the_stream(subscribe: Subscribe, sta
         shutil.rmtree(state_dir)
         next(rumors)
         pytest.fail("the stream has continued without its place")
+
+
+@pytest.mark.usefixtures("other")
+def test_values_of_one_batch_come_once(topic: str) -> None:
+    for number in range(9):
+        roundelay.publish(f"{topic}/{number}", str(number), retain=True)
+
+    script = f"""
+import os, roundelay
+for rumor in roundelay.subscribe("{topic}/*", name="app"):
+    if rumor.text == "3":
+        os.kill(os.getpid(), 9)
+"""
+    with Process(sys.executable, "-c", script, PYTHONPATH=str(ROOT / "python/src")) as program:
+        assert program.wait() == -signal.SIGKILL
+    with roundelay.subscribe(f"{topic}/*", name="app") as rumors:
+        assert [rumors.get(60).text for _ in range(3)] == ["3", "4", "5"]
+    assert run(PROGRAM, "subscribe", f"{topic}/*", "--as=app", "--once", "--raw") == "678"
+
+
+@pytest.mark.usefixtures("other")
+def test_stream_can_stop_after_each_message_of_a_batch(topic: str) -> None:
+    stream = partial(roundelay.subscribe, f"{topic}/*", name="app", once=True)
+    for name in ("changed", "removed"):
+        roundelay.publish(f"{topic}/{name}", "old", retain=True)
+    with stream() as rumors:
+        assert len(list(rumors)) == 2
+
+    roundelay.publish(f"{topic}/empty", "")
+    roundelay.publish(f"{topic}/chunks", bytes((120 << 10) + 1))
+    roundelay.remove(f"{topic}/removed")
+    roundelay.publish(f"{topic}/chunk", bytes(60 << 10))
+    roundelay.publish(f"{topic}/changed", "new", retain=True)
+    roundelay.publish(f"{topic}/größe", "new", retain=True)
+
+    for name in ("empty", "chunks", "removed", "chunk", "changed", "größe"):
+        with stream() as rumors:
+            assert next(rumors).topic == f"{topic}/{name}"
+    with stream() as rumors:
+        assert list(rumors) == []

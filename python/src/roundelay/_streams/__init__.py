@@ -4,7 +4,7 @@ A thread of the stream reads from the agent, so an interruption of the applicati
 
     link -> rumors or order -> inbox -> the application
                                  |
-                              bookmark -> place
+                              bookmark -> place -> journal
 
-`feed` joins these parts. The last two exist only for a named subscription.
+`feed` joins these parts. The last three exist only for a named subscription.
 """

@@ -1,4 +1,4 @@
-"""Saves the position of a named subscription in a thread, so that the disk never blocks an event loop."""
+"""Saves the position of a named subscription in a thread, so that no event loop waits for a sync."""
 
 import threading
 from collections.abc import Callable
@@ -13,6 +13,8 @@ class Bookmark:
     def __init__(self, place: Place, on_change: Callable[[], None]) -> None:
         self._place = place
         self._on_change = on_change
+        #: The newest position. The journal has the steps from the wanted one to it.
+        self._latest = place.saved
         self._wanted = place.saved
         self._saved = place.saved
         #: Wakes the thread. True tells it to end.
@@ -28,8 +30,12 @@ class Bookmark:
         return self._saved == self._wanted
 
     def move(self, position: Position | None) -> None:
-        if position is not None:
-            self._wanted = position
+        if position is not None and position != self._latest:
+            # A save that is under way would remove the journal.
+            if not (self.is_saved and self._place.note(self._latest, position)):
+                self._wanted = position
+            self._latest = position
+
         if not self.is_saved:
             self._signals.put(False)
 
@@ -52,7 +58,7 @@ class Bookmark:
         while not is_closing:
             is_closing = self._signals.get()
 
-            wanted = self._wanted
+            wanted = self._latest if is_closing else self._wanted
             if wanted is not None and wanted != self._saved:
                 self._place.save(wanted)
                 self._saved = wanted

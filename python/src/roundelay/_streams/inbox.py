@@ -6,7 +6,7 @@ module uses only a plain lock and `SimpleQueue`, which are implemented in C.
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from queue import Empty, SimpleQueue
@@ -15,6 +15,7 @@ from typing import Generic, TypeVar
 from .._calls import Deadline
 from .._errors import Error, StreamClosed
 from .bookmark import Bookmark
+from .cursor import Batch, BatchPosition
 from .place import Place, Position
 
 #: The stream stops reading from its agent while it has this many unread messages, or bytes.
@@ -67,11 +68,16 @@ class Inbox(Generic[T]):
         self._has_begun = True
         self._notify()
 
-    def add(self, items: list[T] | list[Error], position: Position | None) -> None:
-        """Adds items, and notes the position after them. Waits while the readers are too far behind."""
+    def add(self, items: Sequence[T | Error], position: Position | None, batch: Batch | None = None) -> None:
+        """Adds items, and notes the position after them. Waits while the readers are too far behind.
+
+        `batch` has the positions between the items.
+        """
         with self._mutex:
-            for item in items:
+            for count, item in enumerate(items, 1):
                 self._append(item)
+                if batch:
+                    self._position = BatchPosition(batch, count)
             self._position = position
             self._move_bookmark()
 

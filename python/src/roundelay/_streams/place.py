@@ -4,15 +4,20 @@ import base64
 import fcntl
 import json
 import os
+import time
 import weakref
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, TypeAlias
 
 from .._errors import Error, Refused
+from .cursor import BatchPosition
+from .journal import Journal, private
 
 #: The longest name of a subscription, in bytes.
 NAME_BYTES_MAX = 64
+#: Seconds after a save during which finished values only go to the journal.
+JOURNAL_TIME = 1.0
 
 
 @dataclass(frozen=True)
@@ -40,7 +45,7 @@ class OrderPosition:
 
 
 #: The point at which a subscription continues: a cursor, or a position in the total order.
-Position: TypeAlias = bytes | OrderPosition
+Position: TypeAlias = bytes | BatchPosition | OrderPosition
 
 
 @dataclass(frozen=True)
@@ -72,11 +77,14 @@ class Place:
         self._path = directory / f"{_file_name(naming.name)}.json"
         self._name = naming.name
         self._subject = subject
+        self._journal_path = self._path.with_suffix(".values")
+        self._journal: Journal | None = None
+        self._saved_at = 0.0
 
         try:
             directory.mkdir(parents=True, exist_ok=True)
             _sync(directory.parent)
-            self._lock = open(self._path.with_suffix(".lock"), "wb", 0, opener=_private)  # noqa: SIM115
+            self._lock = open(self._path.with_suffix(".lock"), "wb", 0, opener=private)  # noqa: SIM115
         except OSError as error:
             raise self._unusable(error) from None
 
@@ -84,24 +92,41 @@ class Place:
         try:
             #: The position at the start. It is None for a new subscription.
             self.saved = self._claim()
+            self._replay_journal()
         except BaseException:
             self.close()
             raise
 
     def save(self, position: Position) -> None:
         """Replaces the file. After a crash, it has either the old or the new content."""
+        if isinstance(position, BatchPosition):
+            position = position.batch.cursor_after(position.finished)
         record = {"subject": self._subject, "position": _encode(position)}
         temporary = self._path.with_suffix(".new")
 
         try:
-            with open(temporary, "wb", opener=_private) as file:
+            with open(temporary, "wb", opener=private) as file:
                 file.write(json.dumps(record).encode())
                 file.flush()
                 os.fsync(file.fileno())
             temporary.replace(self._path)
             _sync(self._path.parent)
+            self._journal_path.unlink(missing_ok=True)
         except OSError as error:
             raise Error(f"cannot write {self._path}: {error.strerror}") from None
+
+        self._journal = Journal(self._journal_path, position) if isinstance(position, bytes) else None
+        self._saved_at = time.monotonic()
+
+    def note(self, old: Position | None, new: Position) -> bool:
+        """Records a step over values without waiting for the disk. Returns False if the step needs `save`."""
+        if not (isinstance(old, BatchPosition) and isinstance(new, BatchPosition) and old.batch is new.batch):
+            return False
+        if self._journal is None or time.monotonic() - self._saved_at > JOURNAL_TIME:
+            return False
+
+        marks = new.batch.marks[old.finished : new.finished]
+        return bool(marks) and all(mark.version for mark in marks) and self._journal.append(marks)
 
     def has_handlers(self) -> bool:
         """Whether a command of this name was killed, and has left handlers that still run."""
@@ -153,6 +178,19 @@ class Place:
             )
         return position
 
+    def _replay_journal(self) -> None:
+        """Saves the progress of a process that has not closed its stream."""
+        if not isinstance(self.saved, bytes):
+            return
+
+        try:
+            self.saved = Journal(self._journal_path, self.saved).replay()
+        except FileNotFoundError:
+            return
+        except OSError as error:
+            raise self._unusable(error) from None
+        self.save(self.saved)
+
     def _unusable(self, error: OSError) -> Refused:
         return Refused(
             f"cannot use {self._path}: {error.strerror}; check its permissions, or choose another state_dir"
@@ -183,7 +221,7 @@ def _file_name(name: str) -> str:
     return f"%2E{name[1:]}" if name.startswith(".") else name
 
 
-def _encode(position: Position) -> dict[str, object]:
+def _encode(position: bytes | OrderPosition) -> dict[str, object]:
     if isinstance(position, bytes):
         return {"cursor": base64.b64encode(position).decode()}
     return {"order": {name: value for name, value in asdict(position).items() if value is not None}}
@@ -205,10 +243,6 @@ def _number(value: object) -> int:
     if type(value) is not int or not 0 <= value < 1 << 64:
         raise ValueError(value)
     return value
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
 
 
 def _sync(directory: Path) -> None:

@@ -13,12 +13,13 @@ from .._calls import check_seconds
 from .._errors import NoAgent, Refused, Unavailable
 from .._messages import Rumor, to_rumor
 from .._status import CatchUp, Doubt, doubt_of
+from .cursor import Batch
 from .inbox import Inbox
 from .link import Link
 from .place import Position
 
-#: The most messages in one event.
-BATCH = 256
+#: The most messages in one event. Each event has a cursor, which lists all values.
+BATCH = 4096
 
 _log = logging.getLogger("roundelay")
 
@@ -83,9 +84,7 @@ class Rumors:
     def read(self, link: Link, inbox: Inbox[Rumor]) -> None:
         self._check_features(link)
 
-        # A named subscription needs a cursor after each message.
-        batch = 1 if inbox.bookmark else BATCH
-        options = {"fifo": self._fifo, "batch": batch, "values": True, "once": self._once}
+        options = {"fifo": self._fifo, "batch": BATCH, "values": True, "once": self._once}
         events = link.open("Listen", self._topics.fields() | options | self._start)
 
         try:
@@ -103,14 +102,23 @@ class Rumors:
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
-            self._start = {"cursor": event.cursor}
-            inbox.add([self._convert(rumor) for rumor in event.rumors], event.cursor)
+            self._pass_on(event, inbox)
             if event is first:
                 link.confirm()
                 inbox.begin()
             if event.is_last:
                 return None
         raise _api.stopped(link.address)
+
+    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> None:
+        # The first event of a call has only a cursor, so there is one before each message.
+        before = self._start.get("cursor")
+        batch = None
+        if inbox.bookmark and len(event.rumors) > 1 and isinstance(before, bytes):
+            batch = Batch(before, event.rumors, event.cursor)
+
+        self._start = {"cursor": event.cursor}
+        inbox.add([self._convert(rumor) for rumor in event.rumors], event.cursor, batch)
 
     def _check_features(self, link: Link) -> None:
         """An earlier version would take a list for all topics, and never end."""
