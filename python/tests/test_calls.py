@@ -3,6 +3,7 @@
 import asyncio
 import signal
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
@@ -158,3 +159,14 @@ def test_timeout_of_zero_makes_one_attempt(fake: FakeAgent) -> None:
     fake.methods["Values"] = lambda *_: {"catch_up": "CATCH_UP_RUNNING"}
     with pytest.raises(roundelay.Unavailable, match="caught up"):
         roundelay.get("config", timeout=0)
+
+
+@pytest.mark.usefixtures("_impatient")
+def test_try_does_not_wait_for_a_group_that_changes(fake: FakeAgent) -> None:
+    def lock(_request: object, context: grpc.ServicerContext) -> Iterator[object]:
+        yield {"waiting": {"within_ms": 12_000}}
+        wait_until(lambda: not context.is_active())
+
+    fake.methods["Lock"] = lock
+    with pytest.raises(roundelay.Unavailable, match="cannot tell yet"):
+        fence_of("a", 0)

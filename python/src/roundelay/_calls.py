@@ -36,7 +36,7 @@ ANSWER_TIMEOUT = 5.0
 #: Seconds for which a call without a timeout waits for an agent that it has lost, or that is frozen.
 RESTART_MAX = 30.0
 #: Seconds for an answer that is due when the timeout ends. The only attempt of a timeout of 0 has them, too.
-MARGIN = 2.0
+MARGIN = 3.0
 #: Seconds between checks of the agent during a long call.
 CHECK_INTERVAL = 5.0
 
@@ -59,6 +59,11 @@ class Deadline:
     def limit(self) -> float | None:
         """Returns the seconds for the next answer, or None without a timeout."""
         return MARGIN if self.timeout == 0 else self.left()
+
+    def with_margin(self) -> float | None:
+        """Like `limit`, for a call whose timeout the agent enforces."""
+        left = self.left()
+        return None if left is None else left + MARGIN
 
     def after_loss(self) -> "Deadline":
         """Returns the end of the wait for an agent that is away from now on."""
@@ -130,16 +135,15 @@ def ask(
     address: str,
     method: str,
     fields: Mapping[str, object],
-    limit: float | Deadline | None,
+    limit: float | None,
     explained: Explainer = _api.explained,
 ) -> Steps[_api.Proto]:
-    """Makes one call. With a `Deadline` or without a limit, it lasts for as long as the agent responds."""
-    limit = Deadline(None) if limit is None else limit
+    """Makes one call. Without a limit, it lasts for as long as the agent responds."""
     channel = _api.shared_channel(address)
-    call = _api.start(channel, method, fields, None if isinstance(limit, Deadline) else limit)
+    call = _api.start(channel, method, fields, limit)
     try:
-        if isinstance(limit, Deadline):
-            yield from supervise(call, channel, address, limit)
+        if limit is None:
+            yield from supervise(call, channel, address)
         else:
             yield Wait(call)
 
@@ -149,22 +153,17 @@ def ask(
         call.cancel()
 
 
-def supervise(answer: _api.Call, channel: grpc.Channel, address: str, deadline: Deadline) -> Steps[None]:
-    """Waits for an answer that may take long. The agent enforces the deadline, unless it is frozen."""
+def supervise(answer: _api.Call, channel: grpc.Channel, address: str) -> Steps[None]:
+    """Waits for an answer for as long as the agent responds."""
     while not answer.done():
-        left = deadline.left()
-        if left == 0 and time.monotonic() > deadline.end + RESTART_MAX:
-            raise Frozen(f"the agent at {address} did not answer in time; run `roundelay doctor`")
-
-        yield Wait(answer, CHECK_INTERVAL if left is None else min(left + RETRY, CHECK_INTERVAL))
-        if not answer.done() and (yield from _is_frozen(answer, channel, deadline)):
+        yield Wait(answer, CHECK_INTERVAL)
+        if not answer.done() and (yield from _is_frozen(answer, channel)):
             raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
 
 
-def _is_frozen(answer: _api.Call, channel: grpc.Channel, deadline: Deadline) -> Steps[bool]:
+def _is_frozen(answer: _api.Call, channel: grpc.Channel) -> Steps[bool]:
     """Checks the agent, but never delays the answer: it may be a lock, whose lease is already running."""
-    left = deadline.left()
-    check = _api.start(channel, "Status", {"local": True}, RESTART_MAX if left is None else left + MARGIN)
+    check = _api.start(channel, "Status", {"local": True}, RESTART_MAX)
     try:
         while not (answer.done() or check.done()):
             yield Wait(answer, RETRY)

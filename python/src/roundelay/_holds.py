@@ -53,7 +53,8 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
 
     def attempt() -> Steps[_api.Proto]:
         yield from _calls.probe(address, request.answer_timeout())
-        return (yield from _calls.ask(address, "Detach", request.fields(), request.deadline, _explained))
+        limit = request.deadline.with_margin()
+        return (yield from _calls.ask(address, "Detach", request.fields(), limit, _explained))
 
     doubt = None
     while True:

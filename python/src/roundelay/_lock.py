@@ -19,8 +19,8 @@ from contextvars import ContextVar
 import grpc
 
 from . import _api, _calls, _channels
-from ._calls import RESTART_MAX, Steps
-from ._errors import LockLost, NoAgent, Refused, Unavailable
+from ._calls import RESTART_MAX, Steps, Wait
+from ._errors import LockLost, NoAgent, NotSent, Refused, Unavailable
 from ._interrupt import protected
 from ._jobs import NotDue, Run, run_in, to_run
 from ._request import LockOptions, LockRequest
@@ -137,6 +137,9 @@ class Session:
         self._hold = ""
         #: Whether the agent has queued the current attempt.
         self._is_queued = False
+        #: Whether the agent has announced that its answer may be late.
+        self._is_delayed = False
+        self._events: _api.Call = None
         #: Whether the lock is no longer requested or resumed.
         self._is_over = False
         #: Why the agent has not confirmed the release, and so may not have recorded the result of a job.
@@ -164,8 +167,21 @@ class Session:
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
 
     def await_grant(self) -> Steps[Lock]:
-        yield from _calls.supervise(self._granted, self._channel.grpc, self._address, self._request.deadline)
-        return self._granted.result()
+        limit = self._request.deadline.with_margin()
+        if limit is None:
+            yield from _calls.supervise(self._granted, self._channel.grpc, self._address)
+        else:
+            yield Wait(self._granted, limit)
+
+        if self._granted.done():
+            return self._granted.result()
+        if self._is_delayed:
+            raise Unavailable(
+                f"the agent at {self._address} cannot tell yet whether the lock {self._name} is free"
+            )
+        raise (NoAgent if self._events else NotSent)(
+            f"the agent at {self._address} does not respond; check whether it is suspended"
+        )
 
     def is_inherited(self) -> bool:
         """Whether this is a forked child. The lock belongs to the parent, so the child must not touch it."""
@@ -352,6 +368,7 @@ class Session:
             match event.WhichOneof("kind"):
                 case "waiting":
                     self._is_queued = True
+                    self._is_delayed = event.waiting.within_ms > 0
                 case "held":
                     self._hold = event.held.hold
                     is_confirmed = True

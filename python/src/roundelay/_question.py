@@ -16,15 +16,14 @@ class Question:
         self.deadline = Deadline(timeout)
 
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
-        limit = self.deadline.limit()
-        return _calls.read(self.address, method, _calls.ANSWER_TIMEOUT if limit is None else limit, fields)
+        return _calls.read(self.address, method, self.deadline.after_loss().limit(), fields)
 
     def repeat(self, attempt: Callable[[], Steps[T]]) -> Steps[T]:
         """Repeats an attempt that raises `Unavailable`, or that finds no agent."""
         deadline = self.deadline
         if deadline.timeout is None:
             # The question then waits for the group, but not for the start of the agent.
-            yield from self.ask("Status", {"local": True})
+            yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
             deadline = Deadline(SETTLE_TIMEOUT)
 
         return (yield from _calls.repeat(attempt, deadline))
