@@ -55,6 +55,26 @@ def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
     assert listed.success.scheduled.strftime("%m-%d %H") == "12-31 15"
 
 
+@pytest.mark.usefixtures("local")
+def test_job_is_paused_and_run_out_of_turn(topic: str) -> None:
+    for call in (roundelay.history, roundelay.pause, roundelay.resume):
+        with pytest.raises(roundelay.Refused, match="job"):
+            call(topic)
+    with suppress(KeyError), roundelay.lock(topic, every=HOUR):
+        raise KeyError
+
+    roundelay.pause(topic)
+    with pytest.raises(roundelay.JobWithheld, match="paused"), roundelay.lock(topic, every=HOUR):
+        pass
+
+    asyncio.run(aio.resume(topic))
+    for now in (False, True):
+        with roundelay.lock(topic, every=HOUR, now=now):
+            pass
+    runs = [(run.exit_code, run.out_of_turn) for run in roundelay.history(topic)]
+    assert runs == [(1, False), (0, False), (0, True)]
+
+
 def test_only_one_task_runs_a_job(other: str, topic: str) -> None:
     async def attempt(agent: str | None) -> bool:
         with suppress(roundelay.NotDue):

@@ -64,6 +64,14 @@ def test_bad_requests_are_explained() -> None:
         pass
 
 
+@pytest.mark.usefixtures("other")
+def test_grace_moves_the_loss_forward() -> None:
+    with roundelay.lock("slow", grace=30) as lock:
+        assert lock._grace == 30
+    with pytest.raises(roundelay.Refused, match="grace"), roundelay.lock("slow", grace=30, ttl=10):
+        pass
+
+
 def test_draining_agent_grants_nested_locks(agent: Agent) -> None:
     def lock_until_refused() -> None:
         while True:

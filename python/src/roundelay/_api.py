@@ -149,6 +149,8 @@ def explain(failed: Call, address: str) -> Error:
         return (LockBusy if is_late else Refused)(failed.details())
     if outcome is not None:
         return OutcomeUnknown(failed.details())
+    if failed.code() == grpc.StatusCode.UNIMPLEMENTED:
+        return Refused(f"the agent at {address} runs a version without this call; upgrade it")
     if is_late:
         return OutcomeUnknown(f"the agent at {address} did not answer in time; run `roundelay doctor`")
     if address.startswith("/") and "Permission denied" in failed.details():

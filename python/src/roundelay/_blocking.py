@@ -12,7 +12,7 @@ from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import Interrupter, protected
-from ._jobs import Job
+from ._jobs import Job, Run
 from ._lock import Lock, Session, log_loss
 from ._messages import Message, Rumor
 from ._request import LockOptions
@@ -36,6 +36,8 @@ def lock(
     timezone: str | None = None,
     job: str | None = None,
     attempts: int | None = None,
+    now: bool = False,
+    grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractContextManager[Lock]:
@@ -58,9 +60,13 @@ def lock(
         job: The name of the job, so that several jobs can share a lock. The default is that of the lock.
         attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
             they do while the job is paused.
+        now: Runs the job out of turn and records that, without an effect on its schedule.
+        grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
-    options = LockOptions(name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts)
+    options = LockOptions(
+        name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts, now, grace
+    )
     return _LockContextManager(Session(options, agent), on_lost)
 
 
@@ -105,6 +111,21 @@ def break_lock(
 def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
     """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
     return run(_group.jobs(timeout, agent))
+
+
+def history(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> list[Run]:
+    """Returns the last 20 runs of a job, oldest first. Raises `Refused` if there is no such job."""
+    return run(_group.history(job, timeout, agent))
+
+
+def pause(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Makes all machines skip a job until `resume`. A run that has begun goes on."""
+    run(_group.set_paused(job, True, timeout, agent))
+
+
+def resume(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Ends the pause of a job. The next call runs it, if it is due."""
+    run(_group.set_paused(job, False, timeout, agent))
 
 
 def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:

@@ -1,13 +1,13 @@
-"""Questions about the group: its nodes and its jobs."""
+"""The nodes and the jobs of the group."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
 
-from . import _api
+from . import _api, _calls
 from ._calls import Steps
-from ._errors import Unavailable
-from ._jobs import Job, to_job
+from ._errors import Refused, Unavailable
+from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
 from ._status import Doubt, doubt_of
 
@@ -39,11 +39,28 @@ def jobs(timeout: float | None, agent: _api.Address | None) -> Steps[list[Job]]:
     return [to_job(job) for job in answer.jobs]
 
 
+def history(name: str, timeout: float | None, agent: _api.Address | None) -> Steps[list[Run]]:
+    answer = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
+    job = next((job for job in answer.jobs if name == (job.name or job.lock)), None)
+
+    if job is None:
+        raise Refused(f"there is no job {name}; jobs() lists them")
+    if not job.name:
+        raise Refused("the agent or its member runs a version without the history of jobs; upgrade it")
+    return [to_run(run) for run in job.history]
+
+
+def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
+    _calls.check_seconds("timeout", timeout)
+    yield from _calls.write("PauseJob", {"name": name, "paused": paused}, timeout, agent)
+
+
 def _read(
     method: str,
     doubt_in: Callable[[_api.Proto], Doubt | None],
     timeout: float | None,
     agent: _api.Address | None,
+    **fields: object,
 ) -> Steps[_api.Proto]:
     """Asks once the status of the agent leaves no doubt about its answer."""
     question = Question(timeout, agent)
@@ -51,7 +68,7 @@ def _read(
     def attempt() -> Steps[_api.Proto]:
         if doubt := doubt_in((yield from question.ask("Status"))):
             raise Unavailable(f"the agent at {question.address} {doubt}")
-        return (yield from question.ask(method))
+        return (yield from question.ask(method, fields))
 
     return (yield from question.repeat(attempt))
 

@@ -25,6 +25,10 @@ class Run:
     """When the job is due again, if this run has succeeded."""
     scheduled: datetime | None = None
     """The time that the run counts for."""
+    out_of_turn: bool = False
+    """Whether it was started with `now`."""
+    broken: bool = False
+    """Whether somebody has broken its lock."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +90,8 @@ def to_run(run: Proto) -> Run:
         exit_code=run.exit_code if run.HasField("exit_code") else None,
         next_due=_time_in(run, "next_due_ms"),
         scheduled=_time_in(run, "scheduled_ms"),
+        out_of_turn=run.out_of_turn,
+        broken=run.broken,
     )
 
 

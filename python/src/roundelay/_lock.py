@@ -66,7 +66,7 @@ class Lock:
         self.previous = previous
         #: Releases the lock. It is None while the agent is away.
         self._ticket: int | None = granted.ticket
-        self._grace: float = granted.lease_ms / 1e3 * GRACE
+        self._grace: float = max(granted.lease_ms * GRACE, granted.grace_ms) / 1e3
         self._deadline: float = granted.deadline_ns / 1e9
         self._loss: str | None = None
         self._ended = threading.Event()
@@ -324,10 +324,10 @@ class Session:
             )
 
         # An older agent would ignore these options.
-        if (self._options.ttl or self._options.note) and not status.HasField("holds"):
+        if (self._options.ttl or self._options.note or self._options.grace) and not status.HasField("holds"):
             raise Refused(
                 f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
-                "holds; upgrade it to use ttl or note"
+                "holds; upgrade it to use ttl, note or grace"
             )
 
     def _follow_calls(self) -> str:
@@ -380,6 +380,8 @@ class Session:
                     self._lock._ticket = event.granted.ticket
                 case "granted" if self._options.is_job and self._due is None:
                     return "the agent or its member runs a version without jobs; upgrade it"
+                case "granted" if self._options.grace and not event.granted.grace_ms:
+                    return "the member of the agent runs a version without grace; upgrade it"
                 case "granted":
                     self._lock = Lock(self._name, event.granted, self._due and run_in(self._due, "previous"))
                 case "due":

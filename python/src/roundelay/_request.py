@@ -30,13 +30,16 @@ class LockOptions:
     timezone: str | None = None
     job: str | None = None
     attempts: int | None = None
+    now: bool = False
+    grace: float | None = None
 
     @property
     def is_job(self) -> bool:
-        return self.every is not None or self.schedule is not None
+        return self.now or self.every is not None or self.schedule is not None
 
     def __post_init__(self) -> None:
         check_seconds("timeout", self.timeout)
+        _check_range("grace", self.grace, 0)
         _check_range("ttl", self.ttl, TTL_MIN)
         _check_range("every", self.every, PERIOD_MIN)
 
@@ -55,7 +58,7 @@ class LockOptions:
             raise ValueError("schedule is empty; use a cron expression such as '0 2 * * 1-5'")
         if self.attempts is not None and self.attempts < 1:
             raise ValueError(f"attempts is {self.attempts}, but must be at least 1")
-        if self.is_job and (self.shared or self.permits or self.timeout == 0):
+        if self.is_job and (self.shared or self.permits or (self.timeout == 0 and not self.now)):
             raise ValueError(
                 "a job has to wait for its lock and hold it alone; use schedule or every without shared, "
                 "permits and timeout=0"
@@ -74,7 +77,7 @@ class LockRequest:
         self._attempts = itertools.count()
 
         limit = options.timeout
-        if options.every and limit is not None:
+        if options.every and not options.now and limit is not None:
             limit = min(limit, options.every * JOB_WAIT)
         self.deadline = Deadline(limit)
 
@@ -99,6 +102,7 @@ class LockRequest:
             "nested": self._is_nested,
             "hold": True,
             "ttl_ms": _to_ms(options.ttl),
+            "grace_ms": _to_ms(options.grace),
             "note": options.note,
             "request_id": self._id,
             "attempt": next(self._attempts),
@@ -106,6 +110,9 @@ class LockRequest:
 
     def _job(self) -> dict[str, object]:
         options = self._options
+        if options.now:
+            return {"now": True, "called_ms": self._called_ms, "name": options.job}
+
         # Version 0.1.1 knows only `period_ms`, and has to refuse a call whose other fields it would ignore.
         period = "every_ms" if options.job or options.attempts else "period_ms"
         return {

@@ -16,7 +16,7 @@ from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import REPEAT
-from ._jobs import Job
+from ._jobs import Job, Run
 from ._lock import Lock, Session
 from ._messages import Message, Rumor
 from ._request import LockOptions
@@ -32,13 +32,16 @@ __all__ = [
     "break_lock",
     "deliveries",
     "get",
+    "history",
     "jobs",
     "lock",
     "members",
+    "pause",
     "publish",
     "release",
     "remove",
     "renew",
+    "resume",
     "send",
     "subscribe",
     "values",
@@ -60,6 +63,8 @@ def lock(
     timezone: str | None = None,
     job: str | None = None,
     attempts: int | None = None,
+    now: bool = False,
+    grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
     agent: _api.Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
@@ -72,7 +77,9 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
-    options = LockOptions(name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts)
+    options = LockOptions(
+        name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts, now, grace
+    )
     return _LockContextManager(Session(options, agent), on_lost)
 
 
@@ -121,6 +128,21 @@ async def break_lock(
 async def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
     """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
     return await _run(_group.jobs(timeout, agent))
+
+
+async def history(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> list[Run]:
+    """Returns the last 20 runs of a job, oldest first. Raises `Refused` if there is no such job."""
+    return await _run(_group.history(job, timeout, agent))
+
+
+async def pause(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Makes all machines skip a job until `resume`. A run that has begun goes on."""
+    await _run(_group.set_paused(job, True, timeout, agent))
+
+
+async def resume(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+    """Ends the pause of a job. The next call runs it, if it is due."""
+    await _run(_group.set_paused(job, False, timeout, agent))
 
 
 async def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:
