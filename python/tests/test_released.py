@@ -70,7 +70,11 @@ def changed_signature(was: inspect.Signature, now: inspect.Signature) -> Iterato
         is_required = new.default is new.empty and new.kind not in (new.VAR_POSITIONAL, new.VAR_KEYWORD)
         if is_required and name not in was.parameters:
             yield f"requires the new parameter {name}"
-    if alternatives(was.return_annotation) != alternatives(now.return_annotation):
+
+    # A subclass serves as its base, and no program uses the result None.
+    results = getattr(now.return_annotation, "__mro__", ())
+    allowed = [{"None"}, *map(alternatives, (now.return_annotation, *results))]
+    if alternatives(was.return_annotation) not in allowed:
         yield "returns another type"
 
 

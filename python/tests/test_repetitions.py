@@ -62,17 +62,18 @@ def test_client_repeats_a_message_after_a_restart(
 
     with roundelay.subscribe(topic, agent=remote) as rumors:
         with lossy(local, restart) as agent:
-            asyncio.run(aio.publish(topic, "once", timeout=timeout, agent=agent))
+            assert not asyncio.run(aio.publish(topic, "once", timeout=timeout, agent=agent)).repeated
         roundelay.publish(topic, "next")
         assert [rumors.get(60).text, rumors.get(60).text] == ["once", "next"]
 
 
 def test_id_lets_a_program_repeat_a_message(local: Machine, remote: str, topic: str) -> None:
     position = roundelay.send("pay", id=topic)
-    assert asyncio.run(aio.send("pay", id=topic, agent=remote)) == position
+    roundelay.send("later", agent=remote)
+    again = asyncio.run(aio.send("pay", id=topic, agent=remote))
+    assert (again, position.repeated, again.repeated) == (position, False, True)
     with pytest.raises(roundelay.Refused, match="content"):
         roundelay.send("pay more", id=topic)
 
-    for _ in range(2):
-        roundelay.publish(topic, "once", id="first")
+    assert [roundelay.publish(topic, "once", id="first").repeated for _ in range(2)] == [False, True]
     assert [rumor.text for rumor in roundelay.subscribe(topic, once=True)] == ["once"]

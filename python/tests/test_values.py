@@ -29,6 +29,35 @@ def test_value_is_read_replaced_and_removed(local: Machine, remote: str, topic: 
     assert roundelay.get(topic) is None
 
 
+def test_write_waits_for_other_nodes(other: str, topic: str) -> None:
+    assert roundelay.set(topic, "v1", wait="all").reached == 2
+    assert roundelay.get(topic, agent=other).text == "v1"
+    assert asyncio.run(aio.remove(topic, wait=2)).reached == 2
+    assert roundelay.get(topic, agent=other) is None
+
+    with pytest.raises(roundelay.TooFewNodes, match="keeps spreading"):
+        asyncio.run(aio.set(topic, "v2", wait=3, timeout=1))
+    assert roundelay.get(topic).text == "v2"
+
+
+@pytest.mark.usefixtures("other")
+def test_receipt_says_if_the_value_is_unchanged(topic: str) -> None:
+    assert not roundelay.set(topic, "v1", id="first").repeated
+    roundelay.set(topic, "v2")
+
+    assert roundelay.set(topic, "v1", id="first").repeated
+    assert roundelay.get(topic).text == "v2"
+
+
+@pytest.mark.usefixtures("fake")
+def test_likely_mistakes_are_refused() -> None:
+    with pytest.raises(ValueError, match="empty"):
+        roundelay.set("config", "")
+    for wait in (True, 0, "2"):
+        with pytest.raises(ValueError, match="number of nodes"):
+            roundelay.set("config", "v1", wait=wait)
+
+
 def test_pattern_returns_all_pages(local: Machine, topic: str) -> None:
     payloads = [bytes([number]) * (1 << 20) for number in range(6)]
     for number, payload in enumerate(payloads):

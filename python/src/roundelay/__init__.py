@@ -28,6 +28,7 @@ from ._blocking import (
     subscribe,
     values,
 )
+from ._blocking import set as set
 from ._errors import (
     Error,
     JobWithheld,
@@ -41,14 +42,16 @@ from ._errors import (
     OutcomeUnknown,
     Refused,
     StreamClosed,
+    TooFewNodes,
     Unavailable,
 )
 from ._group import Member
 from ._holds import Hold, Holder
 from ._jobs import Job, NotDue, Run
 from ._lock import Lock
-from ._messages import Message, Rumor
+from ._messages import Message, Receipt, Rumor
 
+# `set` is public, too. In this list, `import *` would replace the built-in type with it.
 __all__ = [
     "Error",
     "Hold",
@@ -67,11 +70,13 @@ __all__ = [
     "NotHeld",
     "NotSent",
     "OutcomeUnknown",
+    "Receipt",
     "Refused",
     "Rumor",
     "Run",
     "Stream",
     "StreamClosed",
+    "TooFewNodes",
     "Unavailable",
     "acquire",
     "aio",

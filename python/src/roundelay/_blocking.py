@@ -14,13 +14,14 @@ from ._holds import Hold, Holder
 from ._interrupt import Interrupter, protected
 from ._jobs import Job, Run
 from ._lock import Lock, Session, log_loss
-from ._messages import Message, Rumor
+from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
 from ._streams.rumors import Rumors, Topics
+from ._writes import Audience, WriteOptions
 
 
 def lock(
@@ -139,16 +140,19 @@ def publish(
     *,
     retain: bool = False,
     id: str | None = None,
+    wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
-) -> int:
+) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent.
 
     Args:
         retain: Makes the message the value of its topic, which every machine keeps.
         id: Readers get only the first message with this id on the topic, for as long as it is stored.
+        wait: Returns once this many nodes have the message, or "all" that are alive. Raises `TooFewNodes`
+            at the timeout.
     """
-    return run(_writes.publish(topic, payload, retain, id, timeout, agent))
+    return run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent)))
 
 
 def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
@@ -163,9 +167,29 @@ def values(
     return run(_values.read(pattern, True, timeout, agent))
 
 
-def remove(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
-    """Removes the value of a topic on every machine."""
-    run(_writes.remove(topic, timeout, agent))
+def set(
+    topic: str,
+    payload: bytes | str,
+    *,
+    id: str | None = None,
+    wait: Audience | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> Receipt:
+    """Sets the value of a topic on every machine. It must not be empty. `publish` explains the options."""
+    return run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent)))
+
+
+def remove(
+    topic: str,
+    *,
+    id: str | None = None,
+    wait: Audience | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> Receipt:
+    """Removes the value of a topic on every machine. `publish` explains the options."""
+    return run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent)))
 
 
 def subscribe(
@@ -203,12 +227,12 @@ def send(
     id: str | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
-) -> int:
+) -> Receipt:
     """Sends a totally ordered message, and returns its position once a majority of the members has it.
 
     If one of the last 10,000 messages has this `id`, the call sends nothing, and returns that position.
     """
-    return run(_writes.send(payload, id, timeout, agent))
+    return run(_writes.send(payload, WriteOptions(id, None, timeout, agent)))
 
 
 def deliveries(

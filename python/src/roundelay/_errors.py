@@ -45,6 +45,22 @@ class NotSent(NoAgent):
     """The request has not reached the agent or has no effect, so it is safe to repeat."""
 
 
+class TooFewNodes(Error):
+    """The message is published and keeps spreading, but only `reached` nodes have confirmed it in time.
+
+    `missing` has the names of the other live nodes, or some of them if there are many.
+    """
+
+    def __init__(self, reached: int, missing: list[str]) -> None:
+        super().__init__(reached, missing)
+        self.reached = reached
+        self.missing = missing
+
+    def __str__(self) -> str:
+        names = f"; missing: {', '.join(self.missing)}" if self.missing else ""
+        return f"too few nodes have received the message in time ({self.reached}{names}); it keeps spreading"
+
+
 class StreamClosed(Error):
     """The stream has no further messages, because it was closed or is complete."""
 

@@ -47,6 +47,15 @@ class Message(_Content):
     """Whether this is the first message since the group was replaced, or restored from a backup."""
 
 
+class Receipt(int):
+    """The position or the sequence number of a message, with the effect of the write."""
+
+    repeated: bool = False
+    """Whether an earlier call has used this id, so that this one has changed nothing."""
+    reached: int | None = None
+    """With `wait`, the number of nodes that have confirmed the message."""
+
+
 def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
     return Rumor(
         payload=rumor.payload,

@@ -1,18 +1,24 @@
 """Sends and publishes messages. An id lets the client repeat a message whose outcome is unknown."""
 
+import logging
+import math
 import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Literal, TypeAlias
 
 import grpc
 
 from . import _api, _calls
 from ._calls import Deadline, Frozen, Steps
-from ._errors import Error, NotSent, OutcomeUnknown, Refused, Unavailable
-from ._messages import encode
+from ._errors import Error, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
+from ._messages import Receipt, encode
 
 Fields = Mapping[str, object]
+#: A number of nodes, including the local one, or all that are alive.
+Audience: TypeAlias = int | Literal["all"]
 
 #: Seconds for which messages without a timeout share one status, so that each of them takes only one call.
 STATUS_AGE_MAX = 1.0
@@ -20,76 +26,78 @@ STATUS_AGE_MAX = 1.0
 #: The last status of each agent, and the time at which it was requested.
 _statuses: dict[str, tuple[float, _api.Proto]] = {}
 
+_log = logging.getLogger("roundelay")
+
 
 class _Undecidable(OutcomeUnknown):
     """The agent cannot tell whether an earlier attempt has taken effect."""
 
 
-def send(
-    payload: bytes | str, name: str | None, timeout: float | None, agent: _api.Address | None
-) -> Steps[int]:
-    fields = {"payload": encode(payload)}
-    write = _Write("Send", lambda identity: fields | identity, name, timeout, agent)
-    return int((yield from write.steps()).position)
+@dataclass(frozen=True)
+class WriteOptions:
+    id: str | None
+    wait: Audience | None
+    timeout: float | None
+    agent: _api.Address | None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.id, str | None):
+            raise TypeError(f"an id must be str, not {type(self.id).__name__}")
+        # True would count as one node, and so wait for nothing.
+        if self.wait not in (None, "all") and not (type(self.wait) is int and self.wait > 0):
+            raise ValueError(f'wait is {self.wait!r}; use a number of nodes from 1, or "all"')
 
 
-def publish(
-    topic: str,
-    payload: bytes | str,
-    retain: bool,
-    name: str | None,
-    timeout: float | None,
-    agent: _api.Address | None,
-) -> Steps[int]:
-    fields = {"topic": topic, "payload": encode(payload)}
-    if retain:
-        write = _Write("Retain", lambda identity: {"message": fields | identity}, name, timeout, agent)
-    else:
-        write = _Write("Publish", lambda identity: fields | identity, name, timeout, agent)
-    return int((yield from write.steps()).sequence)
+def send(payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
+    return _Write("Send", {"payload": encode(payload)}, options).steps()
 
 
-def remove(topic: str, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
-    def request(identity: dict[str, object]) -> Fields:
-        return {"message": {"topic": topic} | identity, "remove": True}
+def publish(topic: str, payload: bytes | str, retain: bool, options: WriteOptions) -> Steps[Receipt]:
+    content = encode(payload)
+    if retain and not content:
+        _log.warning("the new value of %s is empty; to remove a value, use remove()", topic)
+    return _Write("Retain" if retain else "Publish", {"topic": topic, "payload": content}, options).steps()
 
-    yield from _Write("Retain", request, None, timeout, agent).steps()
+
+def set_value(topic: str, payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
+    content = encode(payload)
+    if not content:
+        raise ValueError("the value is empty; use remove(), or publish(retain=True) if that is intended")
+    return publish(topic, content, True, options)
+
+
+def remove(topic: str, options: WriteOptions) -> Steps[Receipt]:
+    return _Write("Retain", {"topic": topic}, options, is_removal=True).steps()
 
 
 class _Write:
-    """One message. `request` completes its fields with its id."""
+    """One message, with all attempts to send it."""
 
-    def __init__(
-        self,
-        method: str,
-        request: Callable[[dict[str, object]], Fields],
-        name: str | None,
-        timeout: float | None,
-        agent: _api.Address | None,
-    ) -> None:
-        if not isinstance(name, str | None):
-            raise TypeError(f"an id must be str, not {type(name).__name__}")
-
+    def __init__(self, method: str, fields: Fields, options: WriteOptions, is_removal: bool = False) -> None:
         self._method = method
-        self._request = request
-        self._is_named = name is not None
-        self._id = {"series": secrets.token_hex(8) if name is None else name, "number": 1}
-        self._address = _api.address_of(agent)
-        self._has_timeout = timeout is not None
-        self._deadline = Deadline(timeout)
+        self._fields = fields
+        self._is_removal = is_removal
+        self._audience = options.wait
+        self._is_named = options.id is not None
+        self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
+        self._address = _api.address_of(options.agent)
+        self._has_timeout = options.timeout is not None
+        self._deadline = Deadline(options.timeout)
         #: Describes the first attempt, if an agent could recognize it.
         self._attempt: Fields | None = None
+        #: The end of the order before the first attempt.
+        self._position = 0
 
-    def steps(self) -> Steps[_api.Proto]:
+    def steps(self) -> Steps[Receipt]:
         try:
             return (yield from _calls.repeat(self._first_attempt, self._deadline))
         except OutcomeUnknown as doubt:
             _statuses.pop(self._address, None)
             if self._attempt is None or isinstance(doubt, NotSent | Frozen):
                 raise
-            return (yield from self._settle(doubt))
+            return self._receipt((yield from self._settle(doubt)), is_first=False)
 
-    def _first_attempt(self) -> Steps[_api.Proto]:
+    def _first_attempt(self) -> Steps[Receipt]:
         status = yield from self._recent_status()
         has_ids = status.HasField("features")
         if not has_ids and (self._is_named or self._method == "Retain"):
@@ -99,7 +107,10 @@ class _Write:
         self._attempt = (
             {"count": 1, "group": status.group, "after": status.position} if is_recognizable else None
         )
-        return (yield from self._ask({"is_new": not self._is_named}))
+        self._position = status.position
+
+        answer = yield from self._ask({"is_new": not self._is_named})
+        return self._receipt(answer, is_first=True)
 
     def _settle(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
         """Repeats the message until an agent answers. Otherwise raises the error of the first attempt."""
@@ -133,8 +144,34 @@ class _Write:
         return status
 
     def _ask(self, details: Fields) -> Steps[_api.Proto]:
-        request = self._request({"id": {**self._id, **details}})
-        return _calls.ask(self._address, self._method, request, self._deadline.limit(), _explained)
+        message = {**self._fields, "id": {**self._id, **details}}
+        limit = self._deadline.limit()
+
+        if self._audience is not None:
+            left = self._deadline.left()
+            message["audience"] = {
+                "nodes": 0 if self._audience == "all" else self._audience,
+                "within_ms": None if left is None else math.ceil(left * 1e3),
+            }
+            limit = self._deadline.with_margin()
+
+        request = {"message": message, "remove": self._is_removal} if self._method == "Retain" else message
+        return _calls.ask(self._address, self._method, request, limit, _explained)
+
+    def _receipt(self, answer: _api.Proto, is_first: bool) -> Receipt:
+        """Converts an answer. If a later attempt is a repetition, it may only have repeated the first one."""
+        if self._method == "Send":
+            receipt = Receipt(answer.position)
+            receipt.repeated = self._is_named and answer.position <= self._position
+            return receipt
+
+        receipt = Receipt(answer.sequence)
+        receipt.repeated = self._is_named and is_first and answer.is_repetition
+        if answer.HasField("reach"):
+            if not answer.reach.enough:
+                raise TooFewNodes(answer.reach.heard, list(answer.reach.missing))
+            receipt.reached = answer.reach.heard
+        return receipt
 
 
 @contextmanager

@@ -18,14 +18,16 @@ from ._holds import Hold, Holder
 from ._interrupt import REPEAT
 from ._jobs import Job, Run
 from ._lock import Lock, Session
-from ._messages import Message, Rumor
+from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
 from ._streams.rumors import Rumors, Topics
+from ._writes import Audience, WriteOptions
 
+# `set` is public, too. In this list, `import *` would replace the built-in type with it.
 __all__ = [
     "Stream",
     "acquire",
@@ -156,11 +158,12 @@ async def publish(
     *,
     retain: bool = False,
     id: str | None = None,
+    wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
-) -> int:
+) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    return await _run(_writes.publish(topic, payload, retain, id, timeout, agent))
+    return await _run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent)))
 
 
 async def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
@@ -175,9 +178,29 @@ async def values(
     return await _run(_values.read(pattern, True, timeout, agent))
 
 
-async def remove(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
-    """Removes the value of a topic on every machine."""
-    await _run(_writes.remove(topic, timeout, agent))
+async def set(
+    topic: str,
+    payload: bytes | str,
+    *,
+    id: str | None = None,
+    wait: Audience | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> Receipt:
+    """Sets the value of a topic on every machine. It must not be empty. `publish` explains the options."""
+    return await _run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent)))
+
+
+async def remove(
+    topic: str,
+    *,
+    id: str | None = None,
+    wait: Audience | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> Receipt:
+    """Removes the value of a topic on every machine. `publish` explains the options."""
+    return await _run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent)))
 
 
 def subscribe(
@@ -204,9 +227,9 @@ async def send(
     id: str | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
-) -> int:
+) -> Receipt:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return await _run(_writes.send(payload, id, timeout, agent))
+    return await _run(_writes.send(payload, WriteOptions(id, None, timeout, agent)))
 
 
 def deliveries(
