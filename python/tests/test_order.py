@@ -10,14 +10,14 @@ import pytest
 import roundelay
 from processes import Machine, wait_until
 from roundelay import _question
-from roundelay._streams import order, watch
+from roundelay._streams import history, order, watch
 
 
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "INTERVAL", 0.05)
     monkeypatch.setattr(watch, "TOLERANCE", 0.1)
-    monkeypatch.setattr(order, "CATCH_UP", 0.3)
+    monkeypatch.setattr(history, "LAG_MAX", 0.3)
     monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
     monkeypatch.setattr(_question, "SETTLE_TIMEOUT", 0.5)
 
@@ -139,7 +139,7 @@ def test_saved_position_beyond_the_end_starts_again(
 def test_readers_notice_a_restore_that_has_passed_their_position(
     backed_up: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(order, "CATCH_UP", 600)
+    monkeypatch.setattr(history, "LAG_MAX", 600)
     assert len(read_once(backed_up.address)) == 3
 
     with roundelay.deliveries(3, agent=backed_up.address) as messages:

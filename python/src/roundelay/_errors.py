@@ -78,4 +78,4 @@ class MessagesMissed(Error):
         self.last = last
 
     def __str__(self) -> str:
-        return f"messages {self.first} to {self.last} are no longer available"
+        return f"any messages at positions {self.first} to {self.last} are no longer available"

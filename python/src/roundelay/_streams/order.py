@@ -1,29 +1,20 @@
-"""Reads totally ordered messages from the agent.
-
-A position is only valid in one history of messages. A new group starts another history, and so does a group
-that is restored from a backup. The reader then begins at 1 again, because it cannot know where they differ.
-"""
+"""Reads totally ordered messages from the agent, and reacts to the verdicts of `history`."""
 
 import logging
 import time
-import zlib
 
 import grpc
 
 from .. import _api
 from .._calls import Deadline
-from .._errors import Error, MessagesMissed, Refused, Unavailable
+from .._errors import MessagesMissed, Refused, Unavailable
 from .._messages import Message
-from .._status import SETTLE_TIMEOUT, doubt_of, is_searching
+from .._status import SETTLE_TIMEOUT, Doubt, doubt_of, is_searching
+from .history import Gap, OrderPosition, Reader, Step, Verdict, length
 from .inbox import Inbox
 from .link import Link
-from .place import Group, Landmark, OrderPosition, Position
+from .place import Position
 from .watch import Watch
-
-#: A recovery without a quorum continues with the next multiple of this view number.
-EPOCH_VIEWS = 1 << 16
-#: Seconds for which an agent that has found its group may still report an old position.
-CATCH_UP = 2.0
 
 REPLACED = "a new group has replaced the old one, whose last messages may be missing"
 RESTORED = "the group has lost messages that this reader has passed, as after a restore from a backup"
@@ -45,77 +36,78 @@ class Order:
         self._once = once
         #: The position at which a stream with `once` ends.
         self._end: int | None = None
-        #: The group and the next position may be unknown until the agent is in a group.
-        self._group: Group | None = None
-        self._next = start or (1 if once else None)
-        #: Whether the order has ever reached the next position. The caller may ask for a future one.
-        self._was_reached = False
-        #: Identifies the history.
-        self._landmark: Landmark | None = None
-        #: The landmark, until the current call has shown it.
-        self._expected: Landmark | None = None
+        self._start = start or (1 if once else None)
+        self._reader = Reader(self._start)
         self._is_reset = False
         self._watch: Watch | None = None
 
     def resume(self, saved: Position) -> None:
         if isinstance(saved, OrderPosition):
-            # A command also saves a start that is still in the future.
-            self._was_reached = saved.landmark is not None or saved.next != self._next
-            self._group = saved.group
-            self._next = saved.next
-            self._landmark = saved.landmark
+            self._reader = Reader(self._start, saved)
 
     def read(self, link: Link, inbox: Inbox[Message]) -> None:
         self._watch = self._watch or Watch(link, self._problem_of)
+        self._reader.on_connect()
+
         while True:
             status = self._await_order(link, is_named=inbox.bookmark is not None)
             if self._once and self._end is None:
-                self._end = max(status.position, status.stable, status.readiness.position)
+                self._end = length(status)
                 if doubt := doubt_of(status):
                     self._watch.warn(doubt)
 
             try:
-                if self._follow(link, inbox, status):
+                if self._follow(link, inbox):
                     return
             except grpc.RpcError as failed:
                 self._note_join()
                 if failed.code() != grpc.StatusCode.ABORTED:
                     raise
-                if self._was_reached:
+                if self._reader.was_reached:
                     self._reset(REPLACED)
-                    refusal: list[Error] = [Refused(failed.details())]
-                    inbox.add(refusal, self._position())
+                    inbox.add([Refused(failed.details())], None)
             link.pause()
 
     def _await_order(self, link: Link, is_named: bool) -> _api.Proto:
         """Waits until the next position is valid at the agent, and returns its status."""
         settling = Deadline(SETTLE_TIMEOUT)
-        beyond_since = None
-        position = None
+        was_behind = False
         while True:
             status = link.status()
             link.confirm()
 
-            # An agent that is only slow makes progress, or says what it waits for.
-            is_busy = status.position != position or status.changing or status.HasField("order_wait")
-            position = status.position
-
-            if is_searching(status):
-                beyond_since = None
-                if not (is_named or self._was_reached) and self._begins_without_group(link, status, settling):
+            match self._judge(link, status):
+                case Verdict.OWN:
+                    # Without a fingerprint, nothing tells an agent that was slow from new messages.
+                    if was_behind and self._reader.fingerprint is None and not self._is_reset:
+                        _log.warning(OVERTAKEN, link.address, self._reader.next)
                     return status
-            elif not self._note_group(status):
-                # Without a landmark, nothing tells an agent that was slow from new messages.
-                if beyond_since and self._landmark is None and not self._is_reset:
-                    _log.warning(OVERTAKEN, link.address, self._next)
-                return status
-            elif doubt_of(status) or is_busy:
-                beyond_since = None
-            elif beyond_since is None:
-                beyond_since = time.monotonic()
-            elif time.monotonic() - beyond_since >= CATCH_UP:
-                self._reset(RESTORED)
+                case Verdict.WAIT if not (is_named or self._reader.was_reached):
+                    if self._begins_without_group(link, status, settling):
+                        return status
+                case Verdict.BEHIND:
+                    was_behind |= doubt_of(status) is None
+                case Verdict.REPLACED:
+                    self._reset(REPLACED)
+                case Verdict.RESTORED:
+                    self._reset(RESTORED)
             link.pause()
+
+    def _judge(self, link: Link, status: _api.Proto) -> Verdict:
+        # The copy of an observer without a member may be old, and `once` would end with it.
+        if is_searching(status):
+            self._reader.on_connect()
+            return Verdict.WAIT
+
+        # An agent reports position 0 until it knows where it has joined the order. Only a call shows that.
+        if self._reader.next is None and status.position == 0:
+            deliveries = link.open("Deliveries", {})
+            headers = dict(deliveries.initial_metadata())
+            deliveries.cancel()
+            if headers.get("roundelay-from", "1") != "1":
+                return Verdict.WAIT
+
+        return self._reader.on_status(status, time.monotonic())
 
     def _begins_without_group(self, link: Link, status: _api.Proto, settling: Deadline) -> bool:
         """Decides whether a new stream may begin at an agent that is still looking for its group."""
@@ -123,136 +115,66 @@ class Order:
             return True
         if settling.left():
             return False
-        if status.position < (self._next or 1):
-            raise Unavailable(f"the agent at {link.address} {doubt_of(status)}")
+        if status.position < (self._reader.next or 1):
+            raise Unavailable(f"the agent at {link.address} {doubt_of(status) or Doubt.OUTSIDE}")
         return True
-
-    def _note_group(self, status: _api.Proto) -> bool:
-        """Notes the agent's group. Returns whether its order ends before a position that it had reached."""
-        old = self._group
-        new = Group(status.group, status.view // EPOCH_VIEWS)
-        # Positions continue in a group that was recovered without a quorum.
-        if old and old.id != new.id and old.epoch >= new.epoch and self._was_reached:
-            self._reset(REPLACED)
-        self._group = new
-
-        is_beyond = self._is_beyond(status)
-        self._was_reached |= self._next is not None and not is_beyond
-        return is_beyond and self._was_reached
 
     def _note_join(self) -> None:
         """Completes the position of a stream that has begun before its agent had a group."""
         status = self._watch.joined if self._watch else None
-        if status is not None and self._group is None and not self._is_reset:
-            self._next = self._next or status.position + 1
-            self._note_group(status)
+        if status is not None and self._reader.group is None and not self._is_reset:
+            self._reader.on_status(status, time.monotonic())
 
-    def _follow(self, link: Link, inbox: Inbox[Message], status: _api.Proto) -> bool:
+    def _follow(self, link: Link, inbox: Inbox[Message]) -> bool:
         """Reads one call. Returns True if the stream is complete, and False if it needs another call."""
-        self._expected = self._landmark
-        first = self._landmark.position if self._landmark else self._next
-        deliveries = link.open("Deliveries", {"from": first})
-        headers = dict(deliveries.initial_metadata())
-
-        if self._next is None and not is_searching(status):
-            # The first release does not report where its stream begins.
-            self._next = int(headers.get("roundelay-from", status.position + 1)) or None
-            self._was_reached = self._next is not None
-            if self._next is None and inbox.bookmark:
-                deliveries.cancel()
-                return False
-
+        deliveries = link.open("Deliveries", {"from": self._reader.open()})
+        # The agent sends the headers once it knows where the call begins.
+        deliveries.initial_metadata()
         inbox.add([], self._position())
         inbox.begin()
-        while not self._is_complete():
+
+        while self._end is None or not self._reader.has_passed(self._end):
             delivery = next(deliveries, None)
             if delivery is None:
                 self._note_join()
                 raise _api.stopped(link.address)
-            if not self._accept(delivery, inbox):
-                deliveries.cancel()
-                self._reset(RESTORED)
-                return False
-        return True
 
-    def _accept(self, delivery: _api.Proto, inbox: Inbox[Message]) -> bool:
-        """Passes a delivery on. Returns False if it belongs to another history."""
-        expected = self._expected
-        self._expected = None
-
-        match delivery.WhichOneof("kind"):
-            case "message" if expected and _landmark_of(delivery.message) != expected:
-                return False
-            case "message" if delivery.message.position >= (self._next or 0):
-                self._add_message(delivery.message, inbox)
-            case "missed" if delivery.missed.repeats:
-                self._skip_copy(delivery.missed.to, inbox)
-            case "missed":
-                self._add_gap(getattr(delivery.missed, "from"), delivery.missed.to, inbox)
-            case "loss":
-                self._add_gap(delivery.loss.after + 1, delivery.loss.to, inbox)
+            match self._reader.on_delivery(delivery):
+                case Step.DELIVER:
+                    self._add_message(delivery.message, inbox)
+                case Step.SKIP:
+                    inbox.add([], self._position())
+                case Gap(first, last):
+                    inbox.add([MessagesMissed(first, last)], self._position())
+                case Step.RESTORED:
+                    deliveries.cancel()
+                    self._reset(RESTORED)
+                    return False
         return True
 
     def _add_message(self, message: _api.Proto, inbox: Inbox[Message]) -> None:
         item = Message(message.payload, message.position, message.sender, self._is_reset)
         self._is_reset = False
-        self._landmark = _landmark_of(message)
-        self._next = message.position + 1
-        self._was_reached = True
         inbox.add([item], self._position())
-
-    def _skip_copy(self, position: int, inbox: Inbox[Message]) -> None:
-        """Passes the second copy of a message that its sender has repeated."""
-        if position >= (self._next or 0):
-            self._next = position + 1
-            self._was_reached = True
-            inbox.add([], self._position())
-
-    def _add_gap(self, first: int, last: int, inbox: Inbox[Message]) -> None:
-        # The call may have begun with the landmark.
-        first = max(first, self._next or first)
-        if first > last:
-            return
-
-        self._landmark = None
-        self._next = last + 1
-        self._was_reached = True
-        gap: list[Error] = [MessagesMissed(first, last)]
-        inbox.add(gap, self._position())
 
     def _reset(self, reason: str) -> None:
         _log.warning("%s; ordered messages start at position 1 again", reason)
-        self._group = None
-        self._next = 1
+        self._reader.restart()
         self._end = None
-        self._landmark = None
         self._is_reset = True
 
     def _position(self) -> OrderPosition | None:
         # The next run would take a future position for the sign of a restore.
         # It also has to report a reset again, unless this run has finished the first message.
-        if self._group and self._next and self._was_reached and not self._is_reset:
-            return OrderPosition(self._group, self._next, self._landmark)
-        return None
-
-    def _is_beyond(self, status: _api.Proto) -> bool:
-        return bool(self._next and self._next > max(status.position, status.stable) + 1)
-
-    def _is_complete(self) -> bool:
-        first_needed = self._expected.position if self._expected else self._next or 1
-        return self._end is not None and self._end < first_needed
+        return self._reader.position() if self._reader.was_reached and not self._is_reset else None
 
     def _problem_of(self, status: _api.Proto) -> str | None:
         if doubt := doubt_of(status):
             return doubt
 
-        if self._is_beyond(status) and not self._was_reached:
+        if (self._reader.next or 0) > length(status) + 1 and not self._reader.was_reached:
             return (
-                f"has not reached position {self._next}, at which this reader starts; if the group was "
-                "replaced or restored from a backup, read from position 1"
+                f"has not reached position {self._reader.next}, at which this reader starts; if the group "
+                "was replaced or restored from a backup, read from position 1"
             )
         return None
-
-
-def _landmark_of(message: _api.Proto) -> Landmark:
-    return Landmark(message.position, zlib.crc32(message.payload, zlib.crc32(message.time.to_bytes(8))))

@@ -12,36 +12,13 @@ from typing import Any, TypeAlias
 
 from .._errors import Error, Refused
 from .cursor import BatchPosition
+from .history import Fingerprint, Group, OrderPosition
 from .journal import Journal, private
 
 #: The longest name of a subscription, in bytes.
 NAME_BYTES_MAX = 64
 #: Seconds after a save during which finished values only go to the journal.
 JOURNAL_TIME = 1.0
-
-
-@dataclass(frozen=True)
-class Group:
-    """Identifies the group whose order a position belongs to."""
-
-    id: int
-    epoch: int
-    """The number of recoveries without a quorum."""
-
-
-@dataclass(frozen=True)
-class Landmark:
-    """The last finished message, or the first unfinished one. A restored group has another one there."""
-
-    position: int
-    checksum: int
-
-
-@dataclass(frozen=True)
-class OrderPosition:
-    group: Group
-    next: int
-    landmark: Landmark | None
 
 
 #: The point at which a subscription continues: a cursor, or a position in the total order.
@@ -224,7 +201,10 @@ def _file_name(name: str) -> str:
 def _encode(position: bytes | OrderPosition) -> dict[str, object]:
     if isinstance(position, bytes):
         return {"cursor": base64.b64encode(position).decode()}
-    return {"order": {name: value for name, value in asdict(position).items() if value is not None}}
+
+    group = {name: value for name, value in asdict(position.group).items() if value is not None}
+    landmark = {"landmark": asdict(position.fingerprint)} if position.fingerprint else {}
+    return {"order": {"group": group, "next": position.next} | landmark}
 
 
 def _decode(stored: dict[str, Any]) -> Position:
@@ -232,11 +212,13 @@ def _decode(stored: dict[str, Any]) -> Position:
         return base64.b64decode(stored["cursor"], validate=True)
 
     order = stored["order"]
-    group = Group(_number(order["group"]["id"]), _number(order["group"]["epoch"]))
-    landmark = None
+    origin = _number(order["group"].get("origin") or 0)
+    group = Group(_number(order["group"]["id"]), _number(order["group"]["epoch"]), origin or None)
+
+    fingerprint = None
     if mark := order.get("landmark"):
-        landmark = Landmark(_number(mark["position"]), _number(mark["checksum"]))
-    return OrderPosition(group, _number(order["next"]), landmark)
+        fingerprint = Fingerprint(_number(mark["position"]), _number(mark["checksum"]))
+    return OrderPosition(group, _number(order["next"]), fingerprint)
 
 
 def _number(value: object) -> int:
