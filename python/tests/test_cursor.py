@@ -3,7 +3,7 @@
 import random
 from pathlib import Path
 
-from roundelay._streams.cursor import FORMAT, Cursor, Mark, _Encoded
+from roundelay._streams.cursor import FORMAT, Cursor, RumorId, _Encoded, hash_of
 from roundelay._streams.journal import Journal
 
 INSTANCE = (7).to_bytes(16)
@@ -23,27 +23,27 @@ def test_ranges_behave_like_a_set() -> None:
 
     for _ in range(2000):
         start = choices.randrange(1, 30)
-        mark = Mark(INSTANCE, start, start + choices.randrange(4), 0, b"")
-        if choices.randrange(2):
-            cursor.advance([mark])
-            passed |= set(range(mark.start, mark.end))
-        else:
-            cursor.rewind([mark], cursor)
-            passed -= set(range(mark.start, mark.end))
-        assert cursor.encode() == encoded(passed)
+        end = start + choices.randrange(4)
+        is_passed = choices.random() < 0.5
+
+        cursor.set_passed([RumorId(INSTANCE, start, end)], is_passed)
+        passed = (set.union if is_passed else set.difference)(passed, range(start, end))
+        assert cursor.short() == encoded(passed)
 
 
-def test_journal_counts_only_intact_records_of_its_cursor(tmp_path: Path) -> None:
-    path = tmp_path / "app.values"
-    journal = Journal(path, encoded(set()))
-    assert journal.append([Mark(INSTANCE, 1, 2, 11, b"a" * 16)])
-    after_first = journal.replay()
-    assert journal.append([Mark(b"", 1, 1, 12, b"b" * 16)])
-    assert len({encoded(set()), after_first, journal.replay()}) == 3
+def test_journal_counts_only_complete_lines_of_its_place(tmp_path: Path) -> None:
+    def replay(place: bytes) -> tuple[bytes, dict[int, int]]:
+        cursor = Cursor(Journal(path, place).replay(FORMAT))
+        return cursor.short(), cursor.take_versions()
 
-    assert Journal(path, encoded({9})).replay() == encoded({9})
+    path = tmp_path / "app.journal"
+    journal = Journal(path, b"place")
+    assert journal.append({"a": 1 << 100}, encoded({1}))
+    assert journal.append({"a": None, "b": 2})
+    assert replay(b"place") == (encoded({1}), {hash_of("b"): 2})
+    assert replay(b"another place") == (FORMAT, {})
 
     torn = path.read_bytes()[:-9]
     for content in (torn, torn + bytes(200)):
         path.write_bytes(content)
-        assert journal.replay() == after_first
+        assert replay(b"place") == (encoded({1}), {hash_of("a"): 1 << 100})

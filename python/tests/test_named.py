@@ -1,7 +1,9 @@
 """Named subscriptions, which share their places with the commands."""
 
 import asyncio
+import base64
 import fcntl
+import json
 import shutil
 import signal
 import sys
@@ -16,6 +18,7 @@ import pytest
 import roundelay
 from processes import PROGRAM, ROOT, Machine, Process, run, wait_until
 from roundelay import aio
+from roundelay._streams.cursor import Cursor
 
 
 @pytest.mark.parametrize("kind", ["subscribe", "deliveries"])
@@ -156,7 +159,8 @@ def test_place_is_private_and_its_loss_ends_the_stream(subscribe: Subscribe, sta
 
 
 @pytest.mark.usefixtures("other")
-def test_values_of_one_batch_come_once(topic: str) -> None:
+@pytest.mark.parametrize("successor", ["client", "command"])
+def test_values_of_one_batch_come_once(successor: str, topic: str) -> None:
     for number in range(9):
         roundelay.publish(f"{topic}/{number}", str(number), retain=True)
 
@@ -168,8 +172,11 @@ for rumor in roundelay.subscribe("{topic}/*", name="app"):
 """
     with Process(sys.executable, "-c", script, PYTHONPATH=str(ROOT / "python/src")) as program:
         assert program.wait() == -signal.SIGKILL
-    with roundelay.subscribe(f"{topic}/*", name="app") as rumors:
-        assert [rumors.get(60).text for _ in range(3)] == ["3", "4", "5"]
+    if successor == "command":
+        assert run(PROGRAM, "subscribe", f"{topic}/*", "--as=app", "--count=3", "--raw") == "345"
+    else:
+        with roundelay.subscribe(f"{topic}/*", name="app") as rumors:
+            assert [rumors.get(60).text for _ in range(3)] == ["3", "4", "5"]
     assert run(PROGRAM, "subscribe", f"{topic}/*", "--as=app", "--once", "--raw") == "678"
 
 
@@ -193,3 +200,20 @@ def test_stream_can_stop_after_each_message_of_a_batch(topic: str) -> None:
             assert next(rumors).topic == f"{topic}/{name}"
     with stream() as rumors:
         assert list(rumors) == []
+
+
+@pytest.mark.usefixtures("other")
+def test_removal_reaches_a_subscriber_that_has_begun_the_value(topic: str, state_dir: Path) -> None:
+    stream = partial(roundelay.subscribe, f"{topic}/*", name="app", once=True)
+    for name in ("begun", "unread"):
+        roundelay.set(f"{topic}/{name}", "v1")
+    with suppress(KeyError), stream() as rumors:
+        raise KeyError(next(rumors))
+
+    for name in ("begun", "unread"):
+        roundelay.remove(f"{topic}/{name}")
+    with stream() as rumors:
+        assert [(rumor.topic, rumor.removed) for rumor in rumors] == [(f"{topic}/begun", True)]
+
+    position = json.loads((state_dir / "subscriptions/web1/app.json").read_text())["position"]
+    assert Cursor(base64.b64decode(position["cursor"])).take_versions() == {}

@@ -114,6 +114,7 @@ def backed_up(stack: ExitStack, tmp_path: Path) -> Machine:
     """A group with three messages. The directory "backup" has only the first one."""
     machine = Machine(stack, "web1", "--durable").start()
     roundelay.send("saved", agent=machine.address)
+    roundelay.set("changed", "saved", agent=machine.address)
 
     machine.suspend()
     shutil.copytree(machine.data, tmp_path / "backup")
@@ -151,6 +152,27 @@ def test_readers_notice_a_restore_that_has_passed_their_position(
         assert [next(messages).text for _ in range(3)] == ["saved", "new", "newer"]
 
     assert read_once(backed_up.address) == [("saved", True), ("new", False), ("newer", False)]
+
+
+def test_subscribers_end_up_with_the_values_of_the_backup(backed_up: Machine, tmp_path: Path) -> None:
+    def read(rumors: roundelay.Stream[roundelay.Rumor]) -> set[tuple[str, str, bool, bool]]:
+        return {(it.topic, it.text, it.removed, it.reset) for it in (rumors.get(60), rumors.get(60))}
+
+    agent = backed_up.address
+    for topic in ("changed", "added"):
+        roundelay.set(topic, "lost", agent=agent)
+
+    with roundelay.subscribe(agent=agent) as running:
+        with roundelay.subscribe(name="app", agent=agent) as named:
+            assert read(named) == read(running)
+
+        restore(backed_up, tmp_path / "backup")
+        with roundelay.subscribe(name="app", agent=agent) as named:
+            assert (
+                read(named) == read(running) == {("changed", "saved", False, True), ("added", "", True, True)}
+            )
+
+    assert list(roundelay.subscribe(name="app", once=True, agent=agent)) == []
 
 
 def test_reader_at_an_observer_learns_of_a_restore(

@@ -46,6 +46,7 @@ def test_receipt_says_if_the_value_is_unchanged(topic: str) -> None:
     roundelay.set(topic, "v2")
 
     assert roundelay.set(topic, "v1", id="first").repeated
+    assert roundelay.publish(topic, "v3").keeps_value
     assert roundelay.get(topic).text == "v2"
 
 

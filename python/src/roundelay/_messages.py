@@ -33,6 +33,8 @@ class Rumor(_Content):
     """Whether it is the value of its topic. Its `sequence` may then be 0."""
     removed: bool = field(default=False, compare=False, repr=False)
     """Whether it reports that the value of its topic was removed. Its payload is then empty."""
+    reset: bool = field(default=False, compare=False, repr=False)
+    """Whether it takes back a value that the group no longer has, as after a restore from a backup."""
 
 
 @dataclass(frozen=True)
@@ -52,6 +54,8 @@ class Receipt(int):
 
     repeated: bool = False
     """Whether an earlier call has used this id, so that this one has changed nothing."""
+    keeps_value: bool = False
+    """Whether the topic has a value, which a message without `retain` leaves unchanged."""
     reached: int | None = None
     """With `wait`, the number of nodes that have confirmed the message."""
 
@@ -66,6 +70,7 @@ def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
         time=datetime.fromtimestamp(rumor.time_ms / 1e3, UTC) if rumor.time_ms else None,
         retained=bool(rumor.version),
         removed=rumor.removed,
+        reset=rumor.reverted,
     )
 
 

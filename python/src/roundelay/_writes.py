@@ -160,13 +160,16 @@ class _Write:
 
     def _receipt(self, answer: _api.Proto, is_first: bool) -> Receipt:
         """Converts an answer. If a later attempt is a repetition, it may only have repeated the first one."""
-        if self._method == "Send":
-            receipt = Receipt(answer.position)
-            receipt.repeated = self._is_named and answer.position <= self._position
+        is_ordered = self._method == "Send"
+        receipt = Receipt(answer.position if is_ordered else answer.sequence)
+
+        # Version 0.1.2 does not report the repetition of an ordered message.
+        is_earlier = is_ordered and answer.position <= self._position
+        receipt.repeated = self._is_named and is_first and (answer.is_repetition or is_earlier)
+        if is_ordered:
             return receipt
 
-        receipt = Receipt(answer.sequence)
-        receipt.repeated = self._is_named and is_first and answer.is_repetition
+        receipt.keeps_value = answer.keeps_value
         if answer.HasField("reach"):
             if not answer.reach.enough:
                 raise TooFewNodes(answer.reach.heard, list(answer.reach.missing))

@@ -6,5 +6,6 @@ A thread of the stream reads from the agent, so an interruption of the applicati
                                  |
                               bookmark -> place -> journal
 
-`feed` joins these parts. The last three exist only for a named subscription.
+`feed` joins these parts. The last three exist only for a named subscription. `history` and `ledger` keep what
+a stream needs to notice that its group was replaced or restored.
 """

@@ -11,12 +11,12 @@ class Bookmark:
     """Owns a place. Its methods take no locks, so a signal handler may call them."""
 
     def __init__(self, place: Place, on_change: Callable[[], None]) -> None:
-        self._place = place
+        self.place = place
         self._on_change = on_change
         #: The newest position. The journal has the steps from the wanted one to it.
-        self._latest = place.saved
-        self._wanted = place.saved
-        self._saved = place.saved
+        self._latest: Position | None = None
+        self._wanted: Position | None = None
+        self._saved: Position | None = None
         #: Wakes the thread. True tells it to end.
         self._signals: SimpleQueue[bool] = SimpleQueue()
         #: Whether the name is free again.
@@ -29,10 +29,10 @@ class Bookmark:
     def is_saved(self) -> bool:
         return self._saved == self._wanted
 
-    def move(self, position: Position | None) -> None:
+    def move(self, position: Position | None, has_backlog: bool) -> None:
         if position is not None and position != self._latest:
-            # A save that is under way would remove the journal.
-            if not (self.is_saved and self._place.note(self._latest, position)):
+            # A save that is under way would remove the journal. The end of a backlog is always saved.
+            if not (has_backlog and self.is_saved and self.place.note(self._latest, position)):
                 self._wanted = position
             self._latest = position
 
@@ -49,7 +49,7 @@ class Bookmark:
         except Exception as error:
             self.error = error
         finally:
-            self._place.close()
+            self.place.close()
             self.is_closed = True
             self._on_change()
 
@@ -59,7 +59,8 @@ class Bookmark:
             is_closing = self._signals.get()
 
             wanted = self._latest if is_closing else self._wanted
-            if wanted is not None and wanted != self._saved:
-                self._place.save(wanted)
+            is_due = wanted != self._saved or (is_closing and not self.place.is_complete)
+            if wanted is not None and is_due:
+                self.place.save(wanted, is_closing)
                 self._saved = wanted
                 self._on_change()

@@ -10,7 +10,7 @@ from .._calls import MARGIN, Deadline, check_seconds
 from .._errors import NoAgent, StreamClosed
 from .inbox import Inbox, T
 from .link import Link
-from .place import Naming, Place, Position
+from .place import Naming, Place, Stored
 
 _log = logging.getLogger("roundelay")
 
@@ -22,7 +22,7 @@ class Source(Protocol[T]):
     def subject(self) -> str:
         """The command and topic that the name of a subscription belongs to."""
 
-    def resume(self, saved: Position) -> None:
+    def resume(self, saved: Stored) -> None:
         """Continues from the position of an earlier run."""
 
     def read(self, link: Link, inbox: Inbox[T]) -> None:

@@ -9,13 +9,14 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import zip_longest
 from queue import Empty, SimpleQueue
 from typing import Generic, TypeVar
 
 from .._calls import Deadline
 from .._errors import Error, StreamClosed
+from .._messages import Rumor
 from .bookmark import Bookmark
-from .cursor import Batch, BatchPosition
 from .place import Place, Position
 
 #: The stream stops reading from its agent while it has this many unread messages, or bytes.
@@ -68,17 +69,13 @@ class Inbox(Generic[T]):
         self._has_begun = True
         self._notify()
 
-    def add(self, items: Sequence[T | Error], position: Position | None, batch: Batch | None = None) -> None:
-        """Adds items, and notes the position after them. Waits while the readers are too far behind.
-
-        `batch` has the positions between the items.
-        """
+    def add(self, items: Sequence[T | Error], *positions: Position | None) -> None:
+        """Adds items, each with the position after it. Waits while the readers are too far behind."""
         with self._mutex:
-            for count, item in enumerate(items, 1):
-                self._append(item)
-                if batch:
-                    self._position = BatchPosition(batch, count)
-            self._position = position
+            for item, position in zip_longest(items, positions):
+                if item is not None:
+                    self._append(item)
+                self._position = position
             self._move_bookmark()
 
         if items:
@@ -111,6 +108,8 @@ class Inbox(Generic[T]):
                 self._bytes -= entry.size
                 if self.bookmark:
                     self._unfinished[reader] = entry
+                    if isinstance(entry.message, Rumor) and entry.message.retained:
+                        self.bookmark.place.begin(entry.message.topic)
 
             if self._waiting and self._is_half_empty():
                 self._notify()
@@ -208,7 +207,7 @@ class Inbox(Generic[T]):
             entries.append(self._unread[0])
 
         oldest = min(entries, key=lambda entry: entry.number, default=None)
-        self.bookmark.move(oldest.before if oldest else self._position)
+        self.bookmark.move(oldest.before if oldest else self._position, has_backlog=bool(self._unread))
 
     def _is_saved(self) -> bool:
         return self.bookmark is None or self.bookmark.is_saved

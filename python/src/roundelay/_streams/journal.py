@@ -1,56 +1,93 @@
-"""The values that a named subscription has finished since it has saved its cursor.
+"""The progress of a named subscription since its place was last replaced. The commands use the same format.
 
-A save waits for the disk, which is too slow for each of thousands of values. The journal does not wait, so
-it survives the death of the process, but not always that of the machine. Its loss only repeats values.
+A place lists all values, so replacing it after each of them would take quadratic time.
 """
 
+import base64
+import json
 import os
-import struct
 import zlib
-from collections.abc import Iterable
-from itertools import takewhile
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
-from .cursor import Cursor, Mark
+from .cursor import Cursor
+from .ledger import Ledger
 
-_MARK = struct.Struct("<16sQQQ16s")
-#: A mark and its checksum. The checksum also covers the cursor, which a command may have replaced since.
-_RECORD = struct.Struct(f"<{_MARK.size}sI")
+#: A place up to this size is always replaced, because earlier versions do not read a journal.
+SMALL_BYTES = 8 << 10
 
 
 class Journal:
-    """The journal that continues one saved cursor."""
+    """The journal that continues a place with this content."""
 
-    def __init__(self, path: Path, cursor: bytes) -> None:
+    def __init__(self, path: Path, place: bytes) -> None:
         self._path = path
-        self._cursor = cursor
-        self._seed = zlib.crc32(cursor)
+        #: Each line has this checksum: an earlier version may replace the place and leave the journal.
+        self._base = zlib.crc32(place)
+        self._room = len(place) if len(place) > SMALL_BYTES else 0
+        self._is_torn = False
+        self._has_synced_name = False
 
-    def append(self, marks: Iterable[Mark]) -> bool:
-        """Adds the marks of values. Returns False if that has failed."""
-        packed = (_MARK.pack(*mark) for mark in marks)
-        records = b"".join(_RECORD.pack(mark, zlib.crc32(mark, self._seed)) for mark in packed)
+    def has_room(self) -> bool:
+        return self._room > 0
 
+    def append(self, values: Mapping[str, int | None], short: bytes | None = None) -> bool:
+        """Adds a line, and waits for the disk if it has a cursor. Returns False if that has failed."""
+        if self._is_torn:
+            return False
+
+        versions = {topic: None if it is None else f"{it:032x}" for topic, it in values.items()}
+        cursor = {"cursor": base64.b64encode(short).decode()} if short else {}
+        line = json.dumps({"base": self._base, "values": versions} | cursor).encode() + b"\n"
+        self._room -= len(line)
+
+        # No line after an incomplete one would be read, whatever has interrupted it.
+        self._is_torn = True
         try:
-            with open(self._path, "ab", 0, opener=private) as file:
-                return file.write(records) == len(records)
+            self._is_torn = self._write(line, is_durable=bool(short)) < len(line)
         except OSError as error:
             # An error without a number, such as TimeoutError, comes from a signal handler.
             if error.errno is None:
                 raise
-            return False
+        return not self._is_torn
 
-    def replay(self) -> bytes:
-        """Returns the cursor after the records, up to the first one that is damaged."""
-        content = self._path.read_bytes()
-        records = _RECORD.iter_unpack(content[: len(content) - len(content) % _RECORD.size])
-        intact = list(takewhile(lambda record: zlib.crc32(record[0], self._seed) == record[1], records))
-        if not intact:
-            return self._cursor
+    def replay(self, cursor: bytes) -> bytes:
+        """Returns the cursor of the place after all lines, up to the first one that is incomplete."""
+        ledger = Ledger(cursor)
+        short = Cursor(cursor).short()
 
-        cursor = Cursor(self._cursor)
-        cursor.advance(Mark(*_MARK.unpack(mark)) for mark, _ in intact)
-        return cursor.encode()
+        with suppress(FileNotFoundError, ValueError, LookupError, TypeError, AttributeError):
+            for line in map(json.loads, self._path.read_bytes().splitlines()):
+                if line["base"] != self._base:
+                    break
+                for topic, version in line["values"].items():
+                    ledger.finish(topic, None if version is None else int(version, 16))
+                if line.get("cursor"):
+                    short = Cursor(base64.b64decode(line["cursor"], validate=True)).short()
+        return ledger.complete(short)
+
+    def _write(self, line: bytes, is_durable: bool) -> int:
+        descriptor = private(str(self._path), os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+        try:
+            written = os.write(descriptor, line)
+            if is_durable:
+                os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+        if is_durable and not self._has_synced_name:
+            sync_directory(self._path.parent)
+            self._has_synced_name = True
+        return written
+
+
+def sync_directory(directory: Path) -> None:
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def private(path: str, flags: int) -> int:

@@ -13,7 +13,7 @@ from .._status import SETTLE_TIMEOUT, Doubt, doubt_of, is_searching
 from .history import Gap, OrderPosition, Reader, Step, Verdict, length
 from .inbox import Inbox
 from .link import Link
-from .place import Position
+from .place import Stored
 from .watch import Watch
 
 REPLACED = "a new group has replaced the old one, whose last messages may be missing"
@@ -41,7 +41,7 @@ class Order:
         self._is_reset = False
         self._watch: Watch | None = None
 
-    def resume(self, saved: Position) -> None:
+    def resume(self, saved: Stored) -> None:
         if isinstance(saved, OrderPosition):
             self._reader = Reader(self._start, saved)
 
@@ -65,7 +65,7 @@ class Order:
                     raise
                 if self._reader.was_reached:
                     self._reset(REPLACED)
-                    inbox.add([Refused(failed.details())], None)
+                    inbox.add([Refused(failed.details())])
             link.pause()
 
     def _await_order(self, link: Link, is_named: bool) -> _api.Proto:

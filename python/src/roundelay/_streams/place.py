@@ -11,18 +11,20 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from .._errors import Error, Refused
-from .cursor import BatchPosition
 from .history import Fingerprint, Group, OrderPosition
-from .journal import Journal, private
+from .journal import Journal, private, sync_directory
+from .progress import Progress, RumorPosition
 
 #: The longest name of a subscription, in bytes.
 NAME_BYTES_MAX = 64
-#: Seconds after a save during which finished values only go to the journal.
-JOURNAL_TIME = 1.0
+#: Seconds after a save during which finished values need not wait for the disk.
+UNSYNCED_MAX = 1.0
 
 
-#: The point at which a subscription continues: a cursor, or a position in the total order.
-Position: TypeAlias = bytes | BatchPosition | OrderPosition
+#: The point at which a subscription continues.
+Position: TypeAlias = RumorPosition | OrderPosition
+#: A position as the file has it: a cursor with all values, or a position in the total order.
+Stored: TypeAlias = bytes | OrderPosition
 
 
 @dataclass(frozen=True)
@@ -54,13 +56,15 @@ class Place:
         self._path = directory / f"{_file_name(naming.name)}.json"
         self._name = naming.name
         self._subject = subject
-        self._journal_path = self._path.with_suffix(".values")
+        self._journal_path = self._path.with_suffix(".journal")
         self._journal: Journal | None = None
         self._saved_at = 0.0
+        #: Whether the file needs no journal.
+        self.is_complete = True
 
         try:
             directory.mkdir(parents=True, exist_ok=True)
-            _sync(directory.parent)
+            sync_directory(directory.parent)
             self._lock = open(self._path.with_suffix(".lock"), "wb", 0, opener=private)  # noqa: SIM115
         except OSError as error:
             raise self._unusable(error) from None
@@ -69,41 +73,42 @@ class Place:
         try:
             #: The position at the start. It is None for a new subscription.
             self.saved = self._claim()
-            self._replay_journal()
+            self.progress = Progress(self.saved) if isinstance(self.saved, bytes) else Progress()
         except BaseException:
             self.close()
             raise
 
-    def save(self, position: Position) -> None:
-        """Replaces the file. After a crash, it has either the old or the new content."""
-        if isinstance(position, BatchPosition):
-            position = position.batch.cursor_after(position.finished)
-        record = {"subject": self._subject, "position": _encode(position)}
-        temporary = self._path.with_suffix(".new")
+    def save(self, position: Position, is_last: bool) -> None:
+        """Saves a position durably. The last one leaves no journal, so that earlier versions can continue."""
+        if isinstance(position, OrderPosition):
+            self._replace(position)
+            return
 
-        try:
-            with open(temporary, "wb", opener=private) as file:
-                file.write(json.dumps(record).encode())
-                file.flush()
-                os.fsync(file.fileno())
-            temporary.replace(self._path)
-            _sync(self._path.parent)
-            self._journal_path.unlink(missing_ok=True)
-        except OSError as error:
-            raise Error(f"cannot write {self._path}: {error.strerror}") from None
-
-        self._journal = Journal(self._journal_path, position) if isinstance(position, bytes) else None
+        self.progress.finish(position)
+        short = position.batch.cursor_after(position.finished)
+        has_room = self._journal is not None and self._journal.has_room()
+        if is_last or not has_room or not self._append(short):
+            self._replace(self.progress.ledger.complete(short))
         self._saved_at = time.monotonic()
 
     def note(self, old: Position | None, new: Position) -> bool:
-        """Records a step over values without waiting for the disk. Returns False if the step needs `save`."""
-        if not (isinstance(old, BatchPosition) and isinstance(new, BatchPosition) and old.batch is new.batch):
+        """Records a step over values without waiting for the disk. Returns False if the step needs `save`.
+
+        The record survives the death of the process. Its loss in a power failure only repeats values.
+        """
+        if not (isinstance(old, RumorPosition) and isinstance(new, RumorPosition)):
             return False
-        if self._journal is None or time.monotonic() - self._saved_at > JOURNAL_TIME:
+        if old.others != new.others or time.monotonic() - self._saved_at > UNSYNCED_MAX:
             return False
 
-        marks = new.batch.marks[old.finished : new.finished]
-        return bool(marks) and all(mark.version for mark in marks) and self._journal.append(marks)
+        self.progress.finish(new)
+        return self._append()
+
+    def begin(self, topic: str) -> None:
+        """Records that the application gets a value. If that fails, the next save does it."""
+        self.progress.begin(topic)
+        if self.progress.unwritten:
+            self._append()
 
     def has_handlers(self) -> bool:
         """Whether a command of this name was killed, and has left handlers that still run."""
@@ -123,7 +128,35 @@ class Place:
         with self._lock:
             fcntl.flock(self._lock, fcntl.LOCK_UN)
 
-    def _claim(self) -> Position | None:
+    def _append(self, short: bytes | None = None) -> bool:
+        self.is_complete = False
+        if self._journal is None or not self._journal.append(self.progress.unwritten.copy(), short):
+            return False
+
+        self.progress.unwritten = {}
+        return True
+
+    def _replace(self, position: Stored) -> None:
+        """Replaces the file. After a crash, it has either the old or the new content."""
+        content = json.dumps({"subject": self._subject, "position": _encode(position)}).encode()
+        temporary = self._path.with_suffix(".new")
+
+        try:
+            with open(temporary, "wb", opener=private) as file:
+                file.write(content)
+                file.flush()
+                os.fsync(file.fileno())
+            temporary.replace(self._path)
+            sync_directory(self._path.parent)
+            self._journal_path.unlink(missing_ok=True)
+        except OSError as error:
+            raise Error(f"cannot write {self._path}: {error.strerror}") from None
+
+        self._journal = Journal(self._journal_path, content)
+        self.progress.unwritten = {}
+        self.is_complete = True
+
+    def _claim(self) -> Stored | None:
         """Locks the place, and reads it."""
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -142,6 +175,10 @@ class Place:
             record = json.loads(content)
             subject = record["subject"]
             position = _decode(record["position"])
+            if isinstance(position, bytes):
+                position = Journal(self._journal_path, content).replay(position)
+        except OSError as error:
+            raise self._unusable(error) from None
         except (ValueError, LookupError, TypeError, AttributeError):
             raise Refused(
                 f"{self._path} is damaged; restore it, or remove it if the subscription may start anew"
@@ -154,19 +191,6 @@ class Place:
                 f"{self._path} if that subscription is no longer needed"
             )
         return position
-
-    def _replay_journal(self) -> None:
-        """Saves the progress of a process that has not closed its stream."""
-        if not isinstance(self.saved, bytes):
-            return
-
-        try:
-            self.saved = Journal(self._journal_path, self.saved).replay()
-        except FileNotFoundError:
-            return
-        except OSError as error:
-            raise self._unusable(error) from None
-        self.save(self.saved)
 
     def _unusable(self, error: OSError) -> Refused:
         return Refused(
@@ -198,7 +222,7 @@ def _file_name(name: str) -> str:
     return f"%2E{name[1:]}" if name.startswith(".") else name
 
 
-def _encode(position: bytes | OrderPosition) -> dict[str, object]:
+def _encode(position: Stored) -> dict[str, object]:
     if isinstance(position, bytes):
         return {"cursor": base64.b64encode(position).decode()}
 
@@ -207,7 +231,7 @@ def _encode(position: bytes | OrderPosition) -> dict[str, object]:
     return {"order": {"group": group, "next": position.next} | landmark}
 
 
-def _decode(stored: dict[str, Any]) -> Position:
+def _decode(stored: dict[str, Any]) -> Stored:
     if "cursor" in stored:
         return base64.b64decode(stored["cursor"], validate=True)
 
@@ -225,14 +249,6 @@ def _number(value: object) -> int:
     if type(value) is not int or not 0 <= value < 1 << 64:
         raise ValueError(value)
     return value
-
-
-def _sync(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _close_inherited() -> None:

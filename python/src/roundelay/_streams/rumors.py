@@ -13,13 +13,19 @@ from .._calls import check_seconds
 from .._errors import NoAgent, Refused, Unavailable
 from .._messages import Rumor, to_rumor
 from .._status import CatchUp, Doubt, doubt_of
-from .cursor import Batch
+from .cursor import Cursor
 from .inbox import Inbox
+from .ledger import Ledger, change_of
 from .link import Link
-from .place import Position
+from .place import Stored
 
-#: The most messages in one event. Each event has a cursor, which lists all values.
+#: The most messages in one event. Version 0.1.2 lists all values in the cursor of each.
 BATCH = 4096
+
+REVERTED = (
+    "the group lacks %d of the values that this subscriber has had, such as %s, as after a restore from a "
+    "backup; the subscriber gets older values or removals instead"
+)
 
 _log = logging.getLogger("roundelay")
 
@@ -66,6 +72,10 @@ class Rumors:
         elif since is not None:
             self._start = {"since_ms": math.ceil(since * 1e3)}
 
+        #: The short cursor and the values that have arrived. The next call continues after them.
+        self._cursor: bytes | None = None
+        self._received = Ledger()
+
         self._wants_earlier = bool(self._start) or once
         self._has_message = False
         self._has_warned = False
@@ -76,15 +86,24 @@ class Rumors:
     def subject(self) -> str:
         return self._topics.subject()
 
-    def resume(self, saved: Position) -> None:
+    def resume(self, saved: Stored) -> None:
         if isinstance(saved, bytes):
-            self._start = {"cursor": saved}
+            self._cursor = Cursor(saved).short()
+            self._received = Ledger(saved)
             self._wants_earlier = True
 
     def read(self, link: Link, inbox: Inbox[Rumor]) -> None:
         self._check_features(link)
 
-        options = {"fifo": self._fifo, "batch": BATCH, "values": True, "once": self._once}
+        if self._cursor:
+            self._start = {"cursor": self._received.complete(self._cursor)}
+        options = {
+            "fifo": self._fifo,
+            "batch": BATCH,
+            "values": True,
+            "tracks_values": True,
+            "once": self._once,
+        }
         events = link.open("Listen", self._topics.fields() | options | self._start)
 
         try:
@@ -111,14 +130,18 @@ class Rumors:
         raise _api.stopped(link.address)
 
     def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> None:
-        # The first event of a call has only a cursor, so there is one before each message.
-        before = self._start.get("cursor")
-        batch = None
-        if inbox.bookmark and len(event.rumors) > 1 and isinstance(before, bytes):
-            batch = Batch(before, event.rumors, event.cursor)
+        cursor = Cursor(event.cursor)
+        self._cursor = cursor.short()
+        self._received.name(cursor.topics)
+        for rumor in event.rumors:
+            if rumor.version:
+                self._received.finish(*change_of(rumor))
 
-        self._start = {"cursor": event.cursor}
-        inbox.add([self._convert(rumor) for rumor in event.rumors], event.cursor, batch)
+        if reverted := [rumor.topic for rumor in event.rumors if rumor.reverted]:
+            _log.warning(REVERTED, len(reverted), reverted[0])
+
+        positions = inbox.bookmark.place.progress.receive(event.rumors, cursor) if inbox.bookmark else []
+        inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
 
     def _check_features(self, link: Link) -> None:
         """An earlier version would take a list for all topics, and never end."""
@@ -161,7 +184,7 @@ class Rumors:
             if rumor.missed:
                 self._note_gap(rumor.missed, "they were read too slowly")
             if wanted.fullmatch(rumor.topic):
-                inbox.add([self._convert(rumor)], None)
+                inbox.add([self._convert(rumor)])
         raise _api.stopped(link.address)
 
     def _note_gap(self, count: int, details: str) -> None:
