@@ -1,0 +1,101 @@
+"""This client has the calls of the Rust client, and passes the same transcripts."""
+
+import inspect
+import json
+import re
+from typing import Any
+
+import pytest
+from google.protobuf.message_factory import GetMessageClass
+
+import roundelay
+from processes import ROOT
+from roundelay import _api, aio
+from roundelay._streams import place
+from roundelay._streams.cursor import FORMAT, Cursor, hash_of
+from roundelay._streams.history import Gap, Reader
+from roundelay._streams.ledger import Ledger
+
+CRATE = ROOT / "crates/client"
+STATUS = {"group": 1, "view": 1, "origin": 1, "quorum": True}
+
+
+def transcripts(name: str) -> pytest.MarkDecorator:
+    cases = json.loads((CRATE / f"tests/transcripts/{name}.json").read_text())
+    return pytest.mark.parametrize("transcript", cases, ids=lambda case: case["name"])
+
+
+def proto(name: str, fields: dict[str, object]) -> _api.Proto:
+    return GetMessageClass(_api._pool.FindMessageTypeByName(f"roundelay.client.v1.{name}"))(**fields)
+
+
+def delivery_in(step: dict[str, Any]) -> dict[str, object]:
+    match step:
+        case {"message": [position, text]}:
+            return {"message": {"position": position, "payload": text.encode()}}
+        case {"missed": [first, last]}:
+            return {"missed": {"from": first, "to": last}}
+        case {"copy": position}:
+            return {"missed": {"from": position, "to": position, "repeats": 1}}
+        case {"loss": [after, last]}:
+            return {"loss": {"after": after, "to": last}}
+    raise ValueError(step)
+
+
+@transcripts("order")
+def test_order(transcript: dict[str, Any]) -> None:
+    saved = transcript.get("saved")
+    reader = Reader(transcript.get("start"), saved and place._decode({"order": saved}))
+
+    for step in transcript["steps"]:
+        match step:
+            case {"status": status, "at_ms": now, "expect": verdict}:
+                assert reader.on_status(proto("StatusResponse", STATUS | status), now / 1e3) == verdict, step
+            case {"open": first}:
+                assert reader.open() == first
+            case {"place": expected}:
+                position = reader.position()
+                assert (position and place._encode(position)["order"]) == expected
+            case _:
+                result = reader.on_delivery(proto("Delivery", delivery_in(step)))
+                text = f"gap {result.first} {result.last}" if isinstance(result, Gap) else result
+                assert text == step["expect"], step
+
+
+@transcripts("values")
+def test_values(transcript: dict[str, Any]) -> None:
+    saved = FORMAT
+    for step in transcript["steps"]:
+        ledger = Ledger(saved)
+        match step:
+            case {"begin": [topic, _]}:
+                ledger.begin(topic)
+            case {"remove": [topic, _]}:
+                ledger.finish(topic, None)
+            case _:
+                ledger.finish(*step["finish"])
+
+        saved = ledger.complete(FORMAT)
+        cursor = Cursor(saved)
+        assert sorted(cursor.topics) == sorted(step["expect"])
+        assert cursor.take_versions() == {
+            hash_of(topic): version for topic, version in step["expect"].items()
+        }
+
+
+def calls_of(module: object) -> dict[str, list[str]]:
+    names = [name for name in (*module.__all__, "set") if inspect.isfunction(getattr(module, name))]
+    return {name: list(inspect.signature(getattr(module, name)).parameters) for name in names}
+
+
+def test_python_has_every_call_of_rust() -> None:
+    blocks = re.findall(r"^impl Client \{$.*?^\}$", (CRATE / "src/client.rs").read_text(), re.M | re.S)
+    rust = set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
+
+    # In Python, these are the options `agent`, `timeout`, `every` and `schedule`.
+    assert rust - set(calls_of(roundelay)) == {"connect", "connect_to", "with_timeout", "job"}
+
+
+def test_asyncio_has_the_same_calls_and_options() -> None:
+    assert calls_of(aio) == calls_of(roundelay)
+    assert all({"agent", "timeout"} <= set(options) for options in calls_of(aio).values())
