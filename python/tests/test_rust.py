@@ -96,6 +96,17 @@ def test_python_has_every_call_of_rust() -> None:
     assert rust - set(calls_of(roundelay)) == {"connect", "connect_to", "with_timeout", "job"}
 
 
+def test_python_has_every_option_of_rust() -> None:
+    source = "".join(path.read_text() for path in (CRATE / "src").rglob("*.rs"))
+    calls = re.findall(r"^    pub fn (\w+)\(&self.* -> (\w+Builder) ", source, re.M)
+    assert calls
+
+    for call, builder in calls:
+        block = re.search(rf"^impl {builder} \{{$.*?^\}}$", source, re.M | re.S)[0]
+        options = set(re.findall(r"^    pub fn (\w+)", block, re.M))
+        assert options <= set(calls_of(roundelay)["lock" if call == "job" else call]), call
+
+
 def test_asyncio_has_the_same_calls_and_options() -> None:
     assert calls_of(aio) == calls_of(roundelay)
     assert all({"agent", "timeout"} <= set(options) for options in calls_of(aio).values())
