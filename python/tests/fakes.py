@@ -49,6 +49,11 @@ class FakeAgent(grpc.GenericRpcHandler):
         )
 
 
+def refuse(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+    context.set_trailing_metadata([("roundelay-outcome", "refused")])
+    context.abort(grpc.StatusCode.UNAVAILABLE, "the agent is leaving")
+
+
 def disconnect(_request: _api.Proto, context: grpc.ServicerContext) -> None:
     """Ends a call without an outcome, like a connection that breaks."""
     context.abort(grpc.StatusCode.UNAVAILABLE, "Socket closed")

@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, disconnect
+from fakes import FakeAgent, disconnect, refuse
 from processes import PROGRAM, Machine, reserved, run, wait_until
 from roundelay import _calls, aio
 
@@ -101,10 +101,6 @@ def test_write_that_has_arrived_is_not_repeated(fake: FakeAgent) -> None:
 
 
 def test_hold_stays_in_doubt_if_its_repetition_is_refused(fake: FakeAgent) -> None:
-    def refuse(_request: object, context: grpc.ServicerContext) -> None:
-        context.set_trailing_metadata([("roundelay-outcome", "refused")])
-        context.abort(grpc.StatusCode.UNAVAILABLE, "the agent is leaving")
-
     fake.methods["Detach"] = lambda request, context: (refuse if request.attempt else disconnect)(
         request, context
     )
@@ -152,13 +148,27 @@ def test_call_without_a_timeout_waits_for_an_agent_that_responds(fake: FakeAgent
     assert roundelay.send("slow") == 7
 
 
-def test_timeout_of_zero_makes_one_attempt(fake: FakeAgent) -> None:
+def test_timeout_of_zero_makes_one_attempt(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
     fake.methods["Send"] = lambda *_: {"position": 7}
     assert roundelay.send("now", timeout=0) == 7
 
     fake.methods["Values"] = lambda *_: {"catch_up": "CATCH_UP_RUNNING"}
     with pytest.raises(roundelay.Unavailable, match="caught up"):
         roundelay.get("config", timeout=0)
+
+    fake.methods["Values"] = lambda *_: {
+        "catch_up": "CATCH_UP_RUNNING",
+        "values": [{"message": {"payload": b"old"}}],
+    }
+    assert roundelay.get("config", timeout=0).text == "old"
+    assert "out of date" in caplog.text
+
+
+def test_repetition_is_reported_after_a_restart(fake: FakeAgent) -> None:
+    answers = iter([refuse, disconnect, lambda *_: {"position": 7}])
+    fake.methods["Send"] = lambda *call: next(answers)(*call)
+    fake.methods["Status"] = lambda *call: fake.status(*call) | {"position": 9}
+    assert roundelay.send("pay", id="order").repeated
 
 
 @pytest.mark.usefixtures("_impatient")

@@ -24,6 +24,8 @@ def read(
     question = Question(timeout, agent)
     address = question.address
     patience = Deadline((timeout or 0) / 2)
+    # The last quarter of the time is for reading the values that the agent has by then.
+    catching_up = Deadline(timeout and timeout * 3 / 4)
 
     def page(after: str) -> Steps[_api.Proto]:
         return question.ask("Values", {"topic": topic, "is_pattern": is_pattern, "after": after})
@@ -35,8 +37,8 @@ def read(
 
         answer = yield from page("")
         while _is_awaited(answer.catch_up, patience) or answer.doubt.HasField("wait_ms"):
-            if timeout is not None and not question.deadline.allows_retry():
-                raise Unavailable(f"the agent at {address} {doubt_in(answer, 'doubt') or Doubt.BEHIND}")
+            if catching_up.left() == 0:
+                break
             yield _calls.RETRY
             answer = yield from page("")
         doubt = doubt_in(answer, "doubt") if answer.catch_up == CatchUp.COMPLETE else Doubt.BEHIND

@@ -5,7 +5,7 @@ import math
 import secrets
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
@@ -90,12 +90,21 @@ class _Write:
 
     def steps(self) -> Steps[Receipt]:
         try:
-            return (yield from _calls.repeat(self._first_attempt, self._deadline))
+            return (yield from self._offer())
         except OutcomeUnknown as doubt:
             _statuses.pop(self._address, None)
             if self._attempt is None or isinstance(doubt, NotSent | Frozen):
                 raise
             return self._receipt((yield from self._settle(doubt)), is_first=False)
+
+    def _offer(self) -> Steps[Receipt]:
+        """Repeats the first attempt for as long as it certainly has no effect."""
+        if not self._has_timeout:
+            # The agent has to run at the start, but may be about to restart.
+            with suppress(Unavailable):
+                return (yield from self._first_attempt())
+
+        return (yield from _calls.repeat(self._first_attempt, self._deadline.after_loss()))
 
     def _first_attempt(self) -> Steps[Receipt]:
         status = yield from self._recent_status()
@@ -109,7 +118,12 @@ class _Write:
         )
         self._position = status.position
 
-        answer = yield from self._ask({"is_new": not self._is_named})
+        try:
+            answer = yield from self._ask({"is_new": not self._is_named})
+        except Unavailable:
+            # The next attempt may reach another run of the agent.
+            _statuses.pop(self._address, None)
+            raise
         return self._receipt(answer, is_first=True)
 
     def _settle(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
@@ -165,7 +179,7 @@ class _Write:
 
         # Version 0.1.2 does not report the repetition of an ordered message.
         is_earlier = is_ordered and answer.position <= self._position
-        receipt.repeated = self._is_named and is_first and (answer.is_repetition or is_earlier)
+        receipt.repeated = self._is_named and (is_earlier or (is_first and answer.is_repetition))
         if is_ordered:
             return receipt
 
