@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import roundelay
+from fakes import FakeAgent
 from processes import Machine, wait_until
 from roundelay import _question
 from roundelay._streams import history, order, watch
@@ -199,3 +200,30 @@ def test_future_start_is_no_restore(caplog: pytest.LogCaptureFixture) -> None:
         for text in ("one", "two", "three"):
             roundelay.send(text)
         assert next(messages).text == "three"
+
+
+def test_once_does_not_wait_forever_for_an_agent_that_is_behind(
+    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    status = {"group": 1, "position": 1}
+    fake.methods["Status"] = lambda *call: fake.status(*call) | status
+    fake.methods["Deliveries"] = lambda *_: iter([{"message": {"position": 1}}])
+    assert len(read_once(fake.address)) == 1
+
+    status |= {"position": 0, "changing": True}
+    monkeypatch.setattr(order, "RESTART_MAX", 0.3)
+    with pytest.raises(roundelay.Unavailable, match="restored from a backup"):
+        read_once(fake.address)
+
+
+def test_subscriber_waits_for_the_comparison_of_its_values(
+    fake: FakeAgent, caplog: pytest.LogCaptureFixture
+) -> None:
+    fake.methods["Listen"] = lambda *_: iter([{"cursor": b"\x01", "is_last": True, "kept_values": 2}])
+    with roundelay.subscribe(name="app", once=True):
+        assert "keeps 2 values" in caplog.text
+
+    views = iter([0] * 4)
+    fake.methods["Status"] = lambda *call: fake.status(*call) | {"view": next(views, 1)}
+    with roundelay.subscribe(name="app", once=True, timeout=60):
+        assert "not in a group" not in caplog.text

@@ -217,7 +217,7 @@ def subscribe(
         state_dir: The directory in which a named subscription keeps its place.
         timeout: Seconds to wait for the agent at the start. `Stream.get` limits the wait for a message.
     """
-    source = Rumors(Topics(topic, exact), fifo, last, since, once)
+    source = Rumors(Topics(topic, exact), fifo, last, since, once, timeout)
     return Stream(Feed(source, naming(name, state_dir), timeout, agent))
 
 

@@ -217,7 +217,7 @@ def subscribe(
     agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the current values of the topics, and the messages that arrive once the stream has begun."""
-    source = Rumors(Topics(topic, exact), fifo, last, since, once)
+    source = Rumors(Topics(topic, exact), fifo, last, since, once, timeout)
     return _stream(Feed(source, naming(name, state_dir), timeout, agent))
 
 

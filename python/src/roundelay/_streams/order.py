@@ -6,7 +6,7 @@ import time
 import grpc
 
 from .. import _api
-from .._calls import Deadline
+from .._calls import RESTART_MAX, Deadline
 from .._errors import MessagesMissed, Refused, Unavailable
 from .._messages import Message
 from .._status import SETTLE_TIMEOUT, Doubt, doubt_of, is_searching
@@ -71,6 +71,7 @@ class Order:
     def _await_order(self, link: Link, is_named: bool) -> _api.Proto:
         """Waits until the next position is valid at the agent, and returns its status."""
         settling = Deadline(SETTLE_TIMEOUT)
+        patience = Deadline(RESTART_MAX if self._once else None)
         was_behind = False
         while True:
             status = link.status()
@@ -85,6 +86,12 @@ class Order:
                 case Verdict.WAIT if not (is_named or self._reader.was_reached):
                     if self._begins_without_group(link, status, settling):
                         return status
+                case Verdict.WAIT:
+                    patience = Deadline(patience.timeout)
+                case Verdict.BEHIND if patience.left() == 0:
+                    raise Unavailable(
+                        f"the agent at {link.address} {self._problem_of(status) or Doubt.BEHIND}"
+                    )
                 case Verdict.BEHIND:
                     was_behind |= doubt_of(status) is None
                 case Verdict.REPLACED:
@@ -172,7 +179,8 @@ class Order:
         if doubt := doubt_of(status):
             return doubt
 
-        if (self._reader.next or 0) > length(status) + 1 and not self._reader.was_reached:
+        # A restored group that is never idle looks like a slow agent, so the reader can only warn.
+        if (self._reader.next or 0) > length(status) + 1:
             return (
                 f"has not reached position {self._reader.next}, at which this reader starts; if the group "
                 "was replaced or restored from a backup, read from position 1"

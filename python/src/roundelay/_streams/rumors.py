@@ -9,10 +9,10 @@ from itertools import chain
 import grpc
 
 from .. import _api
-from .._calls import check_seconds
+from .._calls import Deadline, check_seconds
 from .._errors import NoAgent, Refused, Unavailable
 from .._messages import Rumor, to_rumor
-from .._status import CatchUp, Doubt, doubt_of
+from .._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_of
 from .cursor import Cursor
 from .inbox import Inbox
 from .ledger import Ledger, change_of
@@ -25,6 +25,10 @@ BATCH = 4096
 REVERTED = (
     "the group lacks %d of the values that this subscriber has had, such as %s, as after a restore from a "
     "backup; the subscriber gets older values or removals instead"
+)
+KEPT = (
+    "the subscriber keeps %d values that its agent lacks, and may only have forgotten; compare them with "
+    "values()"
 )
 
 _log = logging.getLogger("roundelay")
@@ -56,16 +60,26 @@ class Topics:
 
 
 class Rumors:
-    def __init__(self, topics: Topics, fifo: bool, last: int | None, since: float | None, once: bool) -> None:
+    def __init__(
+        self,
+        topics: Topics,
+        fifo: bool,
+        last: int | None,
+        since: float | None,
+        once: bool,
+        timeout: float | None,
+    ) -> None:
         if last is not None and not (isinstance(last, int) and 0 <= last < 1 << 64):
             raise ValueError(f"last is {last!r}; use a number of messages from 0")
         if last is not None and since is not None:
             raise ValueError("last and since both say where the stream begins; use only one of them")
         check_seconds("since", since)
+        check_seconds("timeout", timeout)
 
         self._topics = topics
         self._fifo = fifo
         self._once = once
+        self._settling = Deadline(SETTLE_TIMEOUT if timeout is None else timeout / 2)
         self._start: dict[str, object] = {}
         if last is not None:
             self._start = {"last": last}
@@ -94,6 +108,8 @@ class Rumors:
 
     def read(self, link: Link, inbox: Inbox[Rumor]) -> None:
         self._check_features(link)
+        if self._once and self._cursor:
+            self._await_group(link)
 
         if self._cursor:
             self._start = {"cursor": self._received.complete(self._cursor)}
@@ -129,6 +145,11 @@ class Rumors:
                 return None
         raise _api.stopped(link.address)
 
+    def _await_group(self, link: Link) -> None:
+        """Waits for an agent that has just started. Only a current one takes back lost values."""
+        while self._settling.left() and doubt_of(link.status(), "values") not in (None, Doubt.NO_MAJORITY):
+            link.pause()
+
     def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> None:
         cursor = Cursor(event.cursor)
         self._cursor = cursor.short()
@@ -139,6 +160,8 @@ class Rumors:
 
         if reverted := [rumor.topic for rumor in event.rumors if rumor.reverted]:
             _log.warning(REVERTED, len(reverted), reverted[0])
+        if event.kept_values:
+            _log.warning(KEPT, event.kept_values)
 
         positions = inbox.bookmark.place.progress.receive(event.rumors, cursor) if inbox.bookmark else []
         inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
