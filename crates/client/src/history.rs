@@ -13,7 +13,7 @@ use crate::{
 };
 use roundelay::core::view::EPOCH_VIEWS;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{mem::take, time::Duration};
 
 /// An idle group that lacks known messages for this long will never get them.
 const LAG_MAX: Duration = Duration::from_secs(3);
@@ -66,6 +66,8 @@ pub enum Verdict {
 pub enum Step {
     /// A new message, or the part of a gap that the reader has not passed.
     Deliver(Kind),
+    /// The first new message after a saved place that the agent could not prove, because it lacks the message there.
+    Unproven(v1::Message),
     Skip,
     /// The reader has seen another message at this position.
     Restored(u64),
@@ -87,6 +89,8 @@ pub struct Reader {
     group: Option<Group>,
     next: Option<u64>,
     fingerprint: Option<Fingerprint>,
+    /// Whether the fingerprint is that of a saved place, and has not been compared yet.
+    is_unproven: bool,
     /// Whether all positions before the next one have existed. A reader may start at a future one.
     was_reached: bool,
     /// The position that the current call delivers next.
@@ -146,7 +150,15 @@ impl Reader {
         };
 
         let was_reached = fingerprint.is_some() || Some(next) != start;
-        Self { group: Some(group), next: Some(next), fingerprint, was_reached, ..Self::default() }
+        let is_unproven = fingerprint.is_some();
+        Self {
+            group: Some(group),
+            next: Some(next),
+            fingerprint,
+            is_unproven,
+            was_reached,
+            ..Self::default()
+        }
     }
 
     /// Returns to position 1, because the reader cannot know where two histories part.
@@ -229,6 +241,7 @@ impl Reader {
             if self.fingerprint.is_some_and(|known| known.position == first && known != found) {
                 return Step::Restored(first);
             }
+            self.is_unproven &= self.fingerprint != Some(found);
             self.fingerprint = Some(found);
         }
 
@@ -241,12 +254,16 @@ impl Reader {
 
         let from = first.max(next);
         let gap = match kind {
+            Kind::Message(message) if take(&mut self.is_unproven) => {
+                return Step::Unproven(message);
+            }
             Kind::Message(_) => return Step::Deliver(kind),
             Kind::Missed(_) if kind.is_repetition() => return Step::Skip,
             Kind::Missed(missed) => Kind::Missed(v1::Missed { from, ..missed }),
             Kind::Loss(loss) => Kind::Loss(v1::Loss { after: from - 1, ..loss }),
         };
         self.fingerprint = None;
+        self.is_unproven = false;
         Step::Deliver(gap)
     }
 }

@@ -57,6 +57,7 @@ fn apply(reader: &mut Reader, step: &Value) -> (&'static str, Value) {
     let word = match reader.on_delivery(delivery(step)) {
         Step::Deliver(Kind::Message(_)) => "deliver".into(),
         Step::Deliver(gap) => format!("gap {} {}", gap.positions().0, gap.positions().1),
+        Step::Unproven(_) => "unproven".into(),
         Step::Skip => "skip".into(),
         Step::Restored(_) => "restored".into(),
     };

@@ -219,6 +219,10 @@ impl<I: From<Item>> Source<I> {
                     bytes += message.payload.len();
                     self.items.push(Item::Message(message));
                 }
+                Some(Step::Unproven(message)) => {
+                    let problem = self.restored("the agent no longer has this reader's last message to compare");
+                    self.items.extend([Item::warning(problem), Item::Message(message)]);
+                }
                 Some(Step::Deliver(gap)) => {
                     self.items.push(Item::Notice(Notice::Gap(gap)));
                     break;

@@ -68,6 +68,9 @@ class Step(StrEnum):
     """The meaning of a delivery for a reader."""
 
     DELIVER = auto()
+    #: The first new message after a saved place that the agent could not prove, because it lacks the
+    #: message there.
+    UNPROVEN = auto()
     SKIP = auto()
     #: The reader has seen another message at this position.
     RESTORED = auto()
@@ -88,6 +91,8 @@ class Reader:
         self.group = saved.group if saved else None
         self.next = saved.next if saved else start
         self.fingerprint = saved.fingerprint if saved else None
+        #: Whether the fingerprint is that of a saved place, and has not been compared yet.
+        self._is_unproven = self.fingerprint is not None
         #: Whether all positions before the next one have existed. A reader may start at a future one.
         self.was_reached = self.fingerprint is not None or self.next != start
         #: The position that the current call delivers next.
@@ -100,6 +105,7 @@ class Reader:
         self.group = None
         self.next = 1
         self.fingerprint = None
+        self._is_unproven = False
         self.was_reached = True
         self._awaited = 0
         self._idle = None
@@ -157,6 +163,7 @@ class Reader:
             found = _fingerprint_of(delivery.message)
             if self.fingerprint and self.fingerprint.position == first and self.fingerprint != found:
                 return Step.RESTORED
+            self._is_unproven &= self.fingerprint != found
             self.fingerprint = found
 
         self._awaited = last + 1
@@ -166,10 +173,13 @@ class Reader:
         self.was_reached = True
 
         if delivery.HasField("message"):
-            return Step.DELIVER
+            step = Step.UNPROVEN if self._is_unproven else Step.DELIVER
+            self._is_unproven = False
+            return step
         if delivery.missed.repeats:
             return Step.SKIP
         self.fingerprint = None
+        self._is_unproven = False
         return Gap(max(first, wanted), last)
 
     def _seen(self) -> int:

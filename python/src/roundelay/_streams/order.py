@@ -22,6 +22,10 @@ OVERTAKEN = (
     "the agent at %s has only just reached position %s, where this reader continues; if its group was "
     "restored from a backup, earlier positions have new messages, so read from position 1"
 )
+UNPROVEN = (
+    "the agent at %s no longer has this reader's last message to compare; if its group was restored from a "
+    "backup, read from position 1"
+)
 
 _log = logging.getLogger("roundelay")
 
@@ -148,6 +152,9 @@ class Order:
 
             match self._reader.on_delivery(delivery):
                 case Step.DELIVER:
+                    self._add_message(delivery.message, inbox)
+                case Step.UNPROVEN:
+                    _log.warning(UNPROVEN, link.address)
                     self._add_message(delivery.message, inbox)
                 case Step.SKIP:
                     inbox.add([], self._position())
