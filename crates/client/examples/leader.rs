@@ -37,7 +37,7 @@ async fn follow_configuration(client: &Client, log: impl Fn(String)) -> Result<(
         match event {
             Event::Message(value) if value.removed => log(format!("{} is removed", value.topic)),
             Event::Message(value) if value.retained => {
-                log(format!("{} is {}", value.topic, value.payload.escape_ascii()))
+                log(format!("{} is {}", value.topic, value.payload.escape_ascii()));
             }
             other => log(format!("ignoring {other:?}")),
         }

@@ -11,8 +11,8 @@ use crate::{
         },
     },
     connection::{Misconfigured, NoAgent},
-    doubt::doubt_of,
-    link::Link,
+    doubt::{doubt_of, settle},
+    link::{Link, Patience},
 };
 use std::{
     collections::BTreeSet,
@@ -113,6 +113,12 @@ impl<I: From<Item>> Source<I> {
         let request = self.request()?;
         ensure_features(link, &request).await?;
 
+        // Only an agent that is current during the call compares the saved values. A later status does not prove that.
+        let mut earlier_doubt = None;
+        if once && is_named {
+            earlier_doubt = doubt_of(&settle(link, Patience::Brief).await?, Subject::Values);
+        }
+
         let mut calls = link.agent.calls.clone();
         let answer = wait(link, once, calls.listen(request.clone())).await?;
         if answer.as_ref().is_err_and(|error| Failure::of(error) == Failure::Unsupported) {
@@ -137,7 +143,10 @@ impl<I: From<Item>> Source<I> {
             items.extend((event.kept_values > 0).then(|| Item::warning(KEPT)));
             // The first event fixes the end of `--once`. A slow consumer gets the last one much later.
             if take(&mut is_first) && once && event.catch_up() == v1::CatchUp::Complete {
-                items.extend(doubt_of(&link.status().await?, Subject::Values).map(Item::warning));
+                // The call itself has waited for the agent to catch up.
+                let earlier = earlier_doubt.filter(|doubt| *doubt != v1::Reason::Behind);
+                let doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
+                items.extend(doubt.map(Item::warning));
             }
             if event.rumors.iter().any(|it| it.reverted) && !replace(&mut has_reverted, true) {
                 items.push(Item::warning(REVERTED));

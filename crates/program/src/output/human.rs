@@ -62,6 +62,7 @@ impl Rumor {
         let text = escape(text);
 
         match hops {
+            _ if self.removed && origin.is_empty() => format!("the group has no value{subject}"),
             _ if self.removed => format!("{origin} removed the value{subject}"),
             _ if self.retained => format!("{origin} (retained){subject}: {text}"),
             0 => format!("{origin} (this node){subject}: {text}"),
