@@ -195,16 +195,15 @@ impl Client {
         &self,
         work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
     ) -> Result<T, Error> {
-        let mut link = self.link()?;
+        let mut link = self.link();
         let answer = within(self.timeout, work(&mut link)).await;
 
         self.keep(link);
         answer.map_err(Error::of)
     }
 
-    fn link(&self) -> Result<Link, Error> {
-        let agent = self.agent().try_clone().map_err(Error::of)?;
-        Ok(Link::over(agent, self.target.clone(), Patience::within(self.timeout), log))
+    fn link(&self) -> Link {
+        Link::over(self.agent().clone(), self.target.clone(), Patience::within(self.timeout), log)
     }
 
     /// Lets later calls use the connection of a link, which is a new one after a restart.

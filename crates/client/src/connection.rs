@@ -19,6 +19,7 @@ use std::{
     net::IpAddr,
     path::Path,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -48,12 +49,12 @@ const ALL_UNREAD_BYTES: u32 = 64 * UNREAD_BYTES;
 pub type Client = AgentClient<Connection>;
 
 /// A connected agent.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Agent {
     pub address: Endpoint,
     pub calls: Client,
     /// The same connection, to share it with other processes and to close it.
-    pub socket: Socket,
+    pub socket: Arc<Socket>,
     /// Whether the agent is on this machine.
     pub is_here: bool,
     /// Until this time, calls also wait for an agent that does not respond.
@@ -140,7 +141,7 @@ impl Agent {
             _ => absent(&address, &error).into(),
         })?;
 
-        let socket = SockRef::from(&stream).try_clone()?;
+        let socket = SockRef::from(&stream).try_clone()?.into();
         let calls =
             handshake(Box::new(stream), None).await.map_err(|error| absent(&address, &error))?;
         Ok(Self { address, calls, socket, is_here: true, waits_until: None })
@@ -155,7 +156,7 @@ impl Agent {
     ) -> anyhow::Result<Self> {
         let address = Endpoint::Tcp(address);
         let is_here = is_loopback(ip);
-        let socket = SockRef::from(&stream).try_clone()?;
+        let socket = SockRef::from(&stream).try_clone()?.into();
         stream.set_nodelay(true)?;
 
         let Some(credentials) = credentials else {
@@ -182,12 +183,6 @@ impl Agent {
         let stream = secured.map_err(refused)?;
         let calls = handshake(Box::new(stream), keep_alive).await.map_err(refused)?;
         Ok(Self { address, calls, socket, is_here, waits_until: None })
-    }
-
-    /// Returns another handle of the same connection.
-    pub fn try_clone(&self) -> io::Result<Self> {
-        let socket = self.socket.try_clone()?;
-        Ok(Self { address: self.address.clone(), calls: self.calls.clone(), socket, ..*self })
     }
 
     /// The answer of the agent if it does not serve this connection.

@@ -322,7 +322,7 @@ pub(crate) struct Doctor {
     pub(crate) all: bool,
 
     #[command(flatten)]
-    pub(crate) client: AgentArgs,
+    pub(crate) call: Call,
 }
 
 /// The flags of `status`, which `members`, `locks` and `jobs` share.

@@ -81,7 +81,7 @@ impl Link {
     ) -> anyhow::Result<Self> {
         let agent = link::Link::open(target.clone(), patience, |_| {}).await?.agent;
         let endless = |agent| link::Link::over(agent, target.clone(), Patience::Endless, |_| {});
-        let writing = endless(agent.try_clone()?);
+        let writing = endless(agent.clone());
         let reading = endless(agent);
 
         let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
@@ -141,7 +141,7 @@ impl Session {
         let status = link.status().await?;
         self.update(Update::Connected { node: status.node, position: status.position }).await;
 
-        let agent = link.agent.try_clone()?;
+        let agent = link.agent.clone();
         tokio::select! {
             ended = source.attempt(link) => ended,
             Err(error) = self.poll_status(&agent) => Err(error),

@@ -18,8 +18,8 @@ use tokio::time::timeout;
 /// The time limit for the checks, which include a test of the disk.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(Doctor { all, client }: Doctor) -> anyhow::Result<ExitCode> {
-    with_agent(&client, None, async |agent, output: &Output| {
+pub(super) async fn run(Doctor { all, call }: Doctor) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output: &Output| {
         // This fails sooner than the checks if the agent is frozen.
         calls::status(agent).await?;
 
@@ -67,12 +67,7 @@ async fn recent(agent: &Agent) -> anyhow::Result<v1::Diagnosis> {
     static DOCTOR: LazyLock<health::Doctor> = LazyLock::new(health::Doctor::default);
 
     let status = calls::status(agent).await?;
-    let agent = Agent {
-        address: agent.address.clone(),
-        calls: agent.calls.clone(),
-        socket: agent.socket.try_clone()?,
-        ..*agent
-    };
+    let agent = agent.clone();
     let examine = Box::pin(async move { facts(&agent).await.ok() });
     Ok(DOCTOR.recent(&status, examine).await)
 }

@@ -130,7 +130,7 @@ impl SendBuilder {
 
         let limit = channel.limit(client.timeout);
         let writer = Writer::new(channel, id);
-        let mut link = client.link()?;
+        let mut link = client.link();
         let sent = within(limit, Box::pin(writer.send_one(&mut link, &(), payload))).await;
         client.keep(link);
 

@@ -168,7 +168,7 @@ impl<W: Waiter> Request<W> {
                     }
 
                     // The time limit ends with the grant.
-                    let attempt = attempt(Agent { waits_until: None, ..agent.try_clone()? });
+                    let attempt = attempt(Agent { waits_until: None, ..agent.clone() });
                     match self.watch(&agent, attempt).await {
                         Err(error) if error.is::<Unavailable>() => error,
                         answered => return answered,

@@ -184,7 +184,7 @@ impl Setup {
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
-        let mut shared = self.client.link()?;
+        let mut shared = self.client.link();
         let agent = loop {
             match shared.local_status().await {
                 Ok(status) => break status.node,
