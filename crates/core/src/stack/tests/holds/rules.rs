@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     holds::{Change, Mutation},
     testing::effects_of,
+    view::Ballot,
 };
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -270,8 +271,10 @@ fn restarted_proposer_takes_the_table_of_a_running_member() {
         let mut fleet = Fleet::new(2, mutation);
         let hold = fleet.hold(1, MINUTE);
 
-        // The running member waits for the ballot of the first one.
+        // The running member waits for the first one, because that has begun a ballot before its crash.
         fleet.group.remove(0);
+        fleet.group.records.get_mut(&0).unwrap().promised =
+            Some(Ballot { round: 1, ..Ballot::default() });
         fleet.disks.remove(&0);
         fleet.restart(0);
         fleet.run(5000 * MS);
