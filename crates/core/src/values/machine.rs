@@ -41,6 +41,8 @@ pub struct Values {
     fetch: Option<Fetch>,
     fetch_timeout: Duration,
     hand_over: Option<HandOver>,
+    /// Whether the last hand-over was called off.
+    has_stayed: bool,
     /// A peer has listed these values, and its link went down before they arrived (K9).
     missing: BTreeMap<Topic, Version>,
     /// The last own change, until a peer has confirmed it.
@@ -62,6 +64,7 @@ impl Values {
             fetch: None,
             fetch_timeout: FETCH_TIMEOUT,
             hand_over: None,
+            has_stayed: false,
             missing: BTreeMap::new(),
             unshared: None,
             saved: None,
@@ -200,13 +203,9 @@ impl Protocol for Values {
             }
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
-            Input::Command(Command::HandOver) => {
-                self.hand_over.get_or_insert(HandOver { end: self.table.end(), kept: 0 });
-                self.announce_to_all(cx);
-            }
+            Input::Command(Command::HandOver) => self.begin_hand_over(cx),
             Input::Command(Command::Stay) => {
-                // A late promise must not count for the next attempt, because its sender may rely on this node by then.
-                self.table.skip_number();
+                self.has_stayed = true;
                 self.hand_over = None;
                 self.announce_to_all(cx);
             }
@@ -416,6 +415,16 @@ impl Values {
         if let Some(hand_over) = self.hand_over.as_mut().filter(|_| keeps || is_old) {
             hand_over.kept = hand_over.kept.max(summary.end);
         }
+    }
+
+    fn begin_hand_over(&mut self, cx: &mut Cx<'_>) {
+        // A promise from before this attempt must not count, because its sender may rely on this node by now.
+        if mem::take(&mut self.has_stayed) {
+            self.table.skip_number();
+        }
+
+        self.hand_over.get_or_insert(HandOver { end: self.table.end(), kept: 0 });
+        self.announce_to_all(cx);
     }
 
     /// Makes all values that this node has now a part of its hand-over, if there is one.

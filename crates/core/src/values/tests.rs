@@ -216,8 +216,9 @@ fn receiver_that_fails_before_its_save_has_kept_nothing() {
     assert!(!node.machine.owes(name(9).id()));
 
     node.command(Command::Stay);
+    let between_attempts = same_table(&node, 1);
     node.command(Command::HandOver);
-    receive(&mut node, 9, Message::Kept(own));
+    receive(&mut node, 9, Message::Kept(between_attempts));
     assert!(node.machine.owes(name(9).id()), "a promise counts for one attempt");
 }
 
