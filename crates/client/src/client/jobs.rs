@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use roundelay::calendar::Zone;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The times at which a job is due.
+/// Says when a job is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Schedule {
@@ -53,7 +53,7 @@ pub struct Job {
     pub running: bool,
     /// Whether all machines skip the job.
     pub paused: bool,
-    /// The time at which it is due again.
+    /// Its next due time.
     pub next: Option<SystemTime>,
 }
 

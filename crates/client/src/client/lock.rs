@@ -41,7 +41,7 @@ pub struct Guard {
 
 #[derive(Debug)]
 struct State {
-    /// The time at which the work has to begin to stop, on the boot clock.
+    /// The work has to begin to stop at this time of the boot clock.
     stop_at: Duration,
     lost: Option<String>,
 }

@@ -24,7 +24,7 @@ pub(super) struct Journal {
     path: PathBuf,
     /// The checksum of the place that this process has written last.
     base: u32,
-    /// The size at which the place is written again.
+    /// At this size, the place is written again.
     limit: usize,
     pub(super) bytes: usize,
 }

@@ -29,7 +29,7 @@ use tonic::{Code, Status, Streaming};
 
 /// The subject in the place of a named reader.
 pub const SUBJECT: &str = "deliveries";
-/// The size at which a batch is full.
+/// A batch of this size is full.
 const BATCH_BYTES: usize = 1 << 20;
 
 const SILENT: &str = "the agent does not respond, so later messages may be missing; check whether its process is \
@@ -54,7 +54,7 @@ pub struct Options {
 pub struct Source<I> {
     options: Options,
     reader: Reader,
-    /// The position at which `once` ends.
+    /// The last position for `once`.
     end: Option<u64>,
     /// Whether the open call is of no further use.
     must_reopen: bool,

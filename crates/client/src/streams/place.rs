@@ -1,4 +1,4 @@
-//! The file in which a named subscription keeps its position.
+//! Keeps the position of a named subscription in a file.
 
 use super::{
     Position,

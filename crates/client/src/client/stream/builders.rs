@@ -57,7 +57,7 @@ impl SubscribeBuilder {
         self
     }
 
-    /// Sets the directory in which a named stream keeps its place. The default is that of the commands.
+    /// Sets the directory for the place of a named stream. The default is that of the commands.
     pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.setup.state_dir = Some(dir.into());
         self
@@ -130,7 +130,7 @@ impl DeliveriesBuilder {
         self
     }
 
-    /// Sets the directory in which a named stream keeps its place. The default is that of the commands.
+    /// Sets the directory for the place of a named stream. The default is that of the commands.
     pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.setup.state_dir = Some(dir.into());
         self
