@@ -36,7 +36,7 @@ pub struct Fingerprint {
     pub checksum: u32,
 }
 
-/// The point at which a reader continues.
+/// Says where a reader continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderPosition {
     pub group: Group,
@@ -76,7 +76,7 @@ pub enum Step {
 /// Tells an agent that is slow from a group that has lost messages.
 #[derive(Debug, Default)]
 pub struct Lag {
-    /// The position at which the agent is idle, and since when.
+    /// The position of an idle agent, and since when it has been there.
     idle: Option<(u64, Duration)>,
     /// Since when the agent lacks the messages, although it has no doubt about its order.
     behind_since: Option<Duration>,

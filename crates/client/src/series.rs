@@ -72,8 +72,8 @@ impl Series {
         self.attempt.map_or(0, |attempt| attempt.count)
     }
 
-    /// Whether an earlier process has sent the message at this index among those without an answer. `is_marked` is the
-    /// word of the agent, for which an interrupted attempt counts, too. Version 0.1.2 marks no ordered messages.
+    /// Whether an earlier process has sent the message at this index among those without an answer. The agent sets
+    /// `is_marked` for any repetition, also after an interrupted attempt. Version 0.1.2 marks no ordered messages.
     pub fn was_sent_before(&self, index: u32, number: u64, is_marked: bool) -> bool {
         let is_old = self.is_ordered && self.attempt.is_some_and(|it| number <= it.after);
         self.is_named && (is_old || (is_marked && u64::from(index) >= self.in_doubt()))

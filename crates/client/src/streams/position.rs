@@ -1,4 +1,4 @@
-//! The point at which a subscription continues.
+//! Says where a subscription continues.
 
 use crate::{
     api::{
@@ -20,7 +20,7 @@ pub enum Position {
 }
 
 impl Position {
-    /// The position from which a reader gets its unfinished items again: these rumors, or all messages from this one on.
+    /// Moves back, so that a reader gets its unfinished items again: these rumors, or all messages from this one on.
     pub fn before<'a>(
         &self,
         rumors: impl Iterator<Item = &'a v1::Rumor>,
