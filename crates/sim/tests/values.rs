@@ -37,6 +37,11 @@ fn agents_vouch_only_for_what_they_have() {
 }
 
 #[test]
+fn last_member_waits_for_those_that_an_earlier_view_has_removed() {
+    assert_eq!(agents::run(485_666, None), Ok(()));
+}
+
+#[test]
 fn each_rule_of_agents_is_needed() {
     for (omission, failure) in [
         (Omission::Comparison, "lacks"),

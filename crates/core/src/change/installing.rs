@@ -9,6 +9,7 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::Mutation,
+    rules,
     time::Time,
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
@@ -175,7 +176,10 @@ impl ViewChange {
         } else {
             Duration::ZERO
         };
-        node.linger_until = now + linger;
+        // The members that an earlier view has removed may still be on their way back.
+        let is_kept = rules::known_to(node.config.life) >= rules::DEPARTURES;
+        let earlier = if is_kept { node.linger_until } else { Time::ZERO };
+        node.linger_until = earlier.max(now + linger);
 
         node.last_leavers = each(leavers).map(|p| listed[p].id).collect();
     }
