@@ -27,7 +27,9 @@ pub async fn within<T>(
 ) -> anyhow::Result<T> {
     let Some(limit) = limit else { return work.await };
     timeout(limit, work).await.map_err(|_| {
-        TimedOut(format!("no answer within {limit:?}; the request may still take effect"))
+        TimedOut(format!(
+            "no answer within {limit:?}; a change that was sent may still take effect"
+        ))
     })?
 }
 

@@ -5,11 +5,14 @@ use tonic::{Code, Status};
 
 /// The messages that a client sends one after the other.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Series {
     name: String,
     /// Whether the user has chosen the name, so that an earlier process may have sent the same messages.
     is_named: bool,
     is_ordered: bool,
+    /// Whether an earlier process may have sent so many messages that the ids of the first have expired.
+    pub may_have_expired: bool,
     /// The number of the first message without an answer.
     next: u64,
     has_ids: bool,
@@ -22,7 +25,15 @@ impl Series {
     pub fn new(name: Option<String>, is_ordered: bool) -> Self {
         let is_named = name.is_some();
         let name = name.unwrap_or_else(|| format!("{:016x}", random_id()));
-        Self { name, is_named, is_ordered, next: 1, has_ids: false, attempt: None }
+        Self {
+            name,
+            is_named,
+            is_ordered,
+            may_have_expired: false,
+            next: 1,
+            has_ids: false,
+            attempt: None,
+        }
     }
 
     /// Notes the status of the agent before an attempt.
@@ -62,7 +73,7 @@ impl Series {
             number: self.next,
             is_new,
             repetition,
-            is_sequential: false,
+            is_sequential: self.may_have_expired,
         };
         self.has_ids.then_some(id)
     }

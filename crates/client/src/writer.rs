@@ -214,6 +214,9 @@ impl Writer {
             it.is_repetition = self.series().was_sent_before(index, it.number, it.is_repetition);
         }
 
+        // After a new message, all are new.
+        self.series().may_have_expired &= receipts.iter().all(|it| it.is_repetition);
+
         listener.on_receipts(receipts).await;
         self.series().on_answers(&numbers);
     }

@@ -86,11 +86,15 @@ impl Publisher {
         if let Some(sequence) = self.earlier_sequence(id, &payload)? {
             return Ok(Either::Left(ready(Ok(Accepted::new(sequence, true)))));
         }
-        self.expiry.check(|| id.is_some_and(|id| self.messages.rumors.has_forgotten(id)))?;
+        self.check_expiry(id)?;
 
         let receipt = self.messages.enqueue_rumor(topic.clone(), payload, id).await;
         let receipt = receipt.map_err(publish_error)?.map_err(publish_error);
         Ok(Either::Right(receipt.map_ok(|sequence| Accepted::new(sequence, false))))
+    }
+
+    fn check_expiry(&mut self, id: Option<MessageId>) -> Result<(), Status> {
+        self.expiry.check(|| id.is_some_and(|id| self.messages.rumors.has_forgotten(id)))
     }
 
     /// Whether the topic has the value that this message would give it.
@@ -143,6 +147,9 @@ impl Messages {
         let mut earlier = publisher.earlier_sequence(id, &payload)?;
         if earlier.is_none() && publisher.has_retained(&topic, &payload).await {
             earlier = Some(0);
+        }
+        if earlier.is_none() {
+            publisher.check_expiry(id)?;
         }
 
         // Only an own message can be tracked, so an audience needs a second copy, which readers skip. But a value that

@@ -27,6 +27,8 @@ impl Writer {
         listener: &impl Listener,
         next_line: impl AsyncFnMut() -> anyhow::Result<Option<Bytes>>,
     ) -> anyhow::Result<()> {
+        self.series().may_have_expired = true;
+
         // A refusal should not wait for the first line.
         link.repeat(async |link| self.prepare(link).await).await?;
 
@@ -102,7 +104,7 @@ impl Writer {
     ) -> Result<Option<Answers>, Status> {
         let mut calls = agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
-        let mut id = self.series().id().map(|id| v1::MessageId { is_sequential: true, ..id });
+        let mut id = self.series().id();
 
         let opened = match &self.channel {
             Channel::Topic { audience: Some(_), .. } => return Ok(None),
