@@ -16,7 +16,7 @@ use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::{Failure, v1, versions},
     connection::{Agent, NoAgent},
-    link::{ANSWER_MARGIN, Link, Patience, RESTART_MAX},
+    link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
 };
 use roundelay_program::{
     Usage,
@@ -121,24 +121,35 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
     })?
 }
 
-/// Lets a hold last for its time to live again.
+/// Lets a hold last for its time to live again. Within `--timeout`, an interrupted renewal is repeated.
 async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let failure = || format!("cannot renew the lock {}", args.name);
     let patience = Patience::within(args.timeout);
     let link = Link::open(args.target.to_target(), patience, move |text| reporter.waiting(text));
-    let agent = link.await.with_context(failure)?.agent;
-    status_with_holds(&agent, "--renew").await.with_context(failure)?;
+    let mut link = link.await.with_context(failure)?;
+    link.is_final = args.timeout.is_none();
 
-    let mut calls = agent.calls.clone();
     let request =
         v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), ..Default::default() };
-    let hold = match calls.renew(request).await {
+    let attempt = async |link: &mut Link| {
+        status_with_holds(&link.agent, "--renew").await?;
+        match link.agent.calls.renew(request.clone()).await {
+            Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
+            answer => Ok(answer),
+        }
+    };
+
+    let answer = link.repeat(attempt).await.map_err(|error| {
+        if error.is::<Postponed>() { NoAgent(error.to_string()).into() } else { error }
+    });
+
+    let hold = match answer.with_context(failure)? {
         Ok(hold) => HoldLine::from(hold.into_inner()),
         Err(status) if is_lost(&status) => {
             reporter.error(&format!("{}: {}", failure(), status.message()));
             return Ok(ExitCode::from(args.lost_exit_code));
         }
-        Err(status) => return Err(explain(&agent, &status).context(failure())),
+        Err(status) => return Err(explain(&link.agent, &status).context(failure())),
     };
 
     let report = LockReport::Renewed(hold);
