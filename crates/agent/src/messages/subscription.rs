@@ -317,6 +317,8 @@ impl Subscription {
             self.cursor.copies.insert((entry.origin.instance, entry.sequences().start));
             self.note_value(entry);
             self.has_moved = true;
+        } else if self.prefers_table(entry, log) {
+            self.has_moved = true;
         } else if self.make_room(entry.bytes()) {
             self.event.rumors.push(entry.to_rumor());
             self.note_value(entry);

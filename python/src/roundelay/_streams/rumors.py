@@ -27,8 +27,8 @@ REVERTED = (
     "backup; the subscriber gets older values or removals instead"
 )
 KEPT = (
-    "the subscriber keeps %d values that its agent lacks, and may only have forgotten; compare them with "
-    "values()"
+    "the subscriber keeps %d values that its agent lacks: the agent may only have forgotten them, or "
+    "version 0.1.2 has saved them without their topics; compare them with values()"
 )
 
 _log = logging.getLogger("roundelay")

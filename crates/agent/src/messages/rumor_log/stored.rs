@@ -32,6 +32,8 @@ const RESERVE_BYTES: usize = 8 << 20;
 pub(crate) const AGE_MAX: Duration = Duration::from_hours(24);
 /// The most instances that are remembered, unless all of them have entries.
 const STREAMS_MAX: usize = 200_000;
+/// An agent that has not looked at its log for this long was frozen. The rumors of that time then arrive within as long again.
+const FREEZE_MS: u64 = 3_000;
 
 /// The content of the log. Entries are numbered from 0.
 #[derive(Default)]
@@ -58,6 +60,9 @@ pub(crate) struct Stored {
     pub(crate) is_volatile: bool,
     /// Whether the node has stopped.
     pub(crate) has_ended: bool,
+    /// The last time that the agent was seen running, and the time just after its last freeze.
+    running_ms: Option<u64>,
+    after_freeze: Range<u64>,
     bytes: usize,
 }
 
@@ -211,7 +216,17 @@ impl Stored {
     }
 
     /// Drops the oldest entries beyond the limits.
+    /// Whether an entry may have waited for a frozen agent.
+    pub(crate) fn is_late(&self, entry: &Entry) -> bool {
+        self.after_freeze.contains(&entry.arrived.boot_ms)
+    }
+
+    /// Drops old entries. The agent calls this at least once per second.
     pub(crate) fn expire(&mut self, now_ms: u64) {
+        if self.running_ms.replace(now_ms).is_some_and(|last| now_ms >= last + FREEZE_MS) {
+            self.after_freeze = now_ms..now_ms + FREEZE_MS;
+        }
+
         while let Some(entry) =
             self.entries.pop_front_if(|entry| self.bytes > BYTES_MAX || entry.is_old(now_ms))
         {

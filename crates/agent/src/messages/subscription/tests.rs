@@ -371,3 +371,33 @@ fn agent_that_has_forgotten_all_values_only_warns() {
     add_value(&mut log, 3, Some("x".into()));
     assert_eq!(read(&mut subscription, &log, 0), "v3");
 }
+
+#[test]
+fn place_of_an_earlier_version_hears_of_values_that_are_gone() {
+    let mut log = Stored::default();
+    log.is_current = true;
+    let mut subscription = track(&log, Vec::new());
+
+    assert_eq!(subscription.step(&log, 0).unwrap().kept_values, 1);
+    assert!(!subscription.has_work(&log));
+
+    add_value(&mut log, 5, None);
+    assert_eq!(track(&log, Vec::new()).step(&log, 0), None);
+}
+
+#[test]
+fn agent_that_was_frozen_passes_on_only_the_current_value() {
+    let mut log = Stored::default();
+    let mut subscription = track(&log, vec!["news".into()]);
+    assert_eq!(read(&mut subscription, &log, 0), "");
+
+    log.expire(0);
+    for sequence in 1..=3 {
+        let version = Some(Version::new(5 + sequence, 0));
+        log.add(stamped(1, sequence, |it| it.version = version), at(7_000));
+    }
+    assert_eq!(read(&mut subscription, &log, 0), "");
+
+    add_value(&mut log, 8, Some("x".into()));
+    assert_eq!(read(&mut subscription, &log, 0), "v8");
+}

@@ -11,7 +11,7 @@ use crate::messages::{
     values::{to_rumor, with_version},
 };
 use bytes::Bytes;
-use roundelay::{Topic, values::Version};
+use roundelay::{Topic, core::id::hash64, values::Version};
 use roundelay_client::api::{
     cursor::Cursor,
     v1::{self, CatchUp},
@@ -22,6 +22,8 @@ use std::{collections::BTreeSet, mem::take};
 pub(super) struct Tracking {
     /// The versions from before this call that were not yet compared with the table.
     unconfirmed: Vec<(Topic, u128)>,
+    /// The hashes of further topics, whose names an earlier version has not saved. The agent cannot announce their removal.
+    nameless: BTreeSet<u64>,
     /// Whether the subscriber knows that the agent may have forgotten them.
     is_warned: bool,
 }
@@ -41,8 +43,29 @@ impl Tracking {
             }
         }
 
+        let mut nameless: BTreeSet<u64> = cursor.values.keys().copied().collect();
+        for topic in &topics {
+            nameless.remove(&hash64(topic.as_bytes()));
+        }
+
         let versions = topics.iter().filter_map(|it| Topic::new(it).zip(cursor.value(it)));
-        Self { unconfirmed: versions.collect(), is_warned: false }
+        Self { unconfirmed: versions.collect(), nameless, is_warned: false }
+    }
+
+    /// Counts the nameless values that the table lacks. Later calls return 0.
+    fn take_nameless(&mut self, log: &Stored) -> u64 {
+        if self.nameless.is_empty() {
+            return 0;
+        }
+
+        for value in log.values.after(None) {
+            self.nameless.remove(&hash64(value.topic.as_str().as_bytes()));
+        }
+        take(&mut self.nameless).len() as u64
+    }
+
+    fn remaining(&self) -> usize {
+        self.unconfirmed.len() + self.nameless.len()
     }
 }
 
@@ -64,18 +87,19 @@ impl Subscription {
     pub(super) fn can_compare_values(&self, log: &Stored) -> bool {
         let Some(tracking) = &self.tracking else { return false };
         let waits_for_value = tracking.is_warned && may_have_forgotten(log);
-        log.is_current && !tracking.unconfirmed.is_empty() && !waits_for_value
+        log.is_current && tracking.remaining() > 0 && !waits_for_value
     }
 
     /// Replaces the values that the subscriber has and the group lacks, as far as they fit into the event.
     pub(super) fn compare_values(&mut self, log: &Stored) {
         if let Some(tracking) = self.tracking.as_mut().filter(|_| may_have_forgotten(log)) {
             tracking.is_warned = true;
-            self.event.kept_values = tracking.unconfirmed.len() as u64;
+            self.event.kept_values = tracking.remaining() as u64;
             return;
         }
 
         let Some(mut tracking) = self.tracking.take() else { return };
+        self.event.kept_values = tracking.take_nameless(log);
         for _ in 0..STEP_ENTRIES {
             let is_done = |(topic, known): &mut (Topic, u128)| self.revert(topic, *known, log);
             if tracking.unconfirmed.pop_if(is_done).is_none() {
@@ -156,6 +180,13 @@ impl Subscription {
         let is_examined = log.values.number(&entry.topic).is_some_and(|number| number <= last);
         ((is_examined || self.is_resuming) && log.is_replaced(entry))
             || !self.is_news(&entry.topic, version, stamp.is_removal)
+    }
+
+    /// Whether a value has waited for a frozen agent. Its replacement may be right behind it, so the subscriber gets the
+    /// current one from the table, as after a restart.
+    pub(super) fn prefers_table(&self, entry: &Entry, log: &Stored) -> bool {
+        let is_following = self.tracking.is_some() && self.end.is_none() && self.backlog.is_empty();
+        is_following && !self.is_fifo && entry.stamp().version.is_some() && log.is_late(entry)
     }
 
     /// Notes the value of an entry that the subscriber gets.
