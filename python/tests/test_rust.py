@@ -57,7 +57,10 @@ def test_order(transcript: dict[str, Any]) -> None:
                 position = reader.position()
                 assert (position and place._encode(position)["order"]) == expected
             case _:
-                result = reader.on_delivery(proto("Delivery", delivery_in(step)))
+                delivery = proto("Delivery", delivery_in(step))
+                assert list(reader.passed_part(delivery) or []) == step.get("passed", []), step
+
+                result = reader.on_delivery(delivery)
                 text = f"gap {result.first} {result.last}" if isinstance(result, Gap) else result
                 assert text == step["expect"], step
 

@@ -231,6 +231,13 @@ impl Reader {
         self.awaited
     }
 
+    /// If the next delivery is a new loss, returns its first and last position that the reader has passed.
+    pub fn passed_part(&self, kind: &Kind) -> Option<(u64, u64)> {
+        let Kind::Loss(loss) = kind else { return None };
+        let passed = self.next.filter(|_| self.fingerprint.is_some())? - 1;
+        (loss.after < passed && passed < loss.to).then_some((loss.after + 1, passed))
+    }
+
     pub fn on_delivery(&mut self, kind: Kind) -> Step {
         let (first, last) = kind.positions();
         // A call for new messages begins where the agent has joined, which may be before its first status.

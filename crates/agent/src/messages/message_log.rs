@@ -140,10 +140,8 @@ impl Entry {
         let from = first.max(known + 1);
         Some(match self {
             Self::Api(Kind::Missed(gap)) => Self::Api(Kind::Missed(v1::Missed { from, ..gap })),
-            Self::Api(Kind::Loss(_)) => {
-                Self::Api(Kind::Loss(v1::Loss { after: from - 1, to: last }))
-            }
-            message => message,
+            // A loss also concerns the messages that this log has, because the group may lack them.
+            whole => whole,
         })
     }
 

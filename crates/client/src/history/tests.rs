@@ -54,6 +54,7 @@ fn apply(reader: &mut Reader, step: &Value) -> (&'static str, Value) {
         return ("expect", json!(format!("{verdict:?}").to_lowercase()));
     }
 
+    assert_eq!(json!(reader.passed_part(&delivery(step))), step["passed"], "{step}");
     let word = match reader.on_delivery(delivery(step)) {
         Step::Deliver(Kind::Message(_)) => "deliver".into(),
         Step::Deliver(gap) => format!("gap {} {}", gap.positions().0, gap.positions().1),

@@ -214,24 +214,31 @@ impl<I: From<Item>> Source<I> {
             }
 
             // A newer agent may have events that this version cannot interpret.
-            match link.stream_item(next)?.kind.map(|kind| self.reader.on_delivery(kind)) {
-                Some(Step::Deliver(Kind::Message(message))) => {
+            let Some(kind) = link.stream_item(next)?.kind else { continue };
+            if let Some((first, last)) = self.reader.passed_part(&kind) {
+                self.items.push(Item::warning(format!(
+                    "the group may have lost positions {first} to {last}, which this reader has already passed"
+                )));
+            }
+
+            match self.reader.on_delivery(kind) {
+                Step::Deliver(Kind::Message(message)) => {
                     bytes += message.payload.len();
                     self.items.push(Item::Message(message));
                 }
-                Some(Step::Unproven(message)) => {
+                Step::Unproven(message) => {
                     let problem = self.restored("the agent no longer has this reader's last message to compare");
                     self.items.extend([Item::warning(problem), Item::Message(message)]);
                 }
-                Some(Step::Deliver(gap)) => {
+                Step::Deliver(gap) => {
                     self.items.push(Item::Notice(Notice::Gap(gap)));
                     break;
                 }
-                Some(Step::Restored(_)) if self.options.resets => self.reset(),
-                Some(Step::Restored(position)) => anyhow::bail!(self.restored(&format!(
+                Step::Restored(_) if self.options.resets => self.reset(),
+                Step::Restored(position) => anyhow::bail!(self.restored(&format!(
                     "the message at position {position} is not the one that this reader has seen there"
                 ))),
-                Some(Step::Skip) | None => {}
+                Step::Skip => {}
             }
 
             if bytes >= BATCH_BYTES || self.is_call_over() {

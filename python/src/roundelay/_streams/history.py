@@ -151,6 +151,11 @@ class Reader:
         self._awaited = self.fingerprint.position if self.fingerprint else self._seen() or self.next or 0
         return self._awaited
 
+    def passed_part(self, delivery: Proto) -> tuple[int, int] | None:
+        """If the next delivery is a new loss, returns its first and last position that the reader passed."""
+        passed = self.next - 1 if self.next and self.fingerprint else 0
+        return (delivery.loss.after + 1, passed) if delivery.loss.after < passed < delivery.loss.to else None
+
     def on_delivery(self, delivery: Proto) -> Step | Gap:
         if delivery.WhichOneof("kind") is None:
             return Step.SKIP

@@ -22,6 +22,7 @@ OVERTAKEN = (
     "the agent at %s has only just reached position %s, where this reader continues; if its group was "
     "restored from a backup, earlier positions have new messages, so read from position 1"
 )
+PASSED = "the group may have lost positions %d to %d, which this reader has already passed"
 UNPROVEN = (
     "the agent at %s no longer has this reader's last message to compare; if its group was restored from a "
     "backup, read from position 1"
@@ -149,6 +150,9 @@ class Order:
             if delivery is None:
                 self._note_join()
                 raise _api.stopped(link.address)
+
+            if passed := self._reader.passed_part(delivery):
+                _log.warning(PASSED, *passed)
 
             match self._reader.on_delivery(delivery):
                 case Step.DELIVER:

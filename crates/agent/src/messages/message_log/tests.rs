@@ -77,6 +77,9 @@ fn each_position_counts_once() {
 
     assert_eq!(positions(&log), [(1, 1), (2, 2), (3, 3), (4, 4), (5, 6)]);
     assert_eq!(log.count(), 4);
+
+    log.add_relayed(Kind::Loss(v1::Loss { after: 2, to: 9 }));
+    assert_eq!(positions(&log).last(), Some(&(3, 9)), "a loss keeps its beginning");
 }
 
 #[test]

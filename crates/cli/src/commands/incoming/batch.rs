@@ -12,7 +12,7 @@ use roundelay_client::{
 };
 use roundelay_program::output::{Report, Rumor, text_and_base64};
 
-const NEW_GROUP: &str = "a new group has replaced the old one, whose last messages may be missing; positions start at 1 again";
+pub(super) const NEW_GROUP: &str = "a new group has replaced the old one, whose last messages may be missing; positions start at 1 again";
 
 pub(super) type Batch = streams::Batch<Item>;
 

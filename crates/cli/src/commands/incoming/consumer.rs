@@ -1,7 +1,7 @@
 //! Prints, saves or handles the items of a source. The saved position covers only finished items.
 
 use super::{
-    batch::{Batch, Item},
+    batch::{Batch, Item, NEW_GROUP},
     files,
     handler::{Handler, Outcome},
 };
@@ -202,6 +202,9 @@ impl Consumer<'_> {
         self.has_missed |= matches!(notice, Notice::Gap(_) | Notice::MissedRumors(_));
         match notice {
             Notice::Warning(line) => self.output.stderr_line(line).await,
+            Notice::Reset if self.output.is_human() => {
+                self.output.stderr_line(format!("warning: {NEW_GROUP}")).await;
+            }
             notice => self.output.report_aside(Item::Notice(notice).into_report(false)).await,
         }
     }
