@@ -3,18 +3,25 @@
 //! It extends [`jobs`](crate::jobs) by schedules, attempts, pauses and runs out of turn. Every member stores every
 //! [`Job`]. The holder of the job's lock reads it from all members, decides with [`Job::skip_for`], and writes the run to
 //! all members. The scheduler knows no calendar: each [`Request`] says which time it belongs to.
-//! `docs/protocols/jobs.md` has the rules J1 to J12.
+//!
+//! Each caller first announces its [`Definition`], which needs no lock. [`Job::settled_ms`] says which times need no run.
+//! `docs/protocols/jobs.md` has the rules J1 to J20.
 
+mod definition;
 mod due;
 mod job;
 mod machine;
+mod recorded;
 mod request;
+mod settled;
 #[cfg(test)]
 mod tests;
 mod types;
 
+pub use definition::{DEFINITIONS_MAX, Definition, Notice};
 pub use due::Skip;
-pub use job::{Announcement, Attempt, HISTORY_MAX, Job, Pause, Slot};
+pub use job::{Announcement, Attempt, HISTORY_MAX, IDLE_DAYS, Job, Pause, Slot};
 pub use machine::Scheduler;
 pub use request::{ClockChange, Request, Schedule, Timing};
+pub use settled::{Cause, Gap};
 pub use types::{Answer, Command, Event, Message, Refusal, Report};

@@ -88,6 +88,26 @@ impl Calendar {
         next.timestamp().as_millisecond().try_into().ok()
     }
 
+    /// Returns the latest time up to this one.
+    pub fn latest(&self, time_ms: u64) -> Option<u64> {
+        self.times_around(time_ms).map(|(latest_ms, _)| latest_ms)
+    }
+
+    /// Returns a warning with the next three times, if the expression probably does not mean what its author thinks.
+    ///
+    /// A caller that `repeats` on its own has a use for seconds, which cron has not.
+    pub fn warning(&self, now_ms: u64, repeats: bool) -> Option<String> {
+        let expression = &self.schedule.expression;
+        let pitfall = expression::pitfall(expression.as_str(), repeats)?;
+
+        let times: Vec<String> =
+            self.upcoming(now_ms).take(3).map(|it| self.zone.format(it)).collect();
+        Some(format!(
+            "the schedule '{expression}' {pitfall}. Its next times are {}",
+            times.join(", ")
+        ))
+    }
+
     /// Returns the request for a call. It belongs to the latest time, or to the next one if that is very near.
     ///
     /// A call that `catches_up` is never early, and does not run a new job. Returns None for an absurd clock.

@@ -23,7 +23,7 @@
 //! [`Calendar`](crate::calendar::Calendar) creates the request for a cron expression.
 
 use crate::{
-    calendar::Zone,
+    calendar::{Calendar, Zone},
     clock::wall_ms,
     lock::Guard,
     node::Node,
@@ -37,8 +37,8 @@ use roundelay_core::{
 pub use roundelay_core::{
     jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait},
     scheduler::{
-        Announcement, Attempt, ClockChange, HISTORY_MAX, Job, Pause, Report, Request, Schedule,
-        Skip, Slot, Timing,
+        Announcement, Attempt, Cause, ClockChange, Definition, Gap, HISTORY_MAX, IDLE_DAYS, Job,
+        Notice, Pause, Report, Request, Schedule, Skip, Slot, Timing,
     },
 };
 use std::{
@@ -64,11 +64,17 @@ pub enum Turn {
 pub struct Running {
     job: LockName,
     fence: u64,
+    slot: Option<Box<Slot>>,
     previous: Option<Box<Attempt>>,
     since: Instant,
 }
 
 impl Running {
+    /// Returns the time that this run counts for, and its attempt. None for a run out of turn.
+    pub fn slot(&self) -> Option<&Slot> {
+        self.slot.as_deref()
+    }
+
     /// Returns the run before this one. If that has no outcome, it may have left its work half done.
     pub fn previous(&self) -> Option<&Run> {
         Some(&self.previous.as_ref()?.run)
@@ -96,8 +102,10 @@ pub enum JobError {
     /// The caller has waited longer than [`Request::longest_wait`].
     #[error("the call has waited too long for the lock, so the job is left to the next call")]
     TooLate,
-    /// The group remembers [`JOBS_MAX`] other jobs, and none of them is due.
-    #[error("the group has {JOBS_MAX} jobs already; forget one that is no longer needed")]
+    /// The group remembers [`JOBS_MAX`] other jobs, and none of them has been idle for [`IDLE_DAYS`].
+    #[error(
+        "the group has {JOBS_MAX} jobs already, which is its limit; forget one that is no longer needed"
+    )]
     TooMany,
     /// The job runs under this other lock.
     #[error("the job runs under the lock {0}; use that lock, or forget the job first")]
@@ -159,6 +167,27 @@ impl Node {
                 return found;
             }
             changed.await;
+        }
+    }
+
+    /// Tells the group of a call before it waits for the lock, so that the job is known even if it never gets that.
+    /// May return a reason not to wait. [`Guard::begin_request`] announces its call in any case.
+    ///
+    /// # Errors
+    ///
+    /// See [`JobError`]. [`JobError::Lost`] means that the node is not a member.
+    pub async fn announce_job(&self, mut notice: Notice) -> Result<Option<Skip>, JobError> {
+        let name = notice.request.job.clone();
+        if self.job(name.clone()).await.is_some_and(|job| !job.needs(&notice)) {
+            return Ok(None);
+        }
+
+        let known = self.read_job(name).await?.and_then(|job| job.definition()?.schedule);
+        notice.synonym = known.filter(|known| has_same_times(known, &notice.request));
+
+        match self.ask_jobs(|ticket| Command::Announce { ticket, notice: notice.into() }).await? {
+            Answer::Skipped(skip) => Ok(Some(*skip)),
+            _ => Ok(None),
         }
     }
 
@@ -274,16 +303,39 @@ impl Guard {
     ///
     /// See [`JobError`]. Do not run the job then.
     pub async fn begin_request(&self, request: Request) -> Result<Turn, JobError> {
+        self.begin_request_after(request, Duration::ZERO).await
+    }
+
+    /// Like [`Self::begin_request`], for a call that was made at least so long ago, perhaps by the clock of another machine.
+    ///
+    /// # Errors
+    ///
+    /// See [`JobError`]. Do not run the job then.
+    pub async fn begin_request_after(
+        &self,
+        request: Request,
+        age: Duration,
+    ) -> Result<Turn, JobError> {
         // The call may be older than the request for the lock.
-        let waited = self.waited().max(self.age_of(&request.call));
+        let age = age.max(self.waited()).max(self.age_of(&request.call));
+        let started = Instant::now();
+
+        let now_ms = request.call.time_ms.saturating_add(millis(age));
+        let notice = Notice::new(request.clone(), self.lock().clone(), now_ms);
+        if let Some(skip) = self.while_held(Box::pin(self.node().announce_job(notice))).await? {
+            return Ok(Turn::NotDue(skip.into()));
+        }
+
+        let waited = age.saturating_add(started.elapsed());
         let fence = self.fence();
         let job = request.job.clone();
         let request = Box::new(request);
 
         let begin = |ticket, lock| Command::Begin { ticket, lock, fence, request, waited };
         match self.ask(begin).await? {
-            Answer::Started { previous, .. } => {
-                Ok(Turn::Due(Running { job, fence, previous, since: Instant::now() }))
+            Answer::Started { attempt, previous } => {
+                let slot = attempt.slot.map(Box::new);
+                Ok(Turn::Due(Running { job, fence, slot, previous, since: Instant::now() }))
             }
             Answer::Skipped(skip) => Ok(Turn::NotDue(skip)),
             answer => unreachable!("{answer:?} does not answer the beginning of a job"),
@@ -339,11 +391,19 @@ impl Guard {
         Duration::from_millis(now.time_ms.saturating_sub(call.time_ms))
     }
 
-    /// Sends a command to the core. The answer only counts if the lock was held throughout.
+    /// Sends a command to the core, under this lock.
     async fn ask(
         &self,
         command: impl FnOnce(u64, LockName) -> Command,
     ) -> Result<Answer, JobError> {
+        self.while_held(self.node().ask_jobs(|ticket| command(ticket, self.lock().clone()))).await
+    }
+
+    /// Waits for an answer, which only counts if the lock was held throughout.
+    async fn while_held<T>(
+        &self,
+        asked: impl Future<Output = Result<T, JobError>>,
+    ) -> Result<T, JobError> {
         if self.access() != Access::Exclusive {
             return Err(JobError::NotExclusive);
         }
@@ -351,10 +411,18 @@ impl Guard {
         let answer = tokio::select! {
             biased;
             _ = self.lost() => return Err(JobError::Lost),
-            answer = self.node().ask_jobs(|ticket| command(ticket, self.lock().clone())) => answer,
+            answer = asked => answer,
         };
         if self.is_valid() { answer } else { Err(JobError::Lost) }
     }
+}
+
+/// Returns whether a schedule has the time of a call, and the same times after it.
+fn has_same_times(schedule: &Schedule, request: &Request) -> bool {
+    let Timing::Schedule { schedule: own, time_ms, .. } = &request.timing else { return false };
+
+    let calendars = Calendar::of(schedule).ok().zip(Calendar::of(own).ok());
+    calendars.is_some_and(|(one, other)| one.agrees_with(&other, time_ms.saturating_sub(1)))
 }
 
 fn millis(time: Duration) -> u64 {

@@ -6,7 +6,7 @@ use super::{
     hold_calls::HoldCalls,
     hold_file::HoldFile,
     holds::{self, MemberHolds, check_available, check_versions},
-    jobs::{self, metrics::Waiter},
+    jobs::{self, announcer::Announcer, metrics::Waiter},
     relayed::{self, QUORUM_WAIT, RelayedLock},
     releaser::Releaser,
     table::{LockTable, Usage},
@@ -96,7 +96,12 @@ impl Grant {
         match self {
             Self::Own(_, job) => {
                 let describe = |previous| jobs::call::previous(previous, call.job.as_deref());
-                Some(v1::Due { previous: job.as_ref()?.previous_attempt().map(describe) })
+                let job = job.as_ref()?;
+                Some(v1::Due {
+                    previous: job.previous_attempt().map(describe),
+                    scheduled_ms: job.slot().map(|slot| slot.time_ms),
+                    attempt: job.slot().map_or(0, |slot| slot.attempt),
+                })
             }
             Self::Relayed(lock) => lock.due.clone(),
         }
@@ -319,19 +324,9 @@ impl Acquirer {
         }
     }
 
-    /// Waits for the lock of a job, or for its result. All waiters learn that together.
     async fn begin_job(&self, call: &LockCall, request: &Request) -> Result<Grant, NotGranted> {
         jobs::call::check_versions(request, &call.lock, &self.node)?;
-        self.check_due(call).await?;
-
-        let waiter = Waiter::new(&self.table.grants.job_waiters);
-        let guard = tokio::select! {
-            skip = jobs::call::until_skipped(request, &call.lock, &self.node) => {
-                return Err(NotGranted::of(skip, request));
-            }
-            guard = self.lock(call) => guard?,
-        };
-        drop(waiter);
+        let guard = self.lock_for_job(call, request).await?;
 
         let fence = guard.fence();
         self.table.grants.note_beginning(call, fence, true);
@@ -344,7 +339,7 @@ impl Acquirer {
                 _ = guard.lost() => {}
             }
         }
-        let turn = guard.begin_request(request.clone()).await;
+        let turn = guard.begin_request_after(request.clone(), call.job_age()).await;
         beginning.is_answered = !matches!(turn, Err(JobError::Lost));
 
         match turn.map_err(jobs::call::explain)? {
@@ -352,6 +347,26 @@ impl Acquirer {
             Turn::NotDue(skip) => Err(NotGranted::of(*skip, request)),
             _ => Err(unavailable("the job cannot start now").into()),
         }
+    }
+
+    /// Waits for the lock of a job, or for its result. All waiters learn that together.
+    async fn lock_for_job(&self, call: &LockCall, request: &Request) -> Result<Guard, NotGranted> {
+        let announcer = Announcer { call, request, node: &self.node, group: &self.group };
+        if let Err(skipped) = self.check_due(call).await {
+            announcer.ended(false).await;
+            return Err(skipped);
+        }
+
+        let _waiter = Waiter::new(&self.table.grants.job_waiters);
+        let granted = tokio::select! {
+            ended = announcer.until_ended() => return Err(ended),
+            granted = self.lock(call) => granted,
+        };
+
+        if granted.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
+            announcer.ended(true).await;
+        }
+        Ok(granted?)
     }
 
     async fn return_hold(&self, call: &LockCall, hold: &str) -> Result<Grant, Status> {

@@ -114,6 +114,12 @@ impl LockCall {
         Some(limit.saturating_sub(self.started.elapsed()))
     }
 
+    /// How long ago the job was called. The client may have waited for its agent, and that for a member.
+    pub(crate) fn job_age(&self) -> Duration {
+        let before_ms = self.request.job.as_ref().map_or(0, |job| job.age_ms);
+        Duration::from_millis(before_ms).saturating_add(self.started.elapsed())
+    }
+
     /// Whether this agent turns the lock into a hold. For a relayed call, the observer does.
     pub(crate) fn wants_hold(&self) -> bool {
         self.request.hold && !self.request.relayed

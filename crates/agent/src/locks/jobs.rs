@@ -1,9 +1,11 @@
 //! Jobs for clients, operators and Prometheus.
 //!
 //! `call` validates a call and words its answers. `list` describes the jobs, with the times and findings of `health`.
-//! `steering` pauses jobs and adds reports to their runs.
+//! `announcer` tells the group of a call. `dropped` finds the times without a run. `steering` pauses jobs and adds reports to their runs.
 
+pub(crate) mod announcer;
 pub(crate) mod call;
+mod dropped;
 mod health;
 pub(crate) mod list;
 pub(crate) mod metrics;

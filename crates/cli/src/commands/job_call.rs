@@ -2,8 +2,10 @@
 
 use super::reporter::Reporter;
 use crate::{args::client::Lock, report::LockReport};
+use roundelay::{calendar::Zone, jobs::Request};
 use roundelay_client::{
     api::{jobs::Withheld, v1},
+    connection::Misconfigured,
     locking::NotRun,
 };
 use roundelay_program::Usage;
@@ -36,6 +38,8 @@ pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
         job.schedule.clone_from(schedule);
         job.timezone = zone.map_err(unknown_zone)?;
         job.catch_up = flags.catch_up;
+        job.repeats = flags.repeat;
+        job.max_delay_ms = flags.max_delay.map(|delay| delay.as_millis() as u64);
     } else {
         job.every_ms = flags.every.unwrap_or_default().as_millis() as u64;
         job.timezone = zone.unwrap_or_default();
@@ -53,6 +57,68 @@ pub(super) fn unknown_zone(error: impl ToString) -> Usage {
 /// Returns the name of the job, which is also that of its lock unless it has `--job`.
 pub(super) fn job_name(args: &Lock) -> String {
     args.job.name.as_ref().unwrap_or(&args.name).to_string()
+}
+
+/// Returns the environment that tells the command of a job which run it is.
+pub(super) fn variables(due: &v1::Due, args: &Lock) -> [(&'static str, String); 2] {
+    // A run out of turn makes up for the latest time of its schedule.
+    let calendar = args.job.now.then(|| args.job.calendar()).flatten();
+    let time_ms =
+        calendar.and_then(|it| it.latest(due.scheduled_ms())).unwrap_or(due.scheduled_ms());
+
+    let zone = args.job.zone().unwrap_or_else(|_| Zone::utc());
+    [
+        ("ROUNDELAY_SCHEDULED", zone.rfc3339(time_ms).unwrap_or_default()),
+        ("ROUNDELAY_ATTEMPT", due.attempt.to_string()),
+    ]
+}
+
+/// Warns of a schedule that probably means something else. This runs before a call, and again if that is `due`.
+pub(super) fn check_schedule(
+    call: Option<&Request>,
+    due: Option<&v1::Due>,
+    args: &Lock,
+    reporter: Reporter,
+) {
+    let Some(call) = call else { return };
+    let flags = &args.job;
+
+    let is_wanted = if flags.quiet && !flags.repeat {
+        // Cron sends a mail only for the first run with this schedule.
+        due.is_some_and(|due| due.previous.as_ref().is_none_or(|run| !run.mismatch.is_empty()))
+    } else {
+        due.is_none() && (flags.catch_up || !flags.repeat)
+    };
+
+    if is_wanted
+        && let Some(message) =
+            flags.calendar().and_then(|it| it.warning(call.call.time_ms, flags.repeat))
+    {
+        reporter.announce(&LockReport::Warning {
+            lock: args.name.to_string(),
+            job: job_name(args),
+            message,
+        });
+    }
+}
+
+/// Names the time that `--repeat` loses by an error, because nobody sees the exit code of its calls.
+pub(super) fn report_dropped(
+    call: Option<&Request>,
+    error: &anyhow::Error,
+    args: &Lock,
+    reporter: Reporter,
+) {
+    let call =
+        call.filter(|call| call.repeats && !error.is::<NotRun>() && !error.is::<Misconfigured>());
+    let Some((scheduled_ms, schedule)) = call.and_then(|it| it.scheduled_ms().zip(it.schedule()))
+    else {
+        return;
+    };
+
+    let lock = args.name.to_string();
+    let timezone = schedule.zone.to_string();
+    reporter.announce(&LockReport::Dropped { lock, job: job_name(args), scheduled_ms, timezone });
 }
 
 /// Reports what a caller should know about the run before its own.
@@ -81,7 +147,8 @@ pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 
             (LockReport::Skipped { lock, job, success }, is_expected, args.job.skipped_exit_code)
         }
         NotRun::Withheld(reason, message) => {
-            let is_expected = matches!(reason, Withheld::Paused | Withheld::New);
+            let is_expected =
+                matches!(reason, Withheld::Paused | Withheld::New | Withheld::Settled);
             let code =
                 if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
             let report =

@@ -12,7 +12,7 @@ mod time_limit;
 use super::{
     front::{Front, FrontEvent, Streams},
     guarded,
-    job_call::report_previous,
+    job_call::{check_schedule, report_dropped, report_previous, variables},
     lock_request::{LOCK, LOCKS, conclude, request},
     reporter::Reporter,
 };
@@ -123,18 +123,23 @@ async fn acquire(
     reporter: Reporter,
 ) -> anyhow::Result<Option<HeldLock>> {
     let request = request(args, reporter)?;
+    check_schedule(request.job(), None, args, reporter);
+
     loop {
-        let mut holder = tokio::select! {
-            granted = request.until_granted() => granted?,
+        let granted = tokio::select! {
+            granted = request.until_granted() => granted,
             _ = front.next() => return Ok(None),
         };
-        let due = holder.due.take();
+        let holder =
+            granted.inspect_err(|error| report_dropped(request.job(), error, args, reporter))?;
+        let due = holder.due.clone();
         let mut held = HeldLock::new(holder, args, reporter)?;
 
         let lock = args.name.to_string();
         let fence = held.holder.granted.fence;
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
         reporter.report(&LockReport::Acquired { lock: lock.clone(), fence, waited_ms });
+        check_schedule(request.job(), due.as_ref(), args, reporter);
         if let Some(run) = due.and_then(|due| due.previous) {
             report_previous(run, args, reporter);
         }
@@ -171,6 +176,7 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
             .env(LOCKS, format!("{}{}\n", env::var(LOCKS).unwrap_or_default(), args.name))
             .env("ROUNDELAY_FENCE", granted.fence.to_string())
             .envs(granted.slot.map(|slot| ("ROUNDELAY_SLOT", slot.to_string())))
+            .envs(held.holder.due.iter().flat_map(|due| variables(due, args)))
             .spawn()
     };
     match run(&args.command) {

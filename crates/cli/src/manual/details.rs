@@ -26,7 +26,8 @@ slot.
 
 Jobs: with --schedule, a call belongs to the latest time of the schedule, and waits until the next one. With --every, COMMAND \
 is due about nine tenths of the period after the last success, and a call waits for three quarters of the period. Exit code 0 \
-means that all members have recorded the success, or that the job was not due or is paused.
+means that all members have recorded the success, or that the job was not due or is paused. $ROUNDELAY_SCHEDULED is the time \
+that the run counts for, such as 2027-01-04T02:00:00+01:00, and $ROUNDELAY_ATTEMPT counts the runs for that time from 1.
 
 Holds: a moment after the grant, all members store the lock. COMMAND then survives a restart of its agent, and the \
 failure of any other machine. It is stopped if nobody has renewed the lock for almost --ttl. A --ttl above twice the lease, \
@@ -48,6 +49,9 @@ Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr a
   {\"event\":\"unfinished\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
   {\"event\":\"withheld\",\"lock\":\"nightly\",\"reason\":\"paused\",\"message\":\"…\"}
   {\"event\":\"mismatch\",\"lock\":\"nightly\",\"message\":\"…\"}
+  {\"event\":\"warning\",\"lock\":\"nightly\",\"message\":\"…\"}
+  {\"event\":\"repeating\",\"lock\":\"nightly\",\"next_ms\":…,\"timezone\":\"UTC\"}
+  {\"event\":\"dropped\",\"lock\":\"nightly\",\"scheduled_ms\":…,\"timezone\":\"UTC\"}
   {\"event\":\"leftover\",\"lock\":\"nightly\",\"process\":\"…\"}
   {\"event\":\"error\",\"message\":\"…\"}
 

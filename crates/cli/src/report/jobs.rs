@@ -26,6 +26,19 @@ pub(crate) struct JobLine {
     /// The last runs, oldest first, if the user has asked for this job.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) history: Vec<RunLine>,
+    /// The times without a run that belong to the history.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dropped: Vec<DroppedLine>,
+    /// The time from which the schedule or the period holds.
+    since_ms: Option<u64>,
+}
+
+/// Consecutive times of a schedule that had no run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct DroppedLine {
+    first_ms: u64,
+    last_ms: u64,
+    reason: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -87,10 +100,31 @@ impl RunLine {
     }
 }
 
+impl DroppedLine {
+    fn row(&self, zone: &Zone) -> [String; 5] {
+        let reason = match self.reason.as_str() {
+            "late" => "too late",
+            "busy" => "lock was busy",
+            "made_up" => "made up for",
+            "changed" => "schedule changed",
+            other => other,
+        };
+
+        let mut times = vec![zone.format(self.first_ms), zone.format(self.last_ms)];
+        times.dedup();
+        ["-", "-", "-", &format!("dropped: {reason}"), &times.join(" to ")].map(escape)
+    }
+}
+
 impl From<v1::JobInfo> for JobLine {
     fn from(job: v1::JobInfo) -> Self {
         let job = if job.name.is_empty() { complete(job) } else { job };
         let finding = |v1::JobFinding { text, warning }| JobFinding { text, warning };
+        let dropped = |v1::DroppedTimes { first_ms, last_ms, reason }| DroppedLine {
+            first_ms,
+            last_ms,
+            reason,
+        };
 
         Self {
             lock: job.lock,
@@ -106,6 +140,8 @@ impl From<v1::JobInfo> for JobLine {
             paused_ms: job.paused_ms,
             findings: job.findings.into_iter().map(finding).collect(),
             history: job.history.into_iter().map(RunLine::from).collect(),
+            dropped: job.dropped.into_iter().map(dropped).collect(),
+            since_ms: job.since_ms,
         }
     }
 }
@@ -149,7 +185,9 @@ pub(super) fn describe(jobs: &[JobLine]) -> String {
         ["JOB", "SCHEDULE", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
     let mut parts =
         vec![align(&[titles].into_iter().chain(jobs.iter().map(row)).collect::<Vec<_>>())];
-    parts.extend(jobs.iter().filter(|job| !job.history.is_empty()).map(history));
+    parts.extend(
+        jobs.iter().filter(|job| !job.history.is_empty() || !job.dropped.is_empty()).map(history),
+    );
 
     let findings = jobs.iter().flat_map(|job| {
         job.findings.iter().map(|finding| escape(&format!("{}: {}", job.name, finding.text)))
@@ -195,12 +233,11 @@ fn next(job: &JobLine) -> String {
     }
 }
 
-/// Lists the runs of a job, the newest first. The times are in the zone of its schedule.
+/// Lists the runs and the dropped times of a job, the newest first. The times are in the zone of its schedule.
 fn history(job: &JobLine) -> String {
-    let zone = job.timezone.as_deref().map_or_else(Zone::local, Zone::new);
-    let zone = zone.unwrap_or_else(|_| Zone::utc());
+    let zone = zone(job.timezone.as_deref());
 
-    let row = |(age, run): (usize, &RunLine)| {
+    let row = |age: usize, run: &RunLine| {
         let purpose = match (run.scheduled_ms, run.attempt) {
             _ if run.out_of_turn => "out of turn".into(),
             (Some(time_ms), Some(attempt @ 2..)) => {
@@ -215,9 +252,22 @@ fn history(job: &JobLine) -> String {
         [zone.format(run.called_ms), escape(&run.machine), took(run.duration_ms), result, purpose]
     };
 
-    let titles = ["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from);
-    let rows = job.history.iter().rev().enumerate().map(row);
-    align(&[titles].into_iter().chain(rows).collect::<Vec<_>>())
+    let mut rows = vec![["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from)];
+    let mut dropped = job.dropped.iter().rev().peekable();
+    for (age, run) in job.history.iter().rev().enumerate() {
+        let time_ms = run.scheduled_ms.unwrap_or(run.called_ms);
+        while let Some(later) = dropped.next_if(|times| times.first_ms > time_ms) {
+            rows.push(later.row(&zone));
+        }
+        rows.push(row(age, run));
+    }
+    rows.extend(dropped.map(|earlier| earlier.row(&zone)));
+    align(&rows)
+}
+
+/// Returns the zone of a schedule, or else that of this machine.
+pub(super) fn zone(name: Option<&str>) -> Zone {
+    name.map_or_else(Zone::local, Zone::new).unwrap_or_else(|_| Zone::utc())
 }
 
 fn took(ms: Option<u64>) -> String {

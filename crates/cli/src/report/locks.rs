@@ -1,6 +1,10 @@
 //! The reports about locks: the events of a holder, and the list of all locks.
 
-use super::{HoldLine, LIST_MAX, jobs::RunLine, names, tenths, waited};
+use super::{
+    HoldLine, LIST_MAX,
+    jobs::{RunLine, zone},
+    names, tenths, waited,
+};
 use roundelay_client::api::v1;
 use roundelay_program::output::{
     HolderLine, Printable, escape, fence_fields, first_names, lasting,
@@ -60,6 +64,12 @@ pub(crate) enum LockReport {
     Withheld { lock: String, job: String, reason: &'static str, message: String },
     /// The job runs, and the run before it had another schedule.
     Mismatch { lock: String, job: String, message: String },
+    /// The schedule probably means something else than intended.
+    Warning { lock: String, job: String, message: String },
+    /// `--repeat` has started.
+    Repeating { lock: String, job: String, next_ms: u64, timezone: String },
+    /// `--repeat` does not try this time again.
+    Dropped { lock: String, job: String, scheduled_ms: u64, timezone: String },
     /// The command has ended, but this process keeps the lock.
     Leftover { lock: String, process: String },
 }
@@ -133,6 +143,15 @@ impl Printable for LockReport {
                 "running {job}, but {message}; unless you have just changed that, give all machines the same \
                  --schedule and --timezone"
             )),
+            Self::Warning { message, .. } => escape(&format!("warning: {message}")),
+            Self::Repeating { job, next_ms, timezone, .. } => {
+                let next = zone(Some(timezone)).format(*next_ms);
+                escape(&format!("repeating {job}: its next time is {next} (time zone {timezone})"))
+            }
+            Self::Dropped { job, scheduled_ms, timezone, .. } => {
+                let time = zone(Some(timezone)).format(*scheduled_ms);
+                escape(&format!("dropped {job} for {time} on this machine"))
+            }
             Self::Leftover { lock, process } => escape(&format!(
                 "the command has ended, but {process} still holds the lock {lock}; end that process, or add --close \
                  if it does not need the lock"

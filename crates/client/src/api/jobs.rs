@@ -23,13 +23,17 @@ pub enum Withheld {
     Exhausted,
     /// Somebody has stopped the run for this time.
     Broken,
+    /// The call only catches up, and its time needs no run.
+    Settled,
+    /// The run would start too long after its time.
+    Late,
 }
 
 impl Withheld {
     /// Returns the reason in the error of a `Lock` call, if it has one.
     pub fn of(error: &Status) -> Option<Self> {
         let word = error.metadata().get(WITHHELD)?;
-        [Self::Paused, Self::New, Self::Exhausted, Self::Broken]
+        [Self::Paused, Self::New, Self::Exhausted, Self::Broken, Self::Settled, Self::Late]
             .into_iter()
             .find(|it| word == it.word())
     }
@@ -48,6 +52,8 @@ impl Withheld {
             Self::New => "new",
             Self::Exhausted => "exhausted",
             Self::Broken => "broken",
+            Self::Settled => "settled",
+            Self::Late => "late",
         }
     }
 }
@@ -64,7 +70,19 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
     let machine = Name::new(&job.machine).map_err(|error| error.to_string())?;
     let time_ms = job.called_ms();
 
-    let kinds = [job.period_ms > 0, job.every_ms > 0, !job.schedule.is_empty(), job.now];
+    let is_limited = !job.limited_schedule.is_empty();
+    let schedule = if is_limited { &job.limited_schedule } else { &job.schedule };
+    if is_limited != job.max_delay_ms.is_some() {
+        return Err(
+            "a maximum delay needs a schedule, which gRPC clients put into limited_schedule".into(),
+        );
+    }
+    if job.max_delay_ms.is_some_and(|ms| !PERIODS.contains(&Duration::from_millis(ms))) {
+        return Err("a maximum delay must be between 1 second and 366 days".into());
+    }
+
+    let kinds =
+        [job.period_ms > 0, job.every_ms > 0, !job.schedule.is_empty(), is_limited, job.now];
     if kinds.into_iter().filter(|is_set| *is_set).count() > 1 {
         return Err("a job has only one of period_ms, every_ms, schedule and now".into());
     }
@@ -74,7 +92,7 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
 
     let mut request = if job.now {
         Request::new(name, Call { machine, time_ms, period_ms: 0 }, Timing::OutOfTurn)
-    } else if job.schedule.is_empty() {
+    } else if schedule.is_empty() {
         let period_ms = job.period_ms.max(job.every_ms);
         if !PERIODS.contains(&Duration::from_millis(period_ms)) {
             return Err("a period must be between 1 second and 366 days".into());
@@ -82,12 +100,14 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
         let jump = Zone::new(&job.timezone).ok().and_then(|zone| zone.last_jump(time_ms));
         Request::new(name, Call { machine, time_ms, period_ms }, Timing::Period(jump))
     } else {
-        let calendar = Zone::new(&job.timezone).and_then(|zone| Calendar::new(&job.schedule, zone));
+        let calendar = Zone::new(&job.timezone).and_then(|zone| Calendar::new(schedule, zone));
         let calendar = calendar.map_err(|error| format!("the schedule is not valid: {error}"))?;
         let request = calendar.request(name, machine, time_ms, job.catch_up);
         request.ok_or("the schedule has no time near that of the call; check the clock")?
     };
 
     request.attempts = NonZeroU32::new(job.attempts);
+    request.max_delay_ms = job.max_delay_ms;
+    request.repeats = job.repeats;
     Ok(request)
 }

@@ -54,7 +54,7 @@ pub fn current_position(agent: &v1::StatusResponse) -> u64 {
     agent.readiness.map_or(agent.position, |readiness| readiness.position)
 }
 
-/// Whether a valid job was refused by version 0.1.1, which finds no period in a call without `period_ms`.
+/// Whether a valid job was refused by an earlier version, which knows none of the fields that say when it is due.
 pub fn lacks_schedules(error: &Status) -> bool {
     Failure::of(error) == Failure::Refused(Code::InvalidArgument)
         && error.message() == "a period must be between 1 second and 366 days"

@@ -35,7 +35,7 @@ pub enum Turn {
     Due(Guard),
     /// This run has already succeeded.
     Skipped(Run),
-    /// The job is paused, or was given up for this time. The text says which.
+    /// The job is paused, was given up for this time, or would start too late. The text says which.
     Withheld(String),
 }
 
@@ -107,6 +107,12 @@ impl JobBuilder {
     /// Limits the runs for one time, on all machines together.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.job.attempts = attempts;
+        self
+    }
+
+    /// Starts no run later than this after its time of a [`Schedule::Cron`].
+    pub fn max_delay(mut self, delay: Duration) -> Self {
+        self.job.max_delay_ms = Some(millis(delay));
         self
     }
 

@@ -8,7 +8,11 @@ use crate::{
     locking::{Holder, Options, Request},
 };
 use futures_util::future::BoxFuture;
-use std::{env, future::pending, time::Duration};
+use std::{
+    env,
+    future::pending,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 use tokio::{
     sync::{oneshot, watch},
     task::JoinHandle,
@@ -32,6 +36,7 @@ pub struct LockBuilder {
 #[non_exhaustive]
 pub struct Guard {
     granted: v1::Granted,
+    due: Option<Box<v1::Due>>,
     state: watch::Sender<State>,
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
@@ -115,11 +120,12 @@ impl IntoFuture for LockBuilder {
 impl Guard {
     fn new(holder: Holder, counted: watch::Receiver<()>) -> Self {
         let granted = holder.granted;
+        let due = holder.due.clone().map(Box::new);
         let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
         let (exit_code, ended) = oneshot::channel();
 
         let task = tokio::spawn(hold(holder, Reporter(state.clone()), ended));
-        Self { granted, state, exit_code, task, _counted: counted }
+        Self { granted, due, state, exit_code, task, _counted: counted }
     }
 
     /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
@@ -131,6 +137,16 @@ impl Guard {
     /// Returns the number of the permit, from 0, if the lock has permits.
     pub fn slot(&self) -> Option<u32> {
         self.granted.slot
+    }
+
+    /// Returns the time that the run of a job counts for. Out of turn, that is the time of the call.
+    pub fn scheduled(&self) -> Option<SystemTime> {
+        Some(UNIX_EPOCH + Duration::from_millis(self.due.as_ref()?.scheduled_ms?))
+    }
+
+    /// Returns the number of this run among those of its job for the same time, from 1.
+    pub fn attempt(&self) -> Option<u32> {
+        Some(self.due.as_ref()?.attempt)
     }
 
     /// Fails if the lock is lost. A lost lock never comes back.

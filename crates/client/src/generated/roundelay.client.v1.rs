@@ -20,8 +20,8 @@ pub struct LockRequest {
     #[prost(bool, tag = "5")]
     pub relayed: bool,
     /// Grant the lock only if its job is due. After a success, the last event is "skipped". For any other reason, the call fails
-    /// with ABORTED, and the metadata "roundelay-job" is "paused", "new", "exhausted" or "broken". The wait ends at the next time
-    /// of the schedule, or after three quarters of the period. Report the result with Unlock. Not with shared or permits, and
+    /// with ABORTED, and the metadata "roundelay-job" is "paused", "new", "settled", "late", "exhausted" or "broken". The wait ends
+    /// at the next time of the schedule, or after three quarters of the period. Report the result with Unlock. Not with shared or permits, and
     /// only a job with "now" may have a wait_ms of 0.
     #[prost(message, optional, tag = "6")]
     pub job: ::core::option::Option<Job>,
@@ -226,8 +226,8 @@ pub struct FinishJobRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishJobResponse {}
-/// A call of a job. Set one of period_ms, every_ms, schedule and now. Version 0.1.1 knows only the first, and fails with
-/// INVALID_ARGUMENT for the others.
+/// A call of a job. Set one of period_ms, every_ms, schedule, limited_schedule and now. Earlier versions fail with
+/// INVALID_ARGUMENT for those that they do not know.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
     /// The period in milliseconds, at least 1000. The job is due about nine tenths of it after the last success.
@@ -257,9 +257,22 @@ pub struct Job {
     /// The most runs for one time, on all machines together. 0: no limit.
     #[prost(uint32, tag = "9")]
     pub attempts: u32,
-    /// With schedule: the caller has just started, and only makes up for a missed time. A new job is announced, and not run.
+    /// With schedule: the caller has just started, and only makes up for a time that is not settled. A new or changed job is
+    /// announced, and not run.
     #[prost(bool, tag = "10")]
     pub catch_up: bool,
+    /// With schedule: the caller stays, and calls at each time. A call that is delayed does not make up for a settled time.
+    #[prost(bool, tag = "11")]
+    pub repeats: bool,
+    /// Like schedule. Use it with max_delay_ms, which version 0.1.2 would ignore.
+    #[prost(string, tag = "12")]
+    pub limited_schedule: ::prost::alloc::string::String,
+    /// No run starts later than this after its time, in milliseconds. At least 1000.
+    #[prost(uint64, optional, tag = "13")]
+    pub max_delay_ms: ::core::option::Option<u64>,
+    /// Set by an observer: the milliseconds since called_ms, which only its own clock can tell.
+    #[prost(uint64, tag = "14")]
+    pub age_ms: u64,
 }
 /// One run of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -310,6 +323,11 @@ pub struct Due {
     /// The run before this one, if there was one. Without an exit code, it may have left its work half done.
     #[prost(message, optional, tag = "1")]
     pub previous: ::core::option::Option<Run>,
+    /// See Run. Version 0.1.2 sets neither, nor does a run out of turn have them.
+    #[prost(uint64, optional, tag = "2")]
+    pub scheduled_ms: ::core::option::Option<u64>,
+    #[prost(uint32, tag = "3")]
+    pub attempt: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobsRequest {
@@ -349,7 +367,7 @@ pub struct JobInfo {
     /// The last 20 runs, oldest first.
     #[prost(message, repeated, tag = "6")]
     pub history: ::prost::alloc::vec::Vec<Run>,
-    /// The schedule, or else the period, of the last call that was not out of turn.
+    /// The schedule, or else the period, that was announced last.
     #[prost(string, tag = "7")]
     pub schedule: ::prost::alloc::string::String,
     #[prost(string, tag = "8")]
@@ -367,6 +385,27 @@ pub struct JobInfo {
     pub paused_ms: ::core::option::Option<u64>,
     #[prost(message, repeated, tag = "13")]
     pub findings: ::prost::alloc::vec::Vec<JobFinding>,
+    /// The first time of the schedule that is not settled, or when the period ends. Version 0.1.2 sets none of the following.
+    #[prost(uint64, optional, tag = "14")]
+    pub due_ms: ::core::option::Option<u64>,
+    /// The time from which the schedule or the period holds.
+    #[prost(uint64, optional, tag = "15")]
+    pub since_ms: ::core::option::Option<u64>,
+    /// With the history: the times that had no run, oldest first.
+    #[prost(message, repeated, tag = "16")]
+    pub dropped: ::prost::alloc::vec::Vec<DroppedTimes>,
+}
+/// Consecutive times of a schedule that had no run, for one reason.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DroppedTimes {
+    /// In milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub first_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub last_ms: u64,
+    /// "late", "busy", "paused", "made_up", "changed" or "missed".
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// Something that is wrong with a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -14,7 +14,10 @@ use crate::{
     connection::{Agent, Misconfigured, NoAgent},
     link::{ANSWER_MARGIN, Patience, RETRY_DELAY, Target},
 };
-use roundelay::{LockName, jobs::JobError};
+use roundelay::{
+    LockName,
+    jobs::{JobError, Request as JobCall},
+};
 use std::{
     future::pending,
     mem,
@@ -26,6 +29,8 @@ use tonic::{Code, Status};
 
 /// Printed if an agent refuses a job because it finds no period in the request.
 const OLD_JOBS: &str = "the agent or its member runs a version that knows only jobs with plain --every; upgrade it first";
+const OLD_DELAY: &str =
+    "the agent or its member runs a version that does not know --max-delay; upgrade it first";
 
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
@@ -87,8 +92,7 @@ pub struct Request<W> {
     waiter: W,
     /// The time of the call, on the boot clock.
     called: Duration,
-    /// How long a job may wait for the lock (J4).
-    job_limit: Option<Duration>,
+    job: Option<JobCall>,
     /// The longest wait.
     limit: Option<Duration>,
     patience: Patience,
@@ -103,7 +107,8 @@ impl<W: Waiter> Request<W> {
         message.request_id = random_id();
 
         let lock = lock_name(&message.lock).map_err(Misconfigured)?;
-        let job_limit = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?.flatten();
+        let job = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?;
+        let job_limit = job.as_ref().and_then(JobCall::longest_wait);
         let wait = message.wait_ms.map(Duration::from_millis);
         let limit = [wait, options.timeout, job_limit].into_iter().flatten().min();
 
@@ -114,11 +119,15 @@ impl<W: Waiter> Request<W> {
             options,
             waiter,
             called: boot::now(),
-            job_limit,
+            job,
             limit,
             patience,
             attempts: AtomicU32::new(0),
         })
+    }
+
+    pub fn job(&self) -> Option<&JobCall> {
+        self.job.as_ref()
     }
 
     pub fn waited(&self) -> Duration {
@@ -278,7 +287,7 @@ impl<W: Waiter> Request<W> {
                     }
                 }
                 Some(Kind::Held(held)) => resume.resume = held.hold,
-                Some(Kind::Due(job)) => due = Some(job),
+                Some(Kind::Due(job)) => due = Some(self.complete_due(job)),
                 Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
                 // The command has not started, so the request can be repeated.
                 Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
@@ -292,7 +301,11 @@ impl<W: Waiter> Request<W> {
             if resume.job.is_some() && due.is_none() {
                 return Err(self.too_old(&agent, "cannot remember jobs").await);
             }
-            if self.job_limit.is_some_and(|longest| self.waited() > longest) {
+            if self
+                .job()
+                .and_then(JobCall::longest_wait)
+                .is_some_and(|longest| self.waited() > longest)
+            {
                 anyhow::bail!(Refused { reason: JobError::TooLate.to_string(), is_busy: false });
             }
 
@@ -301,6 +314,19 @@ impl<W: Waiter> Request<W> {
             return Ok(Holder { call, granted, due, deadline, lost: None, has_resumed: false });
         }
         Err(stopped(&agent))
+    }
+
+    /// Fills in the time and the attempt for a run out of turn, and for an agent of an earlier version.
+    fn complete_due(&self, due: v1::Due) -> v1::Due {
+        let Some(job) = self.job().filter(|_| due.scheduled_ms.is_none()) else { return due };
+
+        let scheduled_ms = job.scheduled_ms().or(Some(job.call.time_ms));
+        let failed = due.previous.as_ref().filter(|run| run.scheduled_ms == scheduled_ms);
+        v1::Due {
+            scheduled_ms,
+            attempt: failed.map_or(1, |run| run.attempt.saturating_add(1)),
+            ..due
+        }
     }
 
     fn next_attempt(&self) -> v1::LockRequest {
@@ -333,7 +359,10 @@ impl<W: Waiter> Request<W> {
         }
 
         match Failure::of(status) {
-            _ if versions::lacks_schedules(status) => Misconfigured(self.failure(OLD_JOBS)).into(),
+            _ if versions::lacks_schedules(status) => {
+                let is_limited = self.job().is_some_and(|job| job.max_delay_ms.is_some());
+                Misconfigured(self.failure(if is_limited { OLD_DELAY } else { OLD_JOBS })).into()
+            }
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
@@ -361,8 +390,8 @@ impl<W: Waiter> Request<W> {
     }
 }
 
-/// Fills in the call of a job. Returns how long it may wait for the lock.
-fn complete(job: &mut v1::Job, lock: &LockName) -> Result<Option<Duration>, Misconfigured> {
+/// Fills in the call of a job, and validates it.
+fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured> {
     job.called_ms = Some(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
     // The agent puts its own name here.
     job.machine = "caller".into();
@@ -374,7 +403,10 @@ fn complete(job: &mut v1::Job, lock: &LockName) -> Result<Option<Duration>, Misc
     if job.name.is_empty() && job.attempts == 0 {
         job.period_ms = mem::take(&mut job.every_ms);
     }
-    Ok(jobs::request(job, lock).map_err(Misconfigured)?.longest_wait())
+    if job.max_delay_ms.is_some() {
+        job.limited_schedule = mem::take(&mut job.schedule);
+    }
+    jobs::request(job, lock).map_err(Misconfigured)
 }
 
 /// Reads the status of the agent. It has to be on this machine, because deadlines refer to its clock.

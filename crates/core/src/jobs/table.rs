@@ -7,6 +7,9 @@ use core::{fmt::Debug, hash::Hash, ops::Bound};
 /// The most jobs that a group remembers.
 pub const JOBS_MAX: usize = 1000;
 
+/// A table keeps what other members have admitted meanwhile, so it can exceed the limit for new jobs.
+const RECORDS_MAX: usize = 2 * JOBS_MAX;
+
 /// Up to this number of records, the invariants of all are checked after each input.
 const FEW_JOBS: usize = 8;
 
@@ -20,8 +23,13 @@ pub(crate) trait Entry: Clone + Debug + Eq + Hash {
     /// Adds what another member knows. The result does not depend on the order of merges.
     fn merge(&mut self, other: Self);
 
-    /// Returns when the job is due again. The record can be dropped from then on.
+    /// Returns when a full table can drop the record.
     fn expiry_ms(&self) -> u64;
+
+    /// Returns whether a full table drops another record for this one.
+    fn displaces(&self, _: &Self) -> bool {
+        true
+    }
 
     /// Panics if the record is inconsistent.
     fn check_invariants(&self);
@@ -54,7 +62,7 @@ impl<E: Entry> Table<E> {
     }
 
     /// Merges a record, and returns its name if that changed anything. A full table drops the
-    /// record that expires first.
+    /// record that expires first, if the new one displaces that.
     pub(super) fn merge(&mut self, record: E) -> Option<LockName> {
         let name = record.name().clone();
         let before = self.get(&name);
@@ -67,6 +75,7 @@ impl<E: Entry> Table<E> {
         self.0.insert(name.clone(), merged);
         if self.0.len() > JOBS_MAX
             && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
+            && (self.0[&name].displaces(first) || self.0.len() > RECORDS_MAX)
         {
             self.0.remove(&first.name().clone());
         }
@@ -83,7 +92,7 @@ impl<E: Entry> Table<E> {
 
     /// Panics if an invariant is violated. The records are checked only while there are few.
     pub(super) fn check_invariants(&self) {
-        assert!(self.0.len() <= JOBS_MAX, "the table is within its limit (J6)");
+        assert!(self.0.len() <= RECORDS_MAX, "the table is within its limit (J6)");
         if self.0.len() > FEW_JOBS {
             return;
         }

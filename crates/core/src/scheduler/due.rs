@@ -3,11 +3,9 @@
 use super::{
     job::{Announcement, Attempt, HISTORY_MAX, Job, Pause, Slot},
     request::{Request, Timing},
+    settled::{Cause, SKEW_MAX_MS},
 };
 use crate::{jobs::Run, tokenring::LockName};
-
-/// A run for a time that is more than this ahead comes from a wrong clock.
-const SKEW_MAX_MS: u64 = 3_600_000;
 
 /// The reason why a call does not run its job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -24,11 +22,25 @@ pub enum Skip {
     Broken(Attempt),
     /// The job is new, and its first time has not come.
     New(Announcement),
+    /// The call only catches up, and its time needs no run (J18).
+    Settled(Cause),
+    /// The run would start too long after its time (J19).
+    Late,
 }
 
 impl Job {
     /// Returns why a caller that holds the lock does not run the job, or None if the job is due.
     pub fn skip_for(&self, request: &Request) -> Option<Skip> {
+        self.skip_at(request, request.call.time_ms)
+    }
+
+    /// Like [`Self::skip_for`], for a caller that still waits for the lock. The last attempt may yet succeed.
+    pub fn skip_without_lock(&self, request: &Request) -> Option<Skip> {
+        self.skip_for(request).filter(|skip| self.is_final(skip, request))
+    }
+
+    /// Like [`Self::skip_for`], for a call that has waited until this time.
+    pub(super) fn skip_at(&self, request: &Request, now_ms: u64) -> Option<Skip> {
         if request.timing == Timing::OutOfTurn {
             return None;
         }
@@ -39,8 +51,13 @@ impl Job {
         if let Some(pause) = self.paused() {
             return Some(Skip::Paused(pause.clone()));
         }
-        if let Some(announcement) = self.awaited_by(request) {
-            return Some(Skip::New(announcement.clone()));
+        if let Some(cause) = self.settled_for(request, now_ms) {
+            let is_new = cause == Cause::Changed && self.last().is_none();
+            let start = self
+                .announcement
+                .clone()
+                .filter(|it| is_new && Some(it.after_ms) == request.scheduled_ms());
+            return Some(start.map_or(Skip::Settled(cause), Skip::New));
         }
         if let Some(broken) = self.tried_for(request).find(|attempt| attempt.is_broken) {
             return Some(Skip::Broken(broken.clone()));
@@ -48,33 +65,14 @@ impl Job {
 
         let is_exhausted = request.attempts.is_some_and(|max| self.tries(request) >= max.get());
         let last = self.tried_for(request).next_back().filter(|_| is_exhausted);
-        last.cloned().map(Skip::Exhausted)
+        last.cloned().map(Skip::Exhausted).or(request.is_too_late(now_ms).then_some(Skip::Late))
     }
 
-    /// Like [`Self::skip_for`], for a caller that still waits for the lock. The last attempt may yet succeed.
-    pub fn skip_without_lock(&self, request: &Request) -> Option<Skip> {
-        let is_open = |skip: &Skip| matches!(skip, Skip::Exhausted(it) if it.run.outcome.is_none());
-        self.skip_for(request).filter(|skip| !is_open(skip))
-    }
-
-    /// Returns the announcement that a call makes instead of a run, because it is the first with its schedule.
-    pub(super) fn announce(
-        &self,
-        request: &Request,
-        lock: &LockName,
-        number: u64,
-    ) -> Option<Announcement> {
-        let Timing::Schedule { schedule, time_ms, catches_up: true } = &request.timing else {
-            return None;
-        };
-
-        let is_announced = self.announcement.as_ref().is_some_and(|it| it.schedule == *schedule);
-        if is_announced || self.in_turn().next().is_some() {
-            return None;
-        }
-
-        let first_ms = time_ms.saturating_add(request.call.period_ms);
-        Some(Announcement::new(number, lock.clone(), schedule.clone(), *time_ms, first_ms))
+    /// Returns whether a caller without the lock can rely on a reason. It does not give up a time whose run may yet succeed.
+    pub(super) fn is_final(&self, skip: &Skip, request: &Request) -> bool {
+        let is_open =
+            self.tried_for(request).next_back().is_some_and(|it| it.run.outcome.is_none());
+        !(is_open && matches!(skip, Skip::Exhausted(_) | Skip::Late))
     }
 
     /// Returns the run for a call that is due.
@@ -114,14 +112,6 @@ impl Job {
         let is_later = |attempt: &&Attempt| later.contains(&attempt.slot_ms());
         let is_overtaken = self.in_turn().filter(is_later).count() >= HISTORY_MAX / 2;
         successes().rfind(is_later).filter(|_| is_overtaken)
-    }
-
-    /// Returns the announcement of a new job, if a call only catches up with a time before it.
-    fn awaited_by(&self, request: &Request) -> Option<&Announcement> {
-        let Timing::Schedule { schedule, time_ms, catches_up: true } = &request.timing else {
-            return None;
-        };
-        self.announcement.as_ref().filter(|it| it.schedule == *schedule && *time_ms <= it.after_ms)
     }
 
     /// Returns the runs for the time of a call that have not succeeded.

@@ -1,6 +1,10 @@
 //! What the group remembers of a job, and how two members merge that.
 
-use super::request::Schedule;
+use super::{
+    definition::{DEFINITIONS_MAX, Definition},
+    request::Schedule,
+    settled::{Gap, is_plausible},
+};
 use crate::{
     holds::Note,
     id::Name,
@@ -12,24 +16,34 @@ use core::mem;
 
 /// The number of runs in the history of a job.
 pub const HISTORY_MAX: usize = 20;
-/// A run out of turn has no period. It keeps its job in a full table for a day.
-const OUT_OF_TURN_MS: u64 = 86_400_000;
+/// The number of days that a job must be due without a call before a full table may drop it (J6).
+pub const IDLE_DAYS: u64 = 90;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// A job with its history.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(remote = "Self"))]
 #[non_exhaustive]
 pub struct Job {
     /// The name of the job.
     pub name: LockName,
-    /// The last [`HISTORY_MAX`] runs, oldest first. The last success comes before them if it is older.
+    /// The last [`HISTORY_MAX`] runs, oldest first. The success for the latest time comes before them if it is older.
     pub attempts: Vec<Attempt>,
     /// The last request to pause or resume the job.
     pub pause: Option<Pause>,
-    /// Set if the job was known before its first run.
+    /// Set if a schedule was known before its first run.
     pub announcement: Option<Announcement>,
     /// Changes up to this number were forgotten on request.
     pub forgotten: u64,
+    /// The last [`DEFINITIONS_MAX`] definitions, oldest first. [`Job::definition`] returns the current one.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub definitions: Vec<Definition>,
+    /// The last [`HISTORY_MAX`] reasons for times without a run, oldest first.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub gaps: Vec<Gap>,
+    /// The time of the last call that came a day or more after all that were known, or 0.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub called_ms: u64,
 }
 
 /// A run, with the details that earlier versions do not record.
@@ -99,12 +113,24 @@ pub struct Announcement {
 impl Job {
     /// Creates a job that has never run.
     pub fn new(name: LockName) -> Self {
-        Self { name, attempts: Vec::new(), pause: None, announcement: None, forgotten: 0 }
+        Self {
+            name,
+            attempts: Vec::new(),
+            pause: None,
+            announcement: None,
+            forgotten: 0,
+            definitions: Vec::new(),
+            gaps: Vec::new(),
+            called_ms: 0,
+        }
     }
 
     /// Returns whether the job exists, and has not been forgotten.
     pub fn exists(&self) -> bool {
-        self.last().is_some() || self.announcement.is_some() || self.paused().is_some()
+        self.last().is_some()
+            || !self.definitions.is_empty()
+            || self.announcement.is_some()
+            || self.paused().is_some()
     }
 
     /// Returns the last run that was started.
@@ -134,19 +160,12 @@ impl Job {
 
     /// Returns the lock under which the job runs.
     pub fn lock(&self) -> &LockName {
-        let lock = match self.last() {
-            Some(last) => last.lock.as_ref(),
-            None => self.announcement.as_ref().map(|announcement| &announcement.lock),
-        };
-        lock.unwrap_or(&self.name)
+        self.known_lock().unwrap_or(&self.name)
     }
 
-    /// Returns whether a call may use this lock. A record that an earlier version has written does not name the lock.
+    /// Returns whether a call may use this lock.
     pub fn allows(&self, lock: &LockName) -> bool {
-        let has_details = |attempt: &Attempt| attempt.slot.is_some() || attempt.lock.is_some();
-        let mut started = self.attempts.iter().filter(|attempt| !attempt.is_withdrawn());
-        let is_known = self.announcement.is_some() || started.any(has_details);
-        !is_known || self.lock() == lock
+        self.known_lock().is_none_or(|known| known == lock)
     }
 
     /// Returns the part that earlier versions know.
@@ -157,8 +176,10 @@ impl Job {
         Record { lock: self.name.clone(), last, success, forgotten: self.forgotten }
     }
 
-    /// Adds what another member knows. The result does not depend on the order of merges.
-    pub fn merge(&mut self, other: Self) {
+    /// Adds what another member knows. Unless clocks differ by hours, the result does not depend on the order of merges.
+    pub fn merge(&mut self, mut other: Self) {
+        self.merge_notices(&mut other);
+
         let forgotten = self.forgotten.max(other.forgotten);
         self.forgotten = forgotten;
         self.pause = self.pause.take().max(other.pause).filter(|it| it.number > forgotten);
@@ -177,7 +198,7 @@ impl Job {
             is_same
         });
 
-        let success = self.success().map(|success| success.run.number);
+        let success = self.furthest_success().map(|success| success.run.number);
         let oldest = self.history().first().map_or(0, |attempt| attempt.run.number);
         self.attempts.retain(|it| it.run.number >= oldest || Some(it.run.number) == success);
     }
@@ -198,13 +219,62 @@ impl Job {
 
     /// Returns the number for a change by the holder with this fence.
     pub(super) fn next_number(&self, fence: u64) -> u64 {
+        fence.max(self.last_number().saturating_add(1))
+    }
+
+    pub(super) fn last_number(&self) -> u64 {
         let numbers = [
             self.attempts.last().map(|last| last.run.number),
             self.pause.as_ref().map(|pause| pause.number),
             self.announcement.as_ref().map(|announcement| announcement.number),
         ];
-        let newest = numbers.into_iter().flatten().fold(self.forgotten, u64::max);
-        fence.max(newest.saturating_add(1))
+        numbers.into_iter().flatten().fold(self.forgotten, u64::max)
+    }
+
+    /// Returns the time of the last call, to within a day.
+    pub(super) fn last_call_ms(&self) -> u64 {
+        let run = self.last().map(|last| last.run.call.time_ms);
+        let announcement = self.announcement.as_ref().map(|announcement| announcement.after_ms);
+        run.into_iter().chain(announcement).fold(self.called_ms, u64::max)
+    }
+
+    /// A record that version 0.1.1 has written does not name the lock.
+    fn known_lock(&self) -> Option<&LockName> {
+        let has_details = |attempt: &Attempt| attempt.slot.is_some() || attempt.lock.is_some();
+        if self.attempts.iter().any(|attempt| !attempt.is_withdrawn() && has_details(attempt)) {
+            return Some(self.last()?.lock.as_ref().unwrap_or(&self.name));
+        }
+
+        let defined = self.definitions.last().map(|definition| &definition.lock);
+        defined.or_else(|| Some(&self.announcement.as_ref()?.lock))
+    }
+
+    /// Returns the success that outlasts the history. A clock that is behind can run a time after the following one.
+    fn furthest_success(&self) -> Option<&Attempt> {
+        let last = self.success()?;
+        if last.schedule().is_none() {
+            return Some(last);
+        }
+
+        let next_ms = last.slot_ms().saturating_add(last.run.call.period_ms);
+        let successes = self.in_turn().filter(|attempt| attempt.has_succeeded());
+        successes.filter(|it| is_plausible(it.slot_ms(), next_ms)).max_by_key(|it| it.slot_ms())
+    }
+
+    /// Merges the fields that earlier versions do not see. Those versions cannot choose a number above them to forget the
+    /// job, so any larger value of `forgotten` voids them.
+    fn merge_notices(&mut self, other: &mut Self) {
+        if self.forgotten < other.forgotten {
+            self.definitions.clear();
+            self.gaps.clear();
+            self.called_ms = 0;
+        }
+
+        if self.forgotten <= other.forgotten {
+            keep_last(DEFINITIONS_MAX, &mut self.definitions, &mut other.definitions);
+            keep_last(HISTORY_MAX, &mut self.gaps, &mut other.gaps);
+            self.called_ms = self.called_ms.max(other.called_ms);
+        }
     }
 }
 
@@ -244,9 +314,17 @@ impl Entry for Arc<Job> {
             return u64::MAX;
         }
 
-        let runs = self.last().into_iter().chain(self.success());
-        let first = self.announcement.as_ref().map_or(0, |announcement| announcement.first_ms);
-        runs.map(Attempt::expiry_ms).fold(first, u64::max)
+        if !self.exists() {
+            return 0;
+        }
+
+        let of_run = self.in_turn().next_back().map(|last| last.run.call.period_ms);
+        let period_ms = of_run.max(self.definition().map(|it| it.period_ms)).unwrap_or(0);
+        self.last_call_ms().saturating_add(period_ms).saturating_add((IDLE_DAYS + 1) * DAY_MS)
+    }
+
+    fn displaces(&self, other: &Self) -> bool {
+        other.expiry_ms() <= self.last_call_ms()
     }
 
     fn check_invariants(&self) {
@@ -295,12 +373,6 @@ impl Attempt {
         self.slot.as_ref()?.schedule.as_ref()
     }
 
-    /// Returns when the run no longer keeps its job in a full table (J6).
-    fn expiry_ms(&self) -> u64 {
-        let lasts_ms = if self.is_out_of_turn { OUT_OF_TURN_MS } else { self.run.call.period_ms };
-        self.slot_ms().saturating_add(lasts_ms)
-    }
-
     /// Adds the details of another copy. Two groups may have given one number to different runs.
     fn add_details(&mut self, other: &mut Self) {
         if (self.run.fence, &self.run.call) != (other.run.fence, &other.run.call) {
@@ -340,4 +412,12 @@ impl Announcement {
     ) -> Self {
         Self { number, lock, schedule, after_ms, first_ms }
     }
+}
+
+/// Unites two sets, and keeps their largest items.
+fn keep_last<T: Ord>(count: usize, own: &mut Vec<T>, other: &mut Vec<T>) {
+    own.append(other);
+    own.sort();
+    own.dedup();
+    own.drain(..own.len().saturating_sub(count));
 }

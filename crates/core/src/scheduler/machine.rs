@@ -1,9 +1,11 @@
 //! Reads a job from all members, changes it, and answers when all members have the change.
 
 use super::{
+    definition::Notice,
     due::Skip,
     job::{Job, Pause},
     request::Request,
+    settled::Cause,
     types::{Answer, Command, Event, Message, Refusal, Report},
 };
 use crate::{
@@ -33,7 +35,8 @@ pub struct Scheduler {
 /// The step after an exchange.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Next {
-    Decide { lock: LockName, fence: u64, request: Box<Request> },
+    Announce(Box<Notice>),
+    Decide { notice: Box<Notice>, fence: u64 },
     Pause { is_paused: bool, machine: Name, time_ms: u64 },
     Forget { fence: u64 },
     Withdraw { request: Box<Request>, fence: u64 },
@@ -155,7 +158,15 @@ impl Scheduler {
                     return answer(ticket, Answer::Refused(refusal), cx);
                 }
                 let job = request.job.clone();
-                self.exchange(ticket, job, Next::Decide { lock, fence, request }, cx);
+                let now_ms = request.call.time_ms.saturating_add(waited.as_millis() as u64);
+                let notice = Notice::new(*request, lock, now_ms).into();
+                self.exchange(ticket, job, Next::Decide { notice, fence }, cx);
+            }
+            Command::Announce { ticket, notice } => {
+                if let Err(refusal) = self.check_members(notice.request.rules(&notice.lock)) {
+                    return answer(ticket, Answer::Refused(refusal), cx);
+                }
+                self.exchange(ticket, notice.request.job.clone(), Next::Announce(notice), cx);
             }
             Command::Report { ticket, job, lock, fence, report } => {
                 let is_result = matches!(report, Report::Ended(_));
@@ -244,7 +255,12 @@ impl Scheduler {
             Report::Broken => attempt.is_broken |= attempt.run.outcome.is_none(),
             Report::Leftover(process) => attempt.leftover = Some(process),
         }
-        Some(Job { attempts: vec![attempt], ..Job::new(job.name.clone()) })
+
+        let mut changed = Job::clone(job);
+        if attempt.is_out_of_turn && attempt.has_succeeded() {
+            changed.make_up(&attempt);
+        }
+        Some(Job { attempts: vec![attempt], ..changed })
     }
 
     /// Takes the next step of a request, after the jobs of all members have been merged.
@@ -252,7 +268,16 @@ impl Scheduler {
         let unchanged = Job::new(job.name.clone());
 
         match next {
-            Next::Decide { lock, fence, request } => self.decide(job, &lock, fence, &request),
+            Next::Announce(notice) | Next::Decide { notice, .. } if !job.allows(&notice.lock) => {
+                Refusal::OtherLock(job.lock().clone()).into()
+            }
+            Next::Announce(notice) | Next::Decide { notice, .. }
+                if !self.register.table().has_room(&job.name, notice.request.call.time_ms) =>
+            {
+                Refusal::TooMany.into()
+            }
+            Next::Announce(notice) => announce(job, &notice),
+            Next::Decide { notice, fence } => decide(job, &notice, fence),
             Next::Pause { .. } if !job.exists() => Refusal::Unknown.into(),
             // The other members may lack the earlier request.
             Next::Pause { is_paused, .. } if is_paused == job.paused().is_some() => {
@@ -260,7 +285,11 @@ impl Scheduler {
             }
             Next::Pause { is_paused, machine, time_ms } => {
                 let pause = Some(Pause::new(job.next_number(0), is_paused, time_ms, machine));
-                Decision::Store(Job { pause, ..unchanged })
+                let mut changed = Job { pause, ..job.clone() };
+                if let Some(start) = job.paused() {
+                    changed.add_gap(start.time_ms, time_ms.max(start.time_ms), Cause::Paused);
+                }
+                Decision::Store(changed)
             }
             Next::Forget { fence } => {
                 Decision::Store(Job { forgotten: job.next_number(fence), ..unchanged })
@@ -290,30 +319,6 @@ impl Scheduler {
         }
     }
 
-    /// Skips, announces or starts a run.
-    fn decide(&self, job: &Job, lock: &LockName, fence: u64, request: &Request) -> Decision {
-        if !job.allows(lock) {
-            return Refusal::OtherLock(job.lock().clone()).into();
-        }
-        if let Some(skip) = job.skip_for(request) {
-            return Decision::Answer(Answer::Skipped(skip.into()));
-        }
-        if !self.register.table().has_room(&job.name, request.call.time_ms) {
-            return Refusal::TooMany.into();
-        }
-
-        let unchanged = Job::new(job.name.clone());
-        if let Some(announcement) = job.announce(request, lock, job.next_number(fence)) {
-            let answer = Answer::Skipped(Skip::New(announcement.clone()).into());
-            return Decision::Write(Job { announcement: Some(announcement), ..unchanged }, answer);
-        }
-
-        let attempt = job.next_attempt(request, lock, fence);
-        let previous = job.last().cloned().map(Box::new);
-        let answer = Answer::Started { attempt: attempt.clone().into(), previous };
-        Decision::Write(Job { attempts: vec![attempt], ..unchanged }, answer)
-    }
-
     fn carry_out(&mut self, ticket: Ticket, decision: Decision, cx: &mut Cx<'_>) {
         let (change, next) = match decision {
             Decision::Write(change, then) => (change, Next::Answer(then)),
@@ -331,6 +336,46 @@ impl Scheduler {
             answer(ticket, Answer::Refused(Refusal::Outside), cx);
         }
     }
+}
+
+/// Records a call, and ends it if it does not need the lock.
+fn announce(job: &Job, notice: &Notice) -> Decision {
+    let Notice { request, now_ms, .. } = notice;
+    let changed = job.with_notice(notice);
+
+    match changed.skip_at(request, *now_ms).filter(|skip| changed.is_final(skip, request)) {
+        Some(reason) => skip(job, changed, request, reason),
+        None => write_if_changed(job, changed, Answer::Recorded),
+    }
+}
+
+/// Skips or starts a run.
+fn decide(job: &Job, notice: &Notice, fence: u64) -> Decision {
+    let Notice { request, lock, now_ms, .. } = notice;
+
+    // An unknown job has missed no time, even if its call was not announced.
+    if request.catches_up() && job.definition().is_none() {
+        return announce(job, notice);
+    }
+    if let Some(reason) = job.skip_at(request, *now_ms) {
+        return skip(job, job.clone(), request, reason);
+    }
+
+    let attempt = job.next_attempt(request, lock, fence);
+    let previous = job.last().cloned().map(Box::new);
+    let answer = Answer::Started { attempt: attempt.clone().into(), previous };
+    Decision::Write(Job { attempts: vec![attempt], ..Job::new(job.name.clone()) }, answer)
+}
+
+fn skip(job: &Job, mut changed: Job, request: &Request, reason: Skip) -> Decision {
+    if reason == Skip::Late {
+        changed.drop_time(request, Cause::Late);
+    }
+    write_if_changed(job, changed, Answer::Skipped(reason.into()))
+}
+
+fn write_if_changed(job: &Job, changed: Job, answer: Answer) -> Decision {
+    if changed == *job { Decision::Answer(answer) } else { Decision::Write(changed, answer) }
 }
 
 fn member_below(view: &View, rules: u8) -> Option<&Member> {

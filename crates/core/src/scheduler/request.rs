@@ -19,8 +19,8 @@ const ALLOWANCE_MAX_MS: u64 = 4 * 24 * HOUR_MS;
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A request to run a job if it is due.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(remote = "Self"))]
 #[non_exhaustive]
 pub struct Request {
     /// The name of the job. Several jobs can share one lock.
@@ -31,6 +31,12 @@ pub struct Request {
     pub timing: Timing,
     /// The most runs for one time, on all machines together (J9).
     pub attempts: Option<NonZeroU32>,
+    /// With a schedule: no run starts later than this after its time (J19).
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub max_delay_ms: Option<u64>,
+    /// With a schedule: the caller stays and calls at each time, so a call that is delayed only catches up (J18).
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub repeats: bool,
 }
 
 /// When a job is due.
@@ -46,7 +52,7 @@ pub enum Timing {
         schedule: Schedule,
         /// The time that the call belongs to, in milliseconds since 1970.
         time_ms: u64,
-        /// Whether the caller has just started, and only makes up for a missed time. A new job has missed none.
+        /// Whether the caller has just started, and only makes up for a missed time. A new or changed job has missed none.
         catches_up: bool,
     },
     /// Now, without an effect on other calls (J11).
@@ -100,7 +106,7 @@ impl Timing {
 impl Request {
     /// Creates a request without a limit of attempts.
     pub fn new(job: LockName, call: Call, timing: Timing) -> Self {
-        Self { job, call, timing, attempts: None }
+        Self { job, call, timing, attempts: None, max_delay_ms: None, repeats: false }
     }
 
     /// Returns the schedule, if the request has one.
@@ -109,6 +115,20 @@ impl Request {
             Timing::Schedule { schedule, .. } => Some(schedule),
             Timing::Period(_) | Timing::OutOfTurn => None,
         }
+    }
+
+    /// Returns the time of the schedule that the call belongs to, in milliseconds since 1970.
+    pub fn scheduled_ms(&self) -> Option<u64> {
+        match self.timing {
+            Timing::Schedule { time_ms, .. } => Some(time_ms),
+            Timing::Period(_) | Timing::OutOfTurn => None,
+        }
+    }
+
+    /// Returns whether the call only makes up for a missed time.
+    pub fn catches_up(&self) -> bool {
+        matches!(self.timing, Timing::Schedule { catches_up: true, .. })
+            || self.repeats && !self.is_punctual(self.call.time_ms)
     }
 
     /// Returns how long the call may wait for the lock, so that it never runs beside the call for the next time (J4).
@@ -140,6 +160,19 @@ impl Request {
                 success_ms.saturating_add(self.pause_after(success_ms))
             }
         }
+    }
+
+    /// Returns whether the time of the call has only just come.
+    pub(super) fn is_punctual(&self, now_ms: u64) -> bool {
+        self.delay_ms(now_ms) <= (self.call.period_ms / 10).clamp(1000, MINUTE_MS)
+    }
+
+    pub(super) fn is_too_late(&self, now_ms: u64) -> bool {
+        self.max_delay_ms.is_some_and(|max_ms| self.delay_ms(now_ms) > max_ms)
+    }
+
+    fn delay_ms(&self, now_ms: u64) -> u64 {
+        self.scheduled_ms().map_or(0, |time_ms| now_ms.saturating_sub(time_ms))
     }
 
     /// Returns whether this call belongs to the same time as a run that counts for `slot_ms`.

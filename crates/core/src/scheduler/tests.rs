@@ -1,5 +1,7 @@
 //! Schedulers in a small network that loses and repeats messages.
 
+mod definitions;
+
 use super::*;
 use crate::{
     jobs::{Call, JOBS_MAX, Outcome, Record},
@@ -88,6 +90,8 @@ impl Cron {
                 Skip::Exhausted(_) => "exhausted",
                 Skip::Broken(_) => "broken",
                 Skip::New(_) => "new",
+                Skip::Settled(_) => "settled",
+                Skip::Late => "late",
             },
             other => panic!("{other:?}"),
         }

@@ -1,6 +1,7 @@
 //! The messages, commands and events of the scheduler.
 
 use super::{
+    definition::Notice,
     due::Skip,
     job::{Attempt, Job},
     request::Request,
@@ -124,6 +125,14 @@ pub enum Command {
     HandOver {
         /// False takes the request back, because this member stays.
         is_leaving: bool,
+    },
+    /// Record a call and its definition (J17), before [`Command::Begin`]. This needs no lock. The answer is
+    /// [`Answer::Recorded`], or [`Answer::Skipped`] if the call need not go on.
+    Announce {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The call.
+        notice: Box<Notice>,
     },
 }
 

@@ -19,6 +19,31 @@ const FIELDS: [(&str, &str); 6] = [
 const DAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
+const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+
+/// The steps of each field start again in the next larger unit. This lists that unit, its length, and the largest harmless step.
+const CYCLES: [(&str, u32, u32); 6] = [
+    ("minute", 60, 30),
+    ("hour", 60, 30),
+    ("day", 24, 12),
+    ("month", 31, 6),
+    ("year", 12, 6),
+    ("week", 7, 3),
+];
+
 /// Returns the expression with single spaces, and its meaning.
 pub(super) fn parse(expression: &str) -> Result<(Note, Cron), String> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
@@ -43,9 +68,36 @@ pub(super) fn parse(expression: &str) -> Result<(Note, Cron), String> {
     }
 }
 
+/// Says how a valid expression differs from what it seems to mean.
+pub(super) fn pitfall(expression: &str, repeats: bool) -> Option<String> {
+    let fields: Vec<&str> = expression.split(' ').collect();
+    let is_number = |field: &str| field.parse::<u32>().is_ok();
+
+    for (field, (unit, whole, harmless)) in fields.iter().rev().zip(CYCLES.into_iter().rev()) {
+        let step = field.split_once('/').and_then(|(_, step)| step.parse::<u32>().ok());
+        if step.is_some_and(|step| step > harmless && step != whole) {
+            return Some(format!(
+                "starts counting {field} again in each {unit}; list the values, or use a period"
+            ));
+        }
+    }
+
+    match fields[..] {
+        [second, _, _, _, _, _]
+            if (!repeats || is_number(second)) && to_cron(&fields[..5]).is_some() =>
+        {
+            Some("has six fields, so the first one is the second; a crontab line has five".into())
+        }
+        ["*", hour, _, _, _] if is_number(hour) || hour.starts_with("*/") && hour != "*/1" => {
+            Some("has every minute of its hours; write 0 for one run, or 0-59 for all".into())
+        }
+        _ => None,
+    }
+}
+
 fn to_cron(fields: &[&str]) -> Option<Cron> {
-    let shorten = |text: String, day: &str| text.replace(day, &day[..3]);
-    let text = DAYS.into_iter().fold(fields.join(" ").to_lowercase(), shorten);
+    let shorten = |text: String, name: &str| text.replace(name, &name[..3]);
+    let text = DAYS.into_iter().chain(MONTHS).fold(fields.join(" ").to_lowercase(), shorten);
 
     let (is_hourly, needs_both_days) = match *fields {
         // In a crontab, a day matches either field, unless one of them begins with a star.

@@ -1,6 +1,7 @@
 //! Time zones, with names that mean the same on every machine.
 
 use super::CalendarError;
+use crate::clock::wall_ms;
 use jiff::{
     Timestamp, ZonedDateTime,
     tz::{TimeZone, TimeZoneDatabase},
@@ -10,6 +11,8 @@ use std::{env, fs, path::Path};
 
 /// The rules of the local time zone.
 const LOCAL_FILE: &str = "/etc/localtime";
+/// The files that `$TZ` can name.
+const ZONES_DIR: &str = "/usr/share/zoneinfo";
 const MONTH_MS: u64 = 30 * 86_400_000;
 
 /// A time zone.
@@ -26,7 +29,13 @@ impl Zone {
     ///
     /// If there is no such zone.
     pub fn named(name: &str) -> Result<Self, CalendarError> {
-        let rules = TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name));
+        // In a container, a mount on `/etc/localtime` follows the link, and replaces the file `Etc/UTC`.
+        let bundled = || TimeZoneDatabase::bundled().get(name);
+        let rules = if name.starts_with("Etc/") {
+            bundled()
+        } else {
+            TimeZone::get(name).or_else(|_| bundled())
+        };
         let rules = rules.ok().filter(|rules| !rules.is_unknown()).ok_or_else(|| unknown(name))?;
         Self::with(rules.iana_name().unwrap_or(name), rules.clone())
     }
@@ -40,24 +49,26 @@ impl Zone {
         Self::named(text).or_else(|error| Self::with(text, TimeZone::posix(text).or(Err(error))?))
     }
 
-    /// Returns the zone of this process: that of `$TZ`, or else that of the machine, or else UTC.
+    /// Returns the zone that `date` uses: that of `$TZ`, or else that of the machine, or else UTC.
     ///
     /// # Errors
     ///
     /// If the zone is set, but invalid.
     pub fn local() -> Result<Self, CalendarError> {
-        if let Some(name) = TimeZone::try_system().ok().as_ref().and_then(TimeZone::iana_name) {
-            return Self::named(name);
-        }
-
         let variable = env::var("TZ").ok();
         let setting = variable.as_deref().map_or(LOCAL_FILE, |text| text.trim_start_matches(':'));
+        let file = fs::read(Path::new(ZONES_DIR).join(setting)).unwrap_or_default();
+
+        let system = TimeZone::try_system().ok();
+        let name = system.as_ref().and_then(TimeZone::iana_name);
+        if let Some(name) = name.filter(|name| !contradicts(&file, name)) {
+            return Self::named(name);
+        }
         if setting.is_empty() || setting == LOCAL_FILE && !Path::new(LOCAL_FILE).exists() {
             return Ok(Self::utc());
         }
 
-        // A copy of a zone's file has no name, but ends with a line that has its current rules.
-        let file = fs::read(setting).unwrap_or_default();
+        // A copied or mounted file has no name, but ends with a line that has its current rules.
         let file = String::from_utf8_lossy(&file);
         Self::new(file.lines().next_back().unwrap_or(setting)).map_err(|_| unknown(setting))
     }
@@ -80,6 +91,11 @@ impl Zone {
         }
     }
 
+    /// Formats a time for programs, such as `2026-12-28T02:00:00+01:00`. Returns None for an absurd time.
+    pub fn rfc3339(&self, time_ms: u64) -> Option<String> {
+        Some(self.at(time_ms)?.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
+    }
+
     /// Returns the last change of the clocks up to this time, if they have jumped forward.
     pub fn last_jump(&self, time_ms: u64) -> Option<ClockChange> {
         let change = self.rules.preceding(timestamp(time_ms.checked_add(1)?)?).next()?;
@@ -92,9 +108,7 @@ impl Zone {
 
     /// Returns whether the clocks of both zones show the same time in each of the next twelve months.
     pub(super) fn agrees_with(&self, other: &Self, now_ms: u64) -> bool {
-        let mut times =
-            (0..12).filter_map(|month| timestamp(now_ms.checked_add(month * MONTH_MS)?));
-        times.all(|time| self.rules.to_offset(time) == other.rules.to_offset(time))
+        agree(&self.rules, &other.rules, now_ms)
     }
 
     /// Returns the second that contains a time.
@@ -107,10 +121,36 @@ impl Zone {
     }
 }
 
+/// Returns whether the file of a zone has other rules than its name stands for on other machines.
+fn contradicts(file: &[u8], name: &str) -> bool {
+    let zones = TimeZone::tzif(name, file).ok().zip(TimeZoneDatabase::bundled().get(name).ok());
+    zones.is_some_and(|(own, usual)| !agree(&own, &usual, wall_ms()))
+}
+
+fn agree(one: &TimeZone, other: &TimeZone, now_ms: u64) -> bool {
+    let mut times = (0..12).filter_map(|month| timestamp(now_ms.checked_add(month * MONTH_MS)?));
+    times.all(|time| one.to_offset(time) == other.to_offset(time))
+}
+
 fn timestamp(time_ms: u64) -> Option<Timestamp> {
     Timestamp::from_millisecond(time_ms.try_into().ok()?).ok()
 }
 
 fn unknown(name: &str) -> CalendarError {
     CalendarError(format!("{name:?} is not a time zone; use a name such as Europe/Berlin or UTC"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_of_another_zone_contradicts_its_name() {
+        // A TZif file without transitions: its header, one offset, and four bytes for its abbreviation.
+        let numbers = [0, 0, 0, 0, 1, 4, 9 * 3600].map(u32::to_be_bytes).concat();
+        let tokyo = [&b"TZif"[..], &[0; 16], &numbers, b"\0\0JST\0"].concat();
+
+        assert!(contradicts(&tokyo, "Etc/UTC"));
+        assert!(!contradicts(&tokyo, "Asia/Tokyo") && !contradicts(&[], "Etc/UTC"));
+    }
 }

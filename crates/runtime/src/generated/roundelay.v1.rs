@@ -214,6 +214,44 @@ pub struct JobRecord {
     pub pause: ::core::option::Option<JobPause>,
     #[prost(message, optional, tag = "7")]
     pub announcement: ::core::option::Option<JobAnnouncement>,
+    /// Version 0.1.2 ignores the following fields. They are void in a record with a larger "forgotten".
+    #[prost(message, repeated, tag = "8")]
+    pub definitions: ::prost::alloc::vec::Vec<JobDefinition>,
+    #[prost(message, repeated, tag = "9")]
+    pub gaps: ::prost::alloc::vec::Vec<JobGap>,
+    #[prost(uint64, tag = "10")]
+    pub called_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobDefinition {
+    #[prost(uint64, tag = "1")]
+    pub serial: u64,
+    #[prost(uint64, tag = "2")]
+    pub follows: u64,
+    #[prost(string, tag = "3")]
+    pub lock: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub schedule: ::core::option::Option<JobSchedule>,
+    #[prost(uint64, tag = "5")]
+    pub period_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub announced_ms: u64,
+    #[prost(uint64, tag = "7")]
+    pub from_ms: u64,
+    #[prost(uint64, tag = "8")]
+    pub owed_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobGap {
+    #[prost(uint64, tag = "1")]
+    pub serial: u64,
+    #[prost(uint64, tag = "2")]
+    pub from_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub until_ms: u64,
+    /// 0: unknown, 1: late, 2: busy, 3: paused, 4: made up for, 5: changed.
+    #[prost(uint32, tag = "4")]
+    pub cause: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobAttempt {

@@ -20,6 +20,7 @@ use crate::{
 };
 use prost::Message as _;
 use roundelay_core::{
+    jobs::JOBS_MAX,
     scheduler::{Job, Message},
     tokenring::LockName,
 };
@@ -150,24 +151,32 @@ impl Writer {
     fn append(&mut self, mut journal: File) -> Result<File> {
         let Save { changed, jobs, .. } = &self.last;
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
-        let body = encode(&message(changed.cloned().collect()));
-
-        let entry = [&(body.len() as u32).to_be_bytes()[..], &body].concat();
-        let written = journal.write_all(&entry).and_then(|()| journal.sync_data());
-        written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
+        self.write_entries(&mut journal, &changed.cloned().collect::<Vec<_>>())?;
 
         self.snapshot_due.get_or_insert_with(|| Instant::now() + SNAPSHOT_DELAY);
         Ok(journal)
     }
 
-    /// Returns the empty journal.
+    fn write_entries(&self, journal: &mut File, jobs: &[Arc<Job>]) -> Result<()> {
+        for jobs in jobs.chunks(JOBS_MAX) {
+            let body = encode(&message(jobs.to_vec()));
+            let entry = [&(body.len() as u32).to_be_bytes()[..], &body].concat();
+
+            let written = journal.write_all(&entry).and_then(|()| journal.sync_data());
+            written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the new journal. That has the records beyond the limit, because earlier versions reject a larger snapshot.
     fn write_snapshot(&mut self) -> Result<File> {
+        let (jobs, excess) = self.last.jobs.split_at(self.last.jobs.len().min(JOBS_MAX));
         let path = self.dir.join(FILE);
-        file::replace(&path, &encode(&message(self.last.jobs.clone())))
-            .map_err(failed("write", &path))?;
+        file::replace(&path, &encode(&message(jobs.to_vec()))).map_err(failed("write", &path))?;
 
         let path = self.dir.join(JOURNAL);
-        let journal = file::create(&path).map_err(failed("create", &path))?;
+        let mut journal = file::create(&path).map_err(failed("create", &path))?;
+        self.write_entries(&mut journal, excess)?;
         file::sync_name(&path).map_err(failed("create", &path))?;
 
         self.snapshot_due = None;

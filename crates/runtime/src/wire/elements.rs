@@ -77,7 +77,7 @@ const CHANGE: Content = Items(&[
 ]);
 
 const NAMES: Content = Items(&[(1, LEAF)]);
-const JOBS: Content = Items(&[(4, Items(&[(5, LEAF)]))]);
+const JOBS: Content = Items(&[(4, Items(&[(5, LEAF), (8, LEAF), (9, LEAF)]))]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
 const ROLES: Content = Items(&[(1, Items(&[(5, LEAF)])), (3, Items(&[(1, LEAF)]))]);

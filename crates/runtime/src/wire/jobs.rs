@@ -8,9 +8,16 @@ use roundelay_core::{
     holders::{self, Clients, HOLDERS_MAX},
     holds::Note,
     jobs::{Call, JOBS_MAX, Outcome, Record, Run},
-    scheduler::{Announcement, Attempt, HISTORY_MAX, Job, Message, Pause, Schedule, Slot},
+    scheduler::{
+        Announcement, Attempt, Cause, Definition, Gap, HISTORY_MAX, Job, Message, Pause, Schedule,
+        Slot,
+    },
 };
 use std::sync::Arc;
+
+/// The causes of gaps, in the order of their numbers.
+const CAUSES: [Cause; 6] =
+    [Cause::Missed, Cause::Late, Cause::Busy, Cause::Paused, Cause::MadeUp, Cause::Changed];
 
 pub(crate) fn from_jobs(message: &Message) -> v1::Jobs {
     let Message { view, exchange, is_reply, .. } = *message;
@@ -35,6 +42,9 @@ fn from_job(job: &Job) -> v1::JobRecord {
         attempts: job.attempts.iter().map(from_attempt).collect(),
         pause: job.pause.as_ref().map(from_pause),
         announcement: job.announcement.as_ref().map(from_announcement),
+        definitions: job.definitions.iter().map(from_definition).collect(),
+        gaps: job.gaps.iter().map(from_gap).collect(),
+        called_ms: job.called_ms,
     }
 }
 
@@ -46,6 +56,11 @@ fn to_job(record: v1::JobRecord) -> Checked<Job> {
     details.attempts = record.attempts.into_iter().map(to_attempt).collect::<Checked<_>>()?;
     details.pause = record.pause.map(to_pause).transpose()?;
     details.announcement = record.announcement.map(to_announcement).transpose()?;
+    details.forgotten = record.forgotten;
+    details.definitions =
+        record.definitions.into_iter().map(to_definition).collect::<Checked<_>>()?;
+    details.gaps = record.gaps.into_iter().map(to_gap).collect();
+    details.called_ms = record.called_ms;
 
     // The merge also puts the history in order.
     let mut job = Job::from(Record {
@@ -109,6 +124,35 @@ fn to_announcement(announcement: v1::JobAnnouncement) -> Checked<Announcement> {
     let v1::JobAnnouncement { number, lock, schedule, after_ms, first_ms } = announcement;
     let schedule = to_schedule(required(schedule, "schedule")?)?;
     Ok(Announcement::new(number, to_lock_name(&lock)?, schedule, after_ms, first_ms))
+}
+
+fn from_definition(definition: &Definition) -> v1::JobDefinition {
+    let Definition { serial, follows, period_ms, announced_ms, from_ms, owed_ms, .. } = *definition;
+    let lock = definition.lock.to_string();
+    let schedule = definition.schedule.as_ref().map(from_schedule);
+    v1::JobDefinition { serial, follows, lock, schedule, period_ms, announced_ms, from_ms, owed_ms }
+}
+
+fn to_definition(fields: v1::JobDefinition) -> Checked<Definition> {
+    let lock = to_lock_name(&fields.lock)?;
+    let schedule = fields.schedule.map(to_schedule).transpose()?;
+
+    let mut definition = Definition::new(lock, schedule, fields.period_ms, fields.from_ms);
+    definition.serial = fields.serial;
+    definition.follows = fields.follows;
+    definition.announced_ms = fields.announced_ms;
+    definition.owed_ms = fields.owed_ms;
+    Ok(definition)
+}
+
+fn from_gap(&Gap { serial, from_ms, until_ms, cause, .. }: &Gap) -> v1::JobGap {
+    let cause = CAUSES.iter().position(|known| *known == cause).unwrap_or(0) as u32;
+    v1::JobGap { serial, from_ms, until_ms, cause }
+}
+
+/// A later version may know further causes.
+fn to_gap(v1::JobGap { serial, from_ms, until_ms, cause }: v1::JobGap) -> Gap {
+    Gap::new(serial, from_ms, until_ms, *CAUSES.get(cause as usize).unwrap_or(&Cause::Missed))
 }
 
 fn from_schedule(schedule: &Schedule) -> v1::JobSchedule {

@@ -308,3 +308,28 @@ fn fuzz_any_expression_is_refused_or_has_times() {
         );
     });
 }
+
+#[test]
+fn months_have_names_like_days() {
+    let calendar = |months| Calendar::new(&format!("0 0 1 {months} *"), Zone::utc()).unwrap();
+
+    for (names, numbers) in [("January", "1"), ("APRIL,july", "4,7"), ("mar-September/2", "3-9/2")]
+    {
+        assert!(calendar(names).agrees_with(&calendar(numbers), START), "{names}");
+    }
+}
+
+#[test]
+fn misleading_schedule_gets_a_warning_with_its_times() {
+    let warning = |text| Calendar::new(text, Zone::utc()).unwrap().warning(START, true);
+
+    assert!(
+        warning("*/90 * * * *").unwrap().ends_with("02:00:00 UTC, Fri 2027-01-01 03:00:00 UTC")
+    );
+    for text in ["*/45 * * * *", "0 */36 * * *", "0 2 */14 * *", "0 2 * * * *", "* 2 * * *"] {
+        assert!(warning(text).is_some(), "{text}");
+    }
+    for text in ["@daily", "* * * * *", "*/60 * * * *", "*/15 9-17 * * 1-5", "*/2 * * * * *"] {
+        assert_eq!(warning(text), None);
+    }
+}

@@ -9,13 +9,14 @@ use roundelay::{
     LockName, Node,
     calendar::Zone,
     core::scheduler::Scheduler,
-    jobs::{Attempt, Job, JobError, Request, Skip, Timing},
+    jobs::{Attempt, Cause, Job, JobError, Request, Skip, Timing},
 };
 use roundelay_client::api::{
     UNKNOWN, invalid,
     jobs::{self, Withheld},
     refused, v1, with_outcome,
 };
+use roundelay_program::output::exactly;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
@@ -28,9 +29,11 @@ pub(crate) fn complete(
 ) -> Result<Option<Box<Request>>, Status> {
     let Some(job) = &mut call.job else { return Ok(None) };
 
-    job.called_ms.get_or_insert(node.job_call(Duration::ZERO).time_ms);
+    let now_ms = node.job_call(Duration::ZERO).time_ms;
+    let called_ms = *job.called_ms.get_or_insert(now_ms);
     if !call.relayed {
         job.machine = node.name().to_string();
+        job.age_ms = now_ms.saturating_sub(called_ms);
     }
     if job.timezone.is_empty() {
         job.timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
@@ -80,7 +83,8 @@ pub(crate) async fn until_skipped(request: &Request, lock: &LockName, node: &Nod
 }
 
 fn early_skip(job: &Job, request: &Request, lock: &LockName) -> Option<Skip> {
-    job.skip_without_lock(request).filter(|_| job.allows(lock))
+    // The scheduler has to record a time that is dropped.
+    job.skip_without_lock(request).filter(|skip| job.allows(lock) && *skip != Skip::Late)
 }
 
 /// Returns the success that makes a call unnecessary, if this member knows one.
@@ -121,6 +125,7 @@ pub(crate) fn explain(error: JobError) -> Status {
 pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
     let command = |flag| jobs_command(request.job.as_str(), flag);
     let time = |time_ms| format_time(time_ms, request.schedule());
+    let own_time = || time(request.scheduled_ms().unwrap_or(request.call.time_ms));
 
     Err(match skip {
         Skip::Done(success) => return Ok(skipped(&success, request)),
@@ -143,8 +148,27 @@ pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
             time(broken.slot_ms()),
             broken.run.call.machine
         )),
+        Skip::Settled(cause) => {
+            // A client of version 0.1.2 would take an unknown word for a failure.
+            let word = if request.repeats { Withheld::Settled } else { Withheld::New };
+            word.error(format!("{} needs no run, because {}", own_time(), settled(cause)))
+        }
+        Skip::Late => Withheld::Late.error(format!(
+            "{} was more than {} ago (--max-delay); --now runs it anyway",
+            own_time(),
+            exactly(request.max_delay_ms.unwrap_or(0))
+        )),
         other => refused(Code::Aborted, format!("the job is not due: {other:?}")),
     })
+}
+
+fn settled(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Changed => "the job got this schedule later",
+        Cause::Paused => "the job was paused",
+        Cause::MadeUp => "a run with --now has made up for it",
+        _ => "a later time has succeeded",
+    }
 }
 
 /// Describes the run before the one that a call starts. Only another schedule is worth a warning then.

@@ -3,7 +3,7 @@
 use super::{format_time, jobs_command, started_runs, timing_of};
 use roundelay::{
     calendar::Calendar,
-    jobs::{Attempt, Job, Schedule, Timing},
+    jobs::{Attempt, Cause, Definition, Job, Schedule, Timing},
 };
 use roundelay_client::api::v1::JobFinding;
 use roundelay_program::output::shell_word;
@@ -14,9 +14,12 @@ const DELAY_MAX_MS: u64 = 3_600_000;
 /// Machines disagree if so many runs in a row go from one schedule to another and back.
 const COMPARED_RUNS: usize = 4;
 
+const MAKE_UP: &str = "To make up for it, add --now to its `roundelay lock` command";
+
 /// A job at one moment.
 pub(super) struct Health<'a> {
     job: &'a Job,
+    pub(super) definition: Option<Definition>,
     calendar: Option<Calendar>,
     /// Whether its last run still holds the lock.
     is_running: bool,
@@ -25,8 +28,36 @@ pub(super) struct Health<'a> {
 
 impl<'a> Health<'a> {
     pub(super) fn new(job: &'a Job, is_running: bool, now_ms: u64) -> Self {
-        let calendar = schedule_of(job).and_then(|schedule| Calendar::of(schedule).ok());
-        Self { job, calendar, is_running, now_ms }
+        let definition = job.definition();
+        let calendar = definition.as_ref().and_then(|it| Calendar::of(it.schedule.as_ref()?).ok());
+        Self { job, definition, calendar, is_running, now_ms }
+    }
+
+    pub(super) fn schedule(&self) -> Option<&Schedule> {
+        self.definition.as_ref()?.schedule.as_ref()
+    }
+
+    /// Returns the period, or the distance from the last time that was called to the next one.
+    pub(super) fn period_ms(&self) -> Option<u64> {
+        let definition = self.definition.as_ref()?;
+        let last = self.job.in_turn().next_back().filter(|last| definition.describes(last));
+        Some(last.map_or(definition.period_ms, |last| last.run.call.period_ms))
+    }
+
+    /// Returns the first time that is not settled, or the end of the period.
+    pub(super) fn due_ms(&self) -> Option<u64> {
+        if let Some(calendar) = &self.calendar {
+            return calendar.next_after(self.settled_ms()?);
+        }
+
+        let success = self.job.success()?;
+        let definition = self.definition.as_ref()?;
+        if definition.describes(success) {
+            return next_due_ms(success);
+        }
+
+        let pause_ms = definition.period_ms - Timing::allowance_ms(definition.period_ms);
+        Some(success.slot_ms().saturating_add(pause_ms))
     }
 
     /// Returns the next time of the schedule, or the end of the period.
@@ -38,7 +69,7 @@ impl<'a> Health<'a> {
                 // An early call may have run that time already.
                 if done_ms == next_ms { calendar.next_after(next_ms) } else { Some(next_ms) }
             }
-            None => next_due_ms(self.job.success()?),
+            None => self.due_ms(),
         }
     }
 
@@ -49,12 +80,12 @@ impl<'a> Health<'a> {
         }
 
         let Some(calendar) = &self.calendar else {
-            let period_ms = self.job.in_turn().next_back()?.run.call.period_ms;
+            let period_ms = self.period_ms()?;
             return Some(self.settled_ms()?.saturating_add(period_ms.saturating_mul(2)));
         };
 
         // A run that is under way gets one more time. Repetitions that keep failing get no further ones.
-        let mut missed_ms = calendar.next_after(self.settled_ms()?)?;
+        let mut missed_ms = self.due_ms()?;
         if self.is_running {
             missed_ms = calendar.next_after(missed_ms)?;
         }
@@ -72,25 +103,17 @@ impl<'a> Health<'a> {
         problems.chain(warnings).collect()
     }
 
-    /// Returns the time up to which nothing is missing. A success out of turn and a resumption count, too.
     fn settled_ms(&self) -> Option<u64> {
-        let job = self.job;
-        let first = job.announcement.as_ref().map(|announcement| announcement.after_ms);
-        let first = first.or_else(|| Some(job.in_turn().next()?.slot_ms().saturating_sub(1)));
-
-        let successes = job.attempts.iter().filter(|it| it.has_succeeded()).map(Attempt::slot_ms);
-        let times = successes.chain(job.pause.as_ref().map(|resumed| resumed.time_ms));
-
-        // A time far ahead comes from a wrong clock.
-        let is_plausible = |time_ms: &u64| *time_ms <= self.now_ms + DELAY_MAX_MS;
-        times.filter(is_plausible).max().or(first)
+        self.job.settled_ms(self.now_ms)
     }
 
-    /// Reports the runs that have failed since the last success. A single one may still be made up for.
+    /// Reports the runs that have failed since the job was last settled. A single one may still be made up for.
     fn failure(&self) -> Option<String> {
         let ended = started_runs(self.job).rev().skip(self.is_running.into());
         let failed = ended.take_while(|attempt| !attempt.has_succeeded());
-        let failed: Vec<&Attempt> = failed.filter(|attempt| !attempt.is_out_of_turn).collect();
+        let settled_ms = self.settled_ms();
+        let is_open = |it: &Attempt| settled_ms < Some(it.slot_ms().max(it.run.call.time_ms));
+        let failed: Vec<&Attempt> = failed.filter(|it| !it.is_out_of_turn && is_open(it)).collect();
         if self.job.paused().is_some() || self.is_running && failed.len() < 2 {
             return None;
         }
@@ -111,9 +134,7 @@ impl<'a> Health<'a> {
         };
 
         let time = self.time(last.slot_ms());
-        Some(format!(
-            "the run for {time} on {machine} {end}{others}. To make up for it, add --now to its `roundelay lock` command"
-        ))
+        Some(format!("the run for {time} on {machine} {end}{others}. {MAKE_UP}"))
     }
 
     fn delay(&self) -> Option<String> {
@@ -129,6 +150,12 @@ impl<'a> Health<'a> {
                 "A run is under way. If it hangs, stop it with {}, and add --time-limit",
                 self.break_command()
             )
+        } else if let Some(gap) = self.job.gaps.last().filter(|gap| gap.until_ms > settled_ms) {
+            let cause = match gap.cause {
+                Cause::Late => "was later than its --max-delay",
+                _ => "did not get the lock",
+            };
+            format!("A call {cause}. {MAKE_UP}")
         } else {
             format!(
                 "Check that some machine calls it, or retire it with {}",
@@ -176,7 +203,7 @@ impl<'a> Health<'a> {
     }
 
     fn time(&self, time_ms: u64) -> String {
-        format_time(time_ms, schedule_of(self.job))
+        format_time(time_ms, self.schedule())
     }
 
     fn break_command(&self) -> String {
@@ -187,14 +214,6 @@ impl<'a> Health<'a> {
 
     fn command(&self, flag: &str) -> String {
         jobs_command(self.job.name.as_str(), flag)
-    }
-}
-
-/// Returns the schedule of the last call that was not out of turn.
-pub(super) fn schedule_of(job: &Job) -> Option<&Schedule> {
-    match job.in_turn().next_back() {
-        Some(last) => last.schedule(),
-        None => job.announcement.as_ref().map(|announcement| &announcement.schedule),
     }
 }
 
@@ -228,19 +247,19 @@ pub(super) fn agree(one: &Schedule, other: &Schedule, now_ms: u64) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use roundelay::{
         LockName, Name,
         jobs::{Call, Outcome, Run, Slot},
     };
 
-    const HOUR: u64 = 3_600_000;
+    pub(crate) const HOUR: u64 = 3_600_000;
     /// Friday, 1 January 2027, 00:00 UTC.
-    const FRIDAY: u64 = 1_798_761_600_000;
+    pub(crate) const FRIDAY: u64 = 1_798_761_600_000;
 
     /// A job with runs for these hours after [`FRIDAY`], and their exit codes.
-    fn job(expression: &str, runs: &[(u64, Option<u32>)]) -> Job {
+    pub(crate) fn job(expression: &str, runs: &[(u64, Option<u32>)]) -> Job {
         let schedule = Schedule::new(expression.parse().unwrap(), "UTC".parse().unwrap());
         let attempt = |(number, &(hour, exit_code)): (u64, &(u64, Option<u32>))| {
             let time_ms = FRIDAY + hour * HOUR;
@@ -293,6 +312,21 @@ mod tests {
             Health::new(&job, true, FRIDAY + 9 * HOUR).overdue_ms(),
             Some(FRIDAY + 3 * HOUR)
         );
+    }
+
+    #[test]
+    fn change_ends_the_alerts_and_can_be_overdue_without_a_run() {
+        let mut job = job("@hourly", &[(0, Some(1))]);
+        let daily = Schedule::new("@daily".parse().unwrap(), "UTC".parse().unwrap());
+        job.definitions.push(Definition::new(
+            job.name.clone(),
+            Some(daily),
+            24 * HOUR,
+            FRIDAY + 5 * HOUR,
+        ));
+
+        assert_eq!(findings(&job, false, 24), "");
+        assert!(findings(&job, false, 25).starts_with("overdue: no run for Sat 2027-01-02 00:00"));
     }
 
     #[test]

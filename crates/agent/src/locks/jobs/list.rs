@@ -1,8 +1,8 @@
 //! Describes jobs and their runs for clients.
 
 use super::{
-    call,
-    health::{self, Health, schedule_of},
+    call, dropped,
+    health::{self, Health},
     now_ms,
     run::to_api,
     started_runs,
@@ -35,7 +35,8 @@ pub(crate) async fn answer(
         answer.jobs = all(table).await;
     } else if let Some(job) = node.job(job_name(&request.name).map_err(invalid)?).await {
         let history = started_runs(&job).map(to_api).collect();
-        answer.jobs.push(v1::JobInfo { history, ..describe(&job, table).await });
+        let dropped = dropped::list(&job, now_ms());
+        answer.jobs.push(v1::JobInfo { history, dropped, ..describe(&job, table).await });
     }
     Ok(answer)
 }
@@ -61,7 +62,7 @@ pub(crate) async fn leftover_under(lock: &LockName, table: &LockTable) -> Option
 async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
     let running = is_running(job, table).await;
     let health = Health::new(job, running, now_ms());
-    let schedule = schedule_of(job);
+    let schedule = health.schedule();
 
     v1::JobInfo {
         name: job.name.to_string(),
@@ -70,9 +71,12 @@ async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
         success: job.success().map(to_api),
         running,
         history: Vec::new(),
+        dropped: Vec::new(),
         schedule: note_text(schedule.map(|schedule| &schedule.expression)),
         timezone: note_text(schedule.map(|schedule| &schedule.zone)),
-        period_ms: job.in_turn().next_back().map_or(0, |last| last.run.call.period_ms),
+        period_ms: health.period_ms().unwrap_or(0),
+        since_ms: health.definition.as_ref().map(|definition| definition.from_ms),
+        due_ms: health.due_ms(),
         next_ms: health.next_ms(),
         overdue_ms: health.overdue_ms(),
         paused_ms: job.paused().map(|pause| pause.time_ms),

@@ -17,7 +17,11 @@ const METRICS: [(&str, &str, Value); 8] = [
     (
         "job_period_seconds",
         "Period of the job, or the distance to the next time of its schedule",
-        |job| (job.period_ms > 0).then(|| seconds(job.period_ms)),
+        |job| {
+            // Alerts take a period without a success for a job that keeps failing.
+            let has_run = job.success.is_some() || !job.last.as_ref()?.out_of_turn;
+            has_run.then(|| seconds(job.period_ms))
+        },
     ),
     ("job_duration_seconds", "Duration of the last run, once it has ended", |job| {
         job.last.as_ref()?.duration_ms.map(seconds)
@@ -29,7 +33,7 @@ const METRICS: [(&str, &str, Value); 8] = [
         Some(seconds(job.success.as_ref()?.called_ms))
     }),
     ("job_next_due_timestamp_seconds", "Time from which a call runs the job again", |job| {
-        job.success.as_ref().map_or(job.next_ms, |success| success.next_due_ms).map(seconds)
+        job.due_ms.map(seconds)
     }),
     (
         "job_overdue_timestamp_seconds",

@@ -27,11 +27,15 @@ pub(crate) struct JobFlags {
     #[arg(long, requires = "schedule", conflicts_with = "every")]
     pub(crate) repeat: bool,
 
-    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
+    /// Start no run later than this after its time of --schedule (30m, 4h) [default: until the next time]
+    #[arg(long, value_name = "TIME", value_parser = max_delay, requires = "schedule", conflicts_with = "every")]
+    pub(crate) max_delay: Option<Duration>,
+
+    /// Run COMMAND only if its last success is this old (15m, 24h), less an allowance of about a tenth, at most 4 days
     #[arg(long, value_name = "PERIOD", value_parser = period)]
     pub(crate) every: Option<Duration>,
 
-    /// Run the job out of turn and record that, without an effect on its schedule
+    /// Run the job out of turn and record that; a success makes up for missed times
     #[arg(long)]
     pub(crate) now: bool,
 
@@ -39,7 +43,7 @@ pub(crate) struct JobFlags {
     #[arg(long = "job", id = "job", value_name = "JOB", value_parser = job_name, requires = "is_job")]
     pub(crate) name: Option<LockName>,
 
-    /// Give up a time after N failed runs, on all machines together [default: each caller tries once]
+    /// Give up a time after N failed runs on all machines together; each caller tries only once [default: no limit]
     #[arg(long, value_name = "N", value_parser = attempts, requires = "is_job")]
     pub(crate) attempts: Option<NonZeroU32>,
 
@@ -64,13 +68,18 @@ impl JobFlags {
     pub(crate) fn zone(&self) -> Result<Zone, CalendarError> {
         self.timezone.clone().map_or_else(Zone::local, Ok)
     }
+
+    /// Returns the schedule in its zone, if both are known.
+    pub(crate) fn calendar(&self) -> Option<Calendar> {
+        Calendar::new(self.schedule.as_ref()?, self.zone().ok()?).ok()
+    }
 }
 
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay jobs
-  roundelay jobs nightly               its last twenty runs
+  roundelay jobs nightly               its last runs, and dropped times
   roundelay jobs nightly --pause       skip all calls until --resume
   roundelay jobs nightly --forget      retire the job
 
@@ -105,6 +114,10 @@ fn job_kinds() -> ArgGroup {
 
 fn schedule(text: &str) -> Result<String, CalendarError> {
     Ok(Calendar::new(text, Zone::utc())?.schedule().expression.to_string())
+}
+
+fn max_delay(text: &str) -> Result<Duration, &'static str> {
+    period(text).or(Err("use a time from 1s to 366d, such as 30m or 4h"))
 }
 
 fn attempts(text: &str) -> Result<NonZeroU32, &'static str> {

@@ -32,12 +32,13 @@ Examples:
   roundelay lock deploy --renew \"$id\"              for another 30 minutes
   roundelay unlock deploy \"$id\"                    release it, on any machine
 
-With --schedule or --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
-searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it. \
-With --repeat, no cron is needed.
+For a job, start the same line with --schedule and --repeat on every machine. One machine runs COMMAND, and the others skip \
+it. If it fails, the next one runs it. Put > and && inside sh -c '…', or they also take effect where the job is skipped. In a \
+crontab, use --timeout 24h instead of --repeat, and the full path of roundelay.
 
 COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
-token grows with every grant, so storage can reject writes from a previous holder.
+token grows with every grant, so storage can reject writes from a previous holder. A job also has $ROUNDELAY_SCHEDULED \
+and $ROUNDELAY_ATTEMPT.
 
 The lock is released when COMMAND and all processes that it started have exited. If the lock is lost \
 before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock. COMMAND keeps the lock \

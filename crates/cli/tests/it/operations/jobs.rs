@@ -26,7 +26,7 @@ fn job_runs_once_across_restarts() {
     assert_eq!(runs(&group), 1);
     assert_contains(
         &group.get(2, "/metrics"),
-        r#"roundelay_job_period_seconds{lock="nightly"} 3600"#,
+        r#"roundelay_job_period_seconds{lock="nightly"} 604800"#,
     );
 
     group.observe(3);

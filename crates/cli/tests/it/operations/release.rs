@@ -207,6 +207,8 @@ fn upgrade_and_downgrade(released: String) {
         assert_eq!([2, 0].map(|agent| job(agent).ok()), ["done\n", ""]);
         if is_older {
             clients.check_new_jobs_are_refused();
+        } else {
+            check_changed_schedule(&group, &clients);
         }
     } else {
         assert_eq!(
@@ -237,6 +239,17 @@ fn upgrade_and_downgrade(released: String) {
     }
     clients.check_work(workers);
     group.stop();
+}
+
+/// Once the upgraded agent 2 has recorded a change, no version catches up with the time before it.
+fn check_changed_schedule(group: &Group, clients: &Clients) {
+    let old = "lock bill --schedule '0 0 29 2 *' -- echo done";
+    assert_eq!([0, 2].map(|agent| clients.run(PROGRAM, agent, old).ok()), ["done\n", ""]);
+
+    for agent in [2, 0] {
+        let new = "lock bill --schedule '0 0 1 3 *' --repeat -- false";
+        group.spawn(agent, new).wait_stderr("skipped bill");
+    }
 }
 
 /// Subscribers and their agent change their versions in all combinations, and back. They share the

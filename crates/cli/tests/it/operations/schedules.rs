@@ -123,6 +123,7 @@ fn repeating_callers_run_each_time_once() {
 fn repeating_caller_waits_for_its_agent_and_for_the_first_time() {
     let mut group = Group::new(1);
     let mut caller = group.spawn(0, &format!("{YEARLY} --repeat -- sh -c echo started >> ran"));
+    caller.wait_stderr("00:00:00 UTC (time zone UTC)");
     caller.wait_stderr("trying again");
 
     group.join(0, "--data-dir $NAME");
@@ -150,6 +151,18 @@ fn attempts_count_on_all_machines_and_failures_stay_visible() {
         .prints(0, "out of turn")
         .prints(0, "exit code 7")
         .prints(0, "attempt 2");
+
+    group.spawn(3, &format!("{YEARLY} --repeat -- false")).wait_stderr("has made up for it");
+    group.spawn(3, "lock report --schedule @yearly --repeat -- false").wait_stderr("needs no run");
+    group.run(0, "jobs").prints(0, "@yearly");
+
+    let other = format!("{YEARLY} --job other");
+    group.run(3, &format!("{other} --max-delay 1s -- true")).reports(75, "--max-delay");
+    group.run(3, "jobs other").prints(0, "dropped: too late");
+
+    let printing = format!("{other} -- sh -c echo $ROUNDELAY_SCHEDULED $ROUNDELAY_ATTEMPT; false");
+    group.run(0, &printing).prints(1, "-02-29T00:00:00+00:00 1");
+    group.run(3, &printing).prints(1, "-02-29T00:00:00+00:00 2");
 }
 
 #[test]
@@ -229,6 +242,11 @@ fn leftover_process_is_named_with_the_remedy() {
     group.wait_output(0, "jobs", &named);
     group.run(0, &format!("{YEARLY} --timeout 100ms -- true")).reports(75, &named);
 
+    let blocked = format!("{YEARLY} --job blocked --timeout 100ms");
+    group.run(0, &format!("{blocked} -- true")).reports(75, &named);
+    group.wait_output(0, "jobs blocked", "dropped: lock was busy");
+    group.spawn(0, &format!("{blocked} --repeat -- true")).wait_stderr("dropped blocked for");
+
     signal(child.trim(), "TERM");
     job.expect_exit(0);
     assert!(!group.ok(0, "jobs").contains("still holds"));
@@ -262,6 +280,7 @@ fn bad_flags_are_explained() {
         ("--schedule @daily --try", "cannot be used with"),
         ("--schedule @daily --attempts 0", "from 1"),
         ("--every 1h --repeat", "--repeat"),
+        ("--schedule @daily --max-delay 0s", "from 1s"),
         ("--job a", "--schedule"),
     ];
 

@@ -197,9 +197,27 @@ impl Random {
         details.announcement = self.maybe(|it| {
             scheduler::Announcement::new(number, it.lock_name(), it.schedule(), after_ms, first_ms)
         });
+        details.definitions = self.list(0..=2, Self::job_definition);
+        details.gaps = self.list(0..=2, |it| {
+            let cause = if it.flag() { scheduler::Cause::Late } else { scheduler::Cause::MadeUp };
+            scheduler::Gap::new(it.number(), after_ms, first_ms, cause)
+        });
+        details.called_ms = self.number();
 
         job.merge(details);
         job
+    }
+
+    fn job_definition(&mut self) -> scheduler::Definition {
+        let [period_ms, from_ms] = self.numbers();
+        let mut new = scheduler::Definition::new(
+            self.lock_name(),
+            self.maybe(Self::schedule),
+            period_ms,
+            from_ms,
+        );
+        [new.serial, new.follows, new.announced_ms, new.owed_ms] = self.numbers();
+        new
     }
 
     fn job_attempt(&mut self) -> scheduler::Attempt {

@@ -1,0 +1,125 @@
+//! The form of jobs and requests in recordings.
+//!
+//! A recording has neither names nor lengths of fields, and checks each input by its hash. A value that uses no field from after
+//! version 0.1.2 therefore keeps the bytes and the hash that it had there.
+
+use super::{Definition, Gap, Job, Request};
+use core::hash::{Hash, Hasher};
+
+impl Job {
+    fn later_fields(&self) -> Option<(&[Definition], &[Gap], u64)> {
+        let is_used = !self.definitions.is_empty() || !self.gaps.is_empty() || self.called_ms > 0;
+        is_used.then_some((&self.definitions, &self.gaps, self.called_ms))
+    }
+}
+
+impl Request {
+    fn later_fields(&self) -> Option<(Option<u64>, bool)> {
+        (self.max_delay_ms.is_some() || self.repeats).then_some((self.max_delay_ms, self.repeats))
+    }
+}
+
+impl Hash for Job {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.name, &self.attempts, &self.pause, &self.announcement, self.forgotten).hash(state);
+        if let Some(fields) = self.later_fields() {
+            fields.hash(state);
+        }
+    }
+}
+
+impl Hash for Request {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.job, &self.call, &self.timing, self.attempts).hash(state);
+        if let Some(fields) = self.later_fields() {
+            fields.hash(state);
+        }
+    }
+}
+
+/// Formats with names, such as JSON, use the derived functions.
+#[cfg(feature = "serde")]
+mod encoding {
+    use super::{Job, Request};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    /// Has the bytes of an `Option`, unless it carries later fields.
+    #[derive(Serialize, Deserialize)]
+    enum Extended<T, L> {
+        None,
+        Some(T),
+        Later(Option<T>, L),
+    }
+
+    impl<T, L: Default> Extended<T, L> {
+        fn new(value: Option<T>, later: Option<L>) -> Self {
+            match later {
+                Some(later) => Self::Later(value, later),
+                None => value.map_or(Self::None, Self::Some),
+            }
+        }
+
+        fn split(self) -> (Option<T>, L) {
+            match self {
+                Self::None => (None, L::default()),
+                Self::Some(value) => (Some(value), L::default()),
+                Self::Later(value, later) => (value, later),
+            }
+        }
+    }
+
+    impl Serialize for Job {
+        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            if to.is_human_readable() {
+                return Self::serialize(self, to);
+            }
+
+            let extended = Extended::new(self.announcement.as_ref(), self.later_fields());
+            (&self.name, &self.attempts, &self.pause, extended, self.forgotten).serialize(to)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Job {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            if from.is_human_readable() {
+                return Self::deserialize(from);
+            }
+
+            let (name, attempts, pause, extended, forgotten) = Deserialize::deserialize(from)?;
+            let (announcement, (definitions, gaps, called_ms)) = Extended::split(extended);
+            Ok(Self {
+                name,
+                attempts,
+                pause,
+                announcement,
+                forgotten,
+                definitions,
+                gaps,
+                called_ms,
+            })
+        }
+    }
+
+    impl Serialize for Request {
+        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            if to.is_human_readable() {
+                return Self::serialize(self, to);
+            }
+
+            let extended = Extended::new(self.attempts, self.later_fields());
+            (&self.job, &self.call, &self.timing, extended).serialize(to)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Request {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            if from.is_human_readable() {
+                return Self::deserialize(from);
+            }
+
+            let (job, call, timing, extended) = Deserialize::deserialize(from)?;
+            let (attempts, (max_delay_ms, repeats)) = Extended::split(extended);
+            Ok(Self { job, call, timing, attempts, max_delay_ms, repeats })
+        }
+    }
+}
