@@ -17,6 +17,7 @@
 //! * [`gossip`] spreads rumors among thousands of nodes, and compares our strategy with published
 //!   ones.
 //! * [`values`] checks that retained values converge.
+//! * [`jobs`] calls one job for weeks, while operators change, pause and run it.
 //! * [`fleet`] runs thousands of whole nodes, and measures how their group replaces a member.
 //!
 //! Nothing here uses a real clock, a thread or a socket: the same seed always gives the same run.
@@ -32,6 +33,7 @@ pub mod fleet;
 pub mod goal;
 pub mod gossip;
 pub mod invariant;
+pub mod jobs;
 mod limits;
 mod network;
 mod queue;

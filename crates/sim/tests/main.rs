@@ -13,6 +13,7 @@ mod bandwidth;
 mod fleet;
 mod golden;
 mod gossip;
+mod jobs;
 mod model;
 mod modified;
 mod mutations;

@@ -1,0 +1,35 @@
+//! A job runs each time once, whatever operators do with it.
+
+use roundelay_sim::jobs::{Omission, Report, run};
+use std::env;
+
+#[test]
+fn settled_times_stay_settled() {
+    let seeds = env::var("JOB_SEEDS").unwrap_or("0..300".into());
+    let (first, end) = seeds.split_once("..").unwrap();
+
+    let seeds = first.parse().unwrap()..end.parse().unwrap();
+    let reports: Vec<Report> = seeds
+        .map(|seed| run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}")))
+        .collect();
+
+    let total = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
+    let totals = [total(|it| it.runs), total(|it| it.made_up), total(|it| it.settled)];
+    println!(
+        "{} seeds; runs, times made up for, and calls for settled times: {totals:?}",
+        reports.len()
+    );
+    assert!(totals.iter().all(|total| *total >= reports.len() as u64));
+}
+
+#[test]
+fn each_rule_of_callers_is_needed() {
+    for (omission, failure) in [
+        (Omission::Announcement, "before its schedule"),
+        (Omission::CatchUp, "a settled time"),
+        (Omission::Lock, "two successes"),
+    ] {
+        let mut failures = (0..100).filter_map(|seed| run(seed, Some(omission)).err());
+        assert!(failures.any(|why| why.contains(failure)), "{omission:?}");
+    }
+}
