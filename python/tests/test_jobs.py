@@ -39,8 +39,8 @@ def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
         return roundelay.lock(topic, schedule="@yearly", timezone="Asia/Tokyo", job=name, attempts=1)
 
     good, bad = f"{topic}-good", f"{topic}-bad"
-    with call(good):
-        pass
+    with call(good) as held:
+        assert held.attempt == 1
     with suppress(KeyError), call(bad):
         raise KeyError
 
@@ -53,6 +53,12 @@ def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
     listed = job(good, remote)
     assert (listed.schedule, listed.timezone) == ("@yearly", "Asia/Tokyo")
     assert listed.success.scheduled.strftime("%m-%d %H") == "12-31 15"
+    assert listed.success.scheduled == held.scheduled
+
+    late = roundelay.lock(topic, schedule="0 0 29 2 *", max_delay=1)
+    with pytest.raises(roundelay.JobWithheld) as withheld, late:
+        pass
+    assert withheld.value.reason == "late"
 
 
 @pytest.mark.usefixtures("local")

@@ -37,6 +37,7 @@ def lock(
     timezone: str | None = None,
     job: str | None = None,
     attempts: int | None = None,
+    max_delay: float | None = None,
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
@@ -61,12 +62,26 @@ def lock(
         job: The name of the job, so that several jobs can share a lock. The default is that of the lock.
         attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
             they do while the job is paused.
+        max_delay: Seconds after a time of `schedule` from which no run starts. Later calls get `JobWithheld`.
         now: Runs the job out of turn and records that, without an effect on its schedule.
         grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
     options = LockOptions(
-        name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts, now, grace
+        name,
+        timeout,
+        shared,
+        permits,
+        ttl,
+        note,
+        every,
+        schedule,
+        timezone,
+        job,
+        attempts,
+        now,
+        grace,
+        max_delay,
     )
     return _LockContextManager(Session(options, agent), on_lost)
 

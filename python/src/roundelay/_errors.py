@@ -10,7 +10,10 @@ class Refused(Error):
 
 
 class JobWithheld(Refused):
-    """The job does not run, although it has not succeeded. `reason` is "paused", "exhausted" or "broken"."""
+    """The job does not run, although it has not succeeded.
+
+    `reason` is "paused", "late", "exhausted" or "broken".
+    """
 
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)

@@ -72,7 +72,7 @@ def to_job(job: Proto) -> Job:
         schedule=job.schedule or None,
         timezone=job.timezone or None,
         paused=job.HasField("paused_ms"),
-        overdue=_time_in(job, "overdue_ms"),
+        overdue=time_in(job, "overdue_ms"),
     )
 
 
@@ -88,14 +88,14 @@ def to_run(run: Proto) -> Run:
         fence=run.fence,
         duration=run.duration_ms / 1e3 if run.HasField("duration_ms") else None,
         exit_code=run.exit_code if run.HasField("exit_code") else None,
-        next_due=_time_in(run, "next_due_ms"),
-        scheduled=_time_in(run, "scheduled_ms"),
+        next_due=time_in(run, "next_due_ms"),
+        scheduled=time_in(run, "scheduled_ms"),
         out_of_turn=run.out_of_turn,
         broken=run.broken,
     )
 
 
-def _time_in(message: Proto, field: str) -> datetime | None:
+def time_in(message: Proto, field: str) -> datetime | None:
     return _to_time(getattr(message, field)) if message.HasField(field) else None
 
 

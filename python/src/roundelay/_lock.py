@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import ContextVar
+from datetime import datetime
 
 import grpc
 
@@ -22,7 +23,7 @@ from . import _api, _calls, _channels
 from ._calls import RESTART_MAX, Steps, Wait
 from ._errors import LockLost, NoAgent, NotSent, Refused, Unavailable
 from ._interrupt import protected
-from ._jobs import NotDue, Run, run_in, to_run
+from ._jobs import NotDue, Run, run_in, time_in, to_run
 from ._request import LockOptions, LockRequest
 
 #: A lock counts as lost when only this share of the lease remains, which leaves time to end the work.
@@ -58,12 +59,18 @@ class Lock:
     """The number of the permit, from 0, if the lock has permits."""
     previous: Run | None
     """For a job, the run before this one. Without an exit code, it may have left its work half done."""
+    scheduled: datetime | None
+    """For a job, the time that this run counts for. None with `now`, and at an agent before version 0.1.3."""
+    attempt: int | None
+    """The number of this run among those for `scheduled`, from 1."""
 
-    def __init__(self, name: str, granted: _api.Proto, previous: Run | None) -> None:
+    def __init__(self, name: str, granted: _api.Proto, due: _api.Proto | None) -> None:
         self.name = name
         self.fence = granted.fence
         self.slot = granted.slot if granted.HasField("slot") else None
-        self.previous = previous
+        self.previous = run_in(due, "previous") if due else None
+        self.scheduled = time_in(due, "scheduled_ms") if due else None
+        self.attempt = due.attempt if due and due.attempt else None
         #: Releases the lock. It is None while the agent is away.
         self._ticket: int | None = granted.ticket
         self._grace: float = max(granted.lease_ms * GRACE, granted.grace_ms) / 1e3
@@ -383,7 +390,7 @@ class Session:
                 case "granted" if self._options.grace and not event.granted.grace_ms:
                     return "the member of the agent runs a version without grace; upgrade it"
                 case "granted":
-                    self._lock = Lock(self._name, event.granted, self._due and run_in(self._due, "previous"))
+                    self._lock = Lock(self._name, event.granted, self._due)
                 case "due":
                     self._due = event.due
                     self._warn_of_mismatch(event.due.previous)

@@ -32,6 +32,7 @@ class LockOptions:
     attempts: int | None = None
     now: bool = False
     grace: float | None = None
+    max_delay: float | None = None
 
     @property
     def is_job(self) -> bool:
@@ -42,6 +43,7 @@ class LockOptions:
         _check_range("grace", self.grace, 0)
         _check_range("ttl", self.ttl, TTL_MIN)
         _check_range("every", self.every, PERIOD_MIN)
+        _check_range("max_delay", self.max_delay, PERIOD_MIN)
 
         if self.permits is not None and self.permits < 1:
             raise ValueError(f"permits is {self.permits}, but must be at least 1")
@@ -54,6 +56,8 @@ class LockOptions:
             raise ValueError("timezone, job and attempts need schedule or every")
         if self.every and self.schedule is not None:
             raise ValueError("a job has either schedule or every")
+        if self.max_delay is not None and self.schedule is None:
+            raise ValueError("max_delay needs schedule")
         if self.schedule == "":
             raise ValueError("schedule is empty; use a cron expression such as '0 2 * * 1-5'")
         if self.attempts is not None and self.attempts < 1:
@@ -113,12 +117,14 @@ class LockRequest:
         if options.now:
             return {"now": True, "called_ms": self._called_ms, "name": options.job}
 
-        # Version 0.1.1 knows only `period_ms`, and has to refuse a call whose other fields it would ignore.
+        # Earlier versions have to refuse a call with fields that they would ignore.
         period = "every_ms" if options.job or options.attempts else "period_ms"
+        schedule = "limited_schedule" if options.max_delay else "schedule"
         return {
             period: _to_ms(options.every),
             "called_ms": self._called_ms,
-            "schedule": options.schedule,
+            schedule: options.schedule,
+            "max_delay_ms": _to_ms(options.max_delay),
             "timezone": options.timezone,
             "name": options.job,
             "attempts": options.attempts,

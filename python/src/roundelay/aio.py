@@ -65,6 +65,7 @@ def lock(
     timezone: str | None = None,
     job: str | None = None,
     attempts: int | None = None,
+    max_delay: float | None = None,
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
@@ -80,7 +81,20 @@ def lock(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
     options = LockOptions(
-        name, timeout, shared, permits, ttl, note, every, schedule, timezone, job, attempts, now, grace
+        name,
+        timeout,
+        shared,
+        permits,
+        ttl,
+        note,
+        every,
+        schedule,
+        timezone,
+        job,
+        attempts,
+        now,
+        grace,
+        max_delay,
     )
     return _LockContextManager(Session(options, agent), on_lost)
 
