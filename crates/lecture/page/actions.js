@@ -3,7 +3,7 @@
 
 import { html } from "./dom.js";
 
-/** @import { Scene } from "./types.d.ts" */
+/** @import { Flight, Scene } from "./types.d.ts" */
 
 const DURATION = "5s";
 const WORDS = ["apple", "bread", "cheese", "dates", "eggs", "figs", "grapes", "honey"];
@@ -21,13 +21,32 @@ export function actionButtons(scene, selected, count, { select, act }) {
     return button(attributes, name, () => select(member));
   });
 
-  // A script counts whole milliseconds, and nothing can happen after the harm.
   const at = Math.ceil(scene.time);
-  const isTooLate = scene.film.harm !== null && at >= scene.film.end;
+  const isTooLate = isAfterHarm(scene, at);
   const actions = choices(scene, selected, count).map(([id, text, line]) =>
     button({ id, disabled: !line || isTooLate }, text, () => act(`at ${at}ms ${line}`)));
 
   return [html("span", { class: "note" }, isTooLate ? "Go back to take over:" : "Take over:"), html("span", { class: "picker" }, ...members), ...actions];
+}
+
+/**
+ * Returns the line that drops a message, unless it is too late for that.
+ * @param {Scene} scene
+ * @param {Flight} flight
+ */
+export function dropLine(scene, flight) {
+  const at = Math.max(Math.ceil(scene.time), Math.floor(flight.sent) + 1);
+  const isLost = flight.loss !== null && flight.loss.since <= at;
+  return isLost || isAfterHarm(scene, at) ? null : `at ${at}ms drop ${flight.name}`;
+}
+
+/**
+ * Nothing can happen after the harm.
+ * @param {Scene} scene
+ * @param {number} at A script counts whole milliseconds.
+ */
+function isAfterHarm({ film }, at) {
+  return film.harm !== null && at >= film.end;
 }
 
 /**

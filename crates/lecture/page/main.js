@@ -130,12 +130,6 @@ function drawActions({ show, step, time }) {
   const { link, lesson, isFree } = show;
   const scene = sceneAt(step.film, show.topic, time);
 
-  const act = (/** @type {string} */ line) => {
-    const without = isFree ? link.without : step.film.without?.name;
-    const at = Math.ceil(time);
-    open({ ...link, without, topic: show.topic, actions: [...link.actions, line], at: String(at) }, (player) => showEffect(player, scene, at));
-  };
-
   const undo = () => open({ ...link, actions: link.actions.slice(0, -1), at: link.actions.at(-1)?.match(/(\d+)ms/)?.[1] });
   const resume = () => open({ lesson: lesson?.name, step: link.step, actions: [] });
 
@@ -147,14 +141,38 @@ function drawActions({ show, step, time }) {
 }
 
 /**
+ * Adds a line to the script, and shows its effect.
+ * @param {string} line
+ */
+function act(line) {
+  if (!player) return;
+  const { link, isFree, topic } = player.show;
+  const { film } = player.step;
+
+  const without = isFree ? link.without : film.without?.name;
+  const at = parseInt(line.split(" ")[1]);
+  open({ ...link, without, topic, actions: [...link.actions, line], at: String(at) }, (player) => showEffect(player, film, at));
+}
+
+/**
+ * Drops the message, or selects the member, that the reader has touched.
+ * @param {Event} event
+ */
+function touch({ target }) {
+  const touched = /** @type {SVGElement | null} */ (/** @type {Element} */ (target).closest("[data-drop], .member"));
+  if (touched?.dataset.drop) act(touched.dataset.drop);
+  else if (touched) select(Number(touched.dataset.member));
+}
+
+/**
  * Goes to the first event that an action has changed.
  * @param {Player} player
- * @param {import("./types.d.ts").Scene} before
+ * @param {import("./types.d.ts").Film} before
  * @param {number} at
  */
 function showEffect(player, before, at) {
-  const known = new Set(before.film.captions.map((caption) => `${caption.at} ${caption.text}`));
-  const index = player.show.steps.findIndex((step, index) => index > 0 && step.at >= at && !known.has(`${step.at} ${step.text}`));
+  const known = new Set(before.captions.map((caption) => `${caption.at} ${caption.text}`));
+  const index = player.show.steps.findIndex((step, index) => index > 0 && (step.since ?? step.at) >= at && !known.has(`${step.at} ${step.text}`));
   player.jump(index < 0 ? Infinity : index);
 
   // Space would otherwise press the same button again.
@@ -203,9 +221,10 @@ function onKey(event) {
   const pressesControl = event.key === " " && target.matches("button, summary");
   if (isTyping || pressesControl || event.altKey || event.ctrlKey || event.metaKey) return;
 
-  const move = { ArrowRight: next, " ": next, PageDown: next, ArrowLeft: back, PageUp: back }[event.key];
-  if (move) event.preventDefault();
-  move?.();
+  const dropsMessage = ["Enter", " "].includes(event.key) && target.matches("[data-drop]");
+  const handle = dropsMessage ? touch : { ArrowRight: next, " ": next, PageDown: next, ArrowLeft: back, PageUp: back }[event.key];
+  if (handle) event.preventDefault();
+  handle?.(event);
 }
 
 async function start() {
@@ -227,10 +246,9 @@ slider.addEventListener("input", () => {
   player?.seek(isAtEnd ? Infinity : slider.valueAsNumber);
 });
 
-part("picture").addEventListener("pointerdown", ({ target }) => {
-  const member = /** @type {SVGElement | null} */ (/** @type {Element} */ (target).closest(".member"));
-  if (member) select(Number(member.dataset.member));
-});
+// A moving picture is redrawn between press and release, so it gets no click. Assistive tools may send only a click.
+part("picture").addEventListener("pointerdown", (event) => event.button === 0 && touch(event));
+part("picture").addEventListener("click", (event) => event.detail === 0 && touch(event));
 
 part("editor").addEventListener("submit", async (event) => {
   event.preventDefault();

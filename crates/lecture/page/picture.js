@@ -1,6 +1,7 @@
 // @ts-check
 // Draws a scene: the members, the links between them, and the messages on those.
 
+import { dropLine } from "./actions.js";
 import { classes, seconds, svg } from "./dom.js";
 import { Circle } from "./geometry.js";
 
@@ -21,7 +22,7 @@ export function picture(scene, selected) {
   const circle = new Circle(film.members.length, topic === "lock");
   const description = film.members.map((name, member) => [name, ...notes(scene, member)].join(", ")).join("; ");
 
-  return svg("svg", { viewBox: circle.frame, role: "img", "aria-label": description },
+  return svg("svg", { viewBox: circle.frame, role: "group", "aria-label": description },
     ...links(scene, circle),
     ...obstacles(scene, circle),
     ...film.members.map((_, member) => drawMember(scene, circle, member, member === selected)),
@@ -259,15 +260,7 @@ function flights(scene, circle) {
   const hasCopies = scene.film.obstacles.some(({ label }) => label === "makes copies") && scene.film.without?.name !== "number-passes";
 
   return scene.flights.map((flight) => {
-    const share = Math.min((scene.time - flight.sent) / (flight.due - flight.sent || 1), 1);
-    const hasCrashed = flight.is_lost && share > 0.499;
-    const reach = flight.kind === "token" ? 34 : 58;
-    const start = Math.min(circle.share(flight.from, flight.to, circle.size + reach), 0.4);
-
-    // A lost message stops in front of the wall, when half of its time has passed.
-    const wall = isIsolated(scene, flight.from) ? circle.share(flight.from, flight.to, circle.gap) : 0.5;
-    const end = flight.is_lost ? wall - circle.share(flight.from, flight.to, reach - 10) : 1 - start;
-    const progress = flight.is_lost ? end - Math.max(end - start, 0.05) * Math.max(1 - 2 * share, 0) : start + (end - start) * share;
+    const progress = progressOf(scene, circle, flight);
 
     // Messages that would cover each other use further lanes.
     const isNear = (/** @type {typeof drawn[0]} */ other) =>
@@ -276,17 +269,55 @@ function flights(scene, circle) {
     drawn.push({ flight, progress });
 
     const aside = (flight.kind === "token" ? 0 : 19) + 36 * Math.min(lane, 3);
-    return drawFlight(flight, circle.along(flight.from, flight.to, progress, aside), hasCrashed, hasCopies);
+    return drawFlight(scene, flight, circle.along(flight.from, flight.to, progress, aside), hasCopies);
   });
 }
 
 /**
+ * Returns how far a message has come on its path, from 0 to 1.
+ * @param {Scene} scene
+ * @param {Circle} circle
+ * @param {Flight} flight
+ */
+function progressOf(scene, circle, { from, to, kind, sent, due, loss }) {
+  const share = (/** @type {number} */ distance) => circle.share(from, to, distance);
+  const reach = kind === "token" ? 34 : 58;
+  const start = Math.min(share(circle.size + reach), 0.4);
+
+  const flown = Math.min(scene.time, loss?.since ?? Infinity) - sent;
+  const unhindered = start + (1 - 2 * start) * Math.min(flown / (due - sent || 1), 1);
+  if (!loss || loss.is_dropped || scene.time < loss.since) return unhindered;
+
+  // The message flies on to the wall. If it is already past that point, it stops where it is.
+  const wall = isIsolated(scene, from) ? share(circle.gap) : isIsolated(scene, to) ? 1 - share(circle.gap) : 0.5;
+  const end = wall - share(reach - 10);
+  const begin = flown > 0 ? unhindered : Math.min(start, end - 0.05);
+  return begin + Math.max(end - begin, 0) * Math.min((scene.time - loss.since) / (loss.at - loss.since), 1);
+}
+
+/**
+ * Returns the attributes that make a message a button, if it can be dropped.
+ * @param {Scene} scene
+ * @param {Flight} flight
+ */
+function dropButton(scene, flight) {
+  const line = dropLine(scene, flight);
+  if (!line) return {};
+
+  const { members } = scene.film;
+  const what = flight.kind === "token" ? "the token" : `“${flight.label}”`;
+  const label = `Drop ${what} from ${members[flight.from]} to ${members[flight.to]}`;
+  return { id: flight.name.replaceAll(" ", "_"), role: "button", tabindex: 0, "aria-label": label, "data-drop": line };
+}
+
+/**
+ * @param {Scene} scene
  * @param {Flight} flight
  * @param {Point & { degrees: number }} place
- * @param {boolean} isLost
  * @param {boolean} hasCopies Whether the number of a pass matters.
  */
-function drawFlight(flight, { x, y, degrees }, isLost, hasCopies) {
+function drawFlight(scene, flight, { x, y, degrees }, hasCopies) {
+  const isLost = flight.loss !== null && scene.time >= flight.loss.at;
   const text = flight.label.length > LABEL_MAX ? `${flight.label.slice(0, LABEL_MAX - 1)}…` : flight.label;
   const stamp = flight.time === null ? "" : String(flight.time);
   const stampWidth = stamp && stamp.length * LETTER + 16;
@@ -308,6 +339,9 @@ function drawFlight(flight, { x, y, degrees }, isLost, hasCopies) {
   const tip = svg("path", { class: "tip", d: `M${reach - 3} 0 h20 m-8 -7 l8 7 l-8 7`, transform: `rotate(${degrees})` });
   const cross = svg("path", { class: "cross", d: `M${reach - 4} -9 l18 18 m0 -18 l-18 18`, transform: `rotate(${degrees})` });
 
-  return svg("g", { class: classes("flight", flight.kind, isLost && "lost"), member: flight.from, transform: moved({ x, y }) },
-    ...shapes.map((shape) => shape || null), isLost ? cross : tip);
+  // A finger needs a larger target, but that must not cover a message in the next lane.
+  const target = svg("rect", { class: "target", x: -width / 2 - 10, y: -21, width: width + 20, height: 42, rx: 12 });
+
+  return svg("g", { class: classes("flight", flight.kind, isLost && "lost"), member: flight.from, transform: moved({ x, y }), ...dropButton(scene, flight) },
+    target, ...shapes.map((shape) => shape || null), isLost ? cross : tip);
 }

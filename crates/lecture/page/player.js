@@ -57,7 +57,7 @@ export class Player {
     const first = this.show.steps.findIndex((step) => step.film === film);
 
     this.#cancel();
-    this.index = Math.max(this.show.steps.findLastIndex((step) => step.film === film && step.at <= within), first);
+    this.index = Math.max(this.show.steps.findLastIndex((step) => step.film === film && (step.since ?? step.at) <= within), first);
     this.#rest(within);
   }
 

@@ -96,7 +96,7 @@ function eventsOf(film, topic, script) {
 
   return [
     { film, at: film.begin, text: first },
-    ...captions.map(({ at, text }) => ({ film, at, text })),
+    ...captions.map(({ at, since, text }) => ({ film, at, since, text })),
     { film, at: film.end, text: film.harm?.text ?? ending(film) },
   ];
 }

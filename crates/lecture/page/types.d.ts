@@ -33,7 +33,8 @@ export interface Flight {
   sent: number;
   due: number;
   ends: number;
-  is_lost: boolean;
+  loss: { since: number; at: number; is_dropped: boolean } | null;
+  name: string;
 }
 
 export interface Obstacle { from: number; to: number; since: number; until: number; label: string | null }
@@ -55,13 +56,13 @@ export interface Film {
   obstacles: Obstacle[];
   rumors: { text: string; heard: [number, number][] }[];
   deliveries: Delivery[];
-  captions: { at: number; topic: Topic; text: string }[];
+  captions: { at: number; since: number | null; topic: Topic; text: string }[];
   harm: Harm | null;
   transcript: string;
 }
 
-/** A moment at which the page stops, with its sentence. */
-export interface Step { film: Film; at: number; text: string }
+/** A moment at which the page stops, with its sentence. A sentence that stands for several also has a beginning. */
+export interface Step { film: Film; at: number; since?: number | null; text: string }
 
 /** A run, and the place in it. Exactly one of lesson, story, seed and script names the run. */
 export interface Link {

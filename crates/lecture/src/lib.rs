@@ -68,7 +68,7 @@ fn respond(request: &[u8]) -> Result<Value, String> {
         }
         Request::Play { script, without, actions, cautious } => {
             let ending = if cautious { Ending::AtViolation } else { Ending::AtHarm };
-            Ok(json!(Film::of(&amend(&script, without.as_deref(), &actions)?, ending)?))
+            Ok(json!(Film::of(&amend(&script, without.as_deref(), &actions)?, ending)?.folded()))
         }
         Request::Hash { seed } => {
             let report =

@@ -5,7 +5,7 @@
 use roundelay_lecture::{lesson::Lesson, page};
 use roundelay_sim::story::{
     KNOWN, Rule, Script, draw,
-    film::{Ending, Film},
+    film::{Ending, Film, Flight},
 };
 use std::{env, fmt::Write as _, fs, path::Path};
 
@@ -69,6 +69,118 @@ fn film_of(lesson: &str, without: Option<&str>, actions: &[&str]) -> Film {
         script = script.with_action(line).unwrap();
     }
     Film::of(&script, Ending::AtHarm).unwrap()
+}
+
+fn sentences(film: &Film) -> Vec<&str> {
+    film.captions.iter().map(|caption| caption.text.as_str()).collect()
+}
+
+/// The line that the page adds for a click on a message that has just left.
+fn drop_line(flight: &Flight) -> String {
+    format!("at {}ms drop {}", flight.sent.floor() + 1.0, flight.name)
+}
+
+#[test]
+fn each_message_can_be_dropped_alone_and_without_harm() {
+    for lesson in ["two-tokens", "echo", "clocks"] {
+        let intact = film_of(lesson, None, &[]);
+        assert!(intact.flights.len() > 5, "{lesson}");
+
+        for flight in &intact.flights {
+            let line = drop_line(flight);
+            let film = film_of(lesson, None, &[&line]);
+
+            let lost: Vec<&Flight> = film.flights.iter().filter(|it| it.is_lost).collect();
+            assert_eq!(lost.len(), 1, "{line}");
+            assert_eq!((&lost[0].name, &lost[0].label), (&flight.name, &flight.label));
+            assert!(sentences(&film).iter().any(|text| text.contains("is dropped")), "{line}");
+
+            let heard = |film: &Film| film.rumors.iter().map(|it| it.heard.len()).sum::<usize>();
+            assert_eq!(film.harm, None, "{line}");
+            assert_eq!(film.deliveries.len(), intact.deliveries.len(), "{line}");
+            assert_eq!(heard(&film), heard(&intact), "{line}");
+        }
+    }
+}
+
+#[test]
+fn dropped_token_needs_a_repeated_pass() {
+    let drop = ["at 1910ms drop pass p2 -> p3 sent at 1900ms"];
+
+    let film = film_of("two-holders", None, &drop);
+    assert!(sentences(&film).contains(&"p2 repeats the pass to p3."));
+
+    let film = film_of("two-holders", Some("repeat-passes"), &drop);
+    assert_eq!(film.harm.unwrap().text, "p3 still waits for the lock.");
+}
+
+#[test]
+fn wrong_drops_are_explained() {
+    let script = Script::parse(Lesson::find("clocks").unwrap().script).unwrap();
+    for (line, reason) in [
+        ("at 2s drop p3 -> p1", "write one like drop pass"),
+        ("at 1s drop data p3 -> p1 sent at 1s", "has not left yet"),
+        ("at 2s drop data p3 -> p1 sent at 1s number two", "two is not a number"),
+    ] {
+        assert!(script.clone().with_action(line).unwrap_err().contains(reason), "{line}");
+    }
+
+    // The reader may go back, and prevent the sending of a message that a later action drops.
+    let drop = "at 1060ms drop data p3 -> p1 sent at 1050ms";
+    let is_missing =
+        |actions: &[&str]| film_of("clocks", None, actions).transcript.contains("no such message");
+    assert!(is_missing(&[drop, "at 1010ms p3 crashes"]));
+    assert!(!is_missing(&[drop]));
+}
+
+#[test]
+fn wall_stops_messages_in_flight() {
+    // “lunch?” flies from 1050 ms to 1090 ms.
+    for (fault, is_lost) in [
+        ("at 1051ms split p1 | p2 p3 for 5s", true),
+        ("at 1089ms split p1 | p2 p3 for 5s", true),
+        ("at 1060ms cut p3 -> p1 for 1ms", true),
+        ("at 1090ms split p1 | p2 p3 for 5s", false),
+        ("at 1040ms cut p3 -> p1 for 10ms", false),
+        ("at 1051ms cut p1 -> p3 for 5s", false),
+    ] {
+        let mut film = film_of("clocks", None, &[fault]);
+        film.captions.retain(|caption| caption.at < 1100.0);
+        let place = |text| sentences(&film).iter().position(|it| it.contains(text));
+
+        assert_eq!(place("“lunch?” is lost on the way to p1.") > place("cut"), is_lost, "{fault}");
+        assert_eq!(place("p1 receives “lunch?”").is_none(), is_lost, "{fault}");
+        assert!(place("p2 receives “lunch?”").is_some(), "{fault}");
+    }
+}
+
+#[test]
+fn folding_shortens_a_wait() {
+    let steps =
+        |film: &Film| sentences(film).iter().position(|it| it.contains("delivers")).unwrap();
+
+    let film = film_of("early-answer", None, &["at 1051ms split p1 | p2 p3 for 5s"]);
+    assert!(steps(&film) > 50);
+
+    let film = film.folded();
+    assert!(steps(&film) < 20, "{:#?}", sentences(&film));
+}
+
+#[test]
+fn folding_keeps_all_news() {
+    for seed in 0..4 {
+        let film = Film::of(&Script::parse(&draw(seed, 3, true)).unwrap(), Ending::AtHarm).unwrap();
+        let folded = film.clone().folded();
+        assert!(folded.captions.is_sorted_by(|a, b| a.at < b.at));
+
+        for (index, caption) in film.captions.iter().enumerate() {
+            let is_first = film.captions[..index].iter().all(|it| it.text != caption.text);
+            let is_event = ["wants", "gets", "releases", "delivers", "hears"]
+                .iter()
+                .any(|verb| caption.text.contains(verb));
+            assert!(!(is_first || is_event) || folded.captions.contains(caption), "{caption:?}");
+        }
+    }
 }
 
 #[test]

@@ -18,17 +18,22 @@ pub(crate) struct Network<M> {
     pub(crate) latency: (Duration, Duration),
     /// Each rule with the name of its random stream.
     rules: Vec<(u64, Rule<M>)>,
+    /// Sees the copies that the rules have left, the fastest first.
+    pub(crate) filter: Option<Box<Filter<M>>>,
     dice: Dice,
     /// Each link has its own random stream, and each message gets a part of it.
     links: BTreeMap<(NodeId, NodeId), Dice>,
     pub(crate) tally: Tally,
 }
 
+/// Decides whether a copy of a message with this delay arrives.
+type Filter<M> = dyn FnMut(&Packet<'_, M>, Duration) -> bool;
+
 impl<M> Network<M> {
     /// Creates a network that delivers every message once and without delay.
     pub(crate) fn new(dice: Dice) -> Self {
         let (latency, tally) = Default::default();
-        Self { latency, rules: Vec::new(), dice, links: BTreeMap::new(), tally }
+        Self { latency, rules: Vec::new(), filter: None, dice, links: BTreeMap::new(), tally }
     }
 
     /// Adds rules, which last until the network heals.
@@ -72,6 +77,11 @@ impl<M> Network<M> {
                     self.tally.count(fault);
                 }
             }
+        }
+
+        if let Some(filter) = &mut self.filter {
+            delays.sort_unstable();
+            delays.retain(|delay| filter(packet, *delay));
         }
     }
 }

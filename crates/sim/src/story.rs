@@ -11,6 +11,7 @@ mod play;
 mod rule;
 mod script;
 mod transcript;
+mod wire;
 
 use crate::{run::Failure, sim::Step};
 use core::fmt;

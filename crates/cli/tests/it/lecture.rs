@@ -18,6 +18,7 @@ use std::{
 
 const RIGHT: &str = "\u{e014}";
 const LEFT: &str = "\u{e012}";
+const ENTER: &str = "\u{e007}";
 const DESKTOP: (u32, u32) = (1280, 800);
 const PHONE: (u32, u32) = (390, 740);
 
@@ -121,6 +122,26 @@ impl Reader {
 
     fn click(&self, selector: &str) {
         self.browser.run(&format!("document.querySelector({selector:?}).click()"));
+    }
+
+    /// Presses and releases the mouse button, or a finger, on the middle of an element.
+    fn press(&self, selector: &str, is_finger: bool) {
+        let point = self.browser.run(&format!(
+            "const box = document.querySelector({selector:?}).getBoundingClientRect();
+             return {{ x: box.x + box.width / 2, y: box.y + box.height / 2 }}"
+        ));
+
+        if is_finger {
+            for (kind, points) in [("touchStart", json!([point])), ("touchEnd", json!([]))] {
+                let event = json!({ "type": kind, "touchPoints": points });
+                self.browser.devtools("Input.dispatchTouchEvent", &event);
+            }
+        } else {
+            for kind in ["mousePressed", "mouseReleased"] {
+                let event = json!({ "type": kind, "x": point["x"], "y": point["y"], "button": "left", "clickCount": 1 });
+                self.browser.devtools("Input.dispatchMouseEvent", &event);
+            }
+        }
     }
 
     /// Lets a member act, and waits for the sentence about it.
@@ -279,11 +300,38 @@ fn reader_takes_over_and_shares_the_link() {
     reader.browser.type_keys(LEFT);
     assert_contains(&reader.text("#place"), "8 of");
 
+    drops_messages(&reader);
+
     reader.open("#lesson=clocks");
     reader.act(1, "#command", "p2 sends “apple” with time 1.");
     reader.open("#lesson=gossip");
     reader.act(4, "#command", "p5 starts the rumor “apple” and tells p4 and p6.");
     reader.browser.expect_no_errors();
+}
+
+fn drops_messages(reader: &Reader) {
+    let to_p1 = "[aria-label='Drop “lunch?” from p3 to p1']";
+    let to_p2 = "[aria-label='Drop “lunch?” from p3 to p2']";
+    reader.open("#lesson=clocks&step=3");
+
+    reader.press(to_p1, false);
+    reader.browser.wait_text("#caption", "“lunch?” is dropped on the way to p1.");
+    reader.press(to_p2, true);
+    reader.browser.wait_text("#caption", "“lunch?” is dropped on the way to p2.");
+    assert_eq!((reader.count(".flight.lost"), reader.count("[data-drop]")), (2, 0));
+
+    reader.click("#undo");
+    reader.browser.wait_count(to_p2, 1);
+    reader.browser.run(&format!("document.querySelector({to_p2:?}).focus()"));
+    reader.browser.type_keys(ENTER);
+    reader.browser.wait_count(".flight.lost", 2);
+    reader.step_to("delivers “lunch?”");
+
+    reader.open("#lesson=clocks&step=3");
+    reader.act(0, "#cut", "A cut separates p1");
+    reader.step_to("“lunch?” is lost on the way to p1.");
+    assert_eq!(reader.count(".flight.lost"), 1);
+    reader.step_to("The members repeat themselves");
 }
 
 #[test]

@@ -9,6 +9,7 @@
 mod captions;
 mod faults;
 mod flights;
+mod folding;
 mod harm;
 mod recorder;
 
@@ -17,6 +18,7 @@ use super::{
     play::{LEASE, observe},
     script::{Action, Command, NetworkFault},
 };
+use folding::Subject;
 use recorder::Recorder;
 use roundelay_core::{
     mutation::Mutation,
@@ -182,8 +184,31 @@ pub struct Flight {
     pub due: f64,
     /// The end of its flight. A message for a paused member waits after it is due.
     pub ends: f64,
-    /// Whether it gets only half of the way.
+    /// Whether it has a [`loss`](Self::loss).
     pub is_lost: bool,
+    /// How it is lost.
+    pub loss: Option<Loss>,
+    /// The words that name it after `drop` in a script.
+    pub name: String,
+}
+
+impl Flight {
+    /// Whether its link was already cut when it was sent, or its receiver had stopped.
+    fn is_lost_from_start(&self) -> bool {
+        self.loss.is_some_and(|loss| loss.since <= self.sent)
+    }
+}
+
+/// The loss of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Loss {
+    /// Until this time, the message flies like any other.
+    pub since: f64,
+    /// The time at which it stops.
+    pub at: f64,
+    /// Whether a line of the script drops just this message.
+    pub is_dropped: bool,
 }
 
 /// The kind of a message.
@@ -227,6 +252,10 @@ pub struct Caption {
     pub topic: Topic,
     /// The sentence.
     pub text: String,
+    /// The time of the first event, if the sentence stands for several. See [`Film::folded`].
+    pub since: Option<f64>,
+    #[serde(skip)]
+    subject: Subject,
 }
 
 /// The visible result of a missing rule.
@@ -292,6 +321,12 @@ impl Film {
         Ok(film)
     }
 
+    /// Replaces each series of sentences that only repeat earlier ones with a single sentence.
+    #[must_use]
+    pub fn folded(self) -> Self {
+        Self { captions: folding::fold(&self.captions), ..self }
+    }
+
     fn empty(script: &Script) -> Self {
         let parts = [("lock", Topic::Lock), ("gossip", Topic::Gossip), ("order", Topic::Order)];
         let topics = parts.into_iter().filter(|(part, _)| script.parts.contains(*part));
@@ -331,6 +366,7 @@ impl Film {
 fn do_leases_matter(script: &Script) -> bool {
     let silences = |action: &Action| match action {
         Action::Command(..)
+        | Action::Drop(_)
         | Action::Fault(NetworkFault::Slow(..) | NetworkFault::Double(..), _) => false,
         Action::Pause(..)
         | Action::Crash(_)

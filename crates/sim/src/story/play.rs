@@ -2,15 +2,15 @@
 
 use super::{
     Moment, Played,
-    script::{Action, Command, NetworkFault, Script, Timed},
+    script::{Action, Command, Script, Timed},
     transcript::{Transcript, TranscriptWriter, clock, status},
+    wire::{Parcel, Wire},
 };
 use crate::{
-    CrashPoint, Dice, Fault,
+    CrashPoint, Dice,
     attempt::guard,
     dice::ms,
     invariant::{Instance, Invariants, Violation},
-    network::{Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness, Verdict},
     run::Failure,
     scenario::closed_ring,
     sim::{Clock, Settings, Simulator, Step},
@@ -59,8 +59,8 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played
 pub(super) enum Observation<'a> {
     Step {
         step: &'a Step<'a, Stack>,
-        /// The copies of the step's messages that the network has not lost.
-        delivered: &'a [(NodeId, stack::Message)],
+        /// The messages that the step has sent.
+        parcels: &'a [Parcel],
         /// The first violation of the run, if it happened in this step.
         violation: Option<&'a Violation>,
     },
@@ -104,8 +104,7 @@ struct Play<'a> {
     sim: Simulator<Stack>,
     invariants: Invariants,
     instances: BTreeMap<NodeId, Instance>,
-    /// The messages that are not lost, in the order of their sending.
-    delivered: Rc<RefCell<Vec<(NodeId, stack::Message)>>>,
+    wire: Rc<RefCell<Wire>>,
     /// The last ticket of each node for each lock.
     tickets: BTreeMap<(NodeId, tokenring::LockName), u64>,
     last_ticket: u64,
@@ -133,13 +132,16 @@ impl<'a> Play<'a> {
             ..Settings::default()
         };
         let ring = if script.open { Some(vec![0]) } else { closed_ring(&script.next) };
+        let mut sim = Simulator::<Stack>::new(Dice::new(1), settings);
+        let wire = Wire::attach(script, &mut sim.network);
+
         let mut play = Self {
             script,
             watch,
-            sim: Simulator::new(Dice::new(1), settings),
+            sim,
             invariants: Invariants::new(ring, TURN),
             instances: BTreeMap::new(),
-            delivered: Rc::default(),
+            wire,
             tickets: BTreeMap::new(),
             last_ticket: 0,
             keeps: BTreeMap::new(),
@@ -148,7 +150,6 @@ impl<'a> Play<'a> {
             transcript,
             failure,
         };
-        play.prepare_network();
         for (index, name) in script.nodes.iter().enumerate() {
             let config = config(script, index, rules::current(InstanceId(index as u128 + 1)));
             play.instances.insert(name.id(), Instance::with(&config));
@@ -163,20 +164,6 @@ impl<'a> Play<'a> {
             play.sim.command(starter, stack::Command::Start);
         }
         play
-    }
-
-    fn prepare_network(&mut self) {
-        let (network, delivered) = (&mut self.sim.network, self.delivered.clone());
-        network.latency = (self.script.latency, self.script.latency);
-        for line in &self.script.timeline {
-            if let Action::Fault(fault, span) = &line.action {
-                add_rule(network, fault, line.at, line.at + *span);
-            }
-        }
-        network.add([Rule::new(None, move |packet, _| {
-            delivered.borrow_mut().push((packet.to, stack::Message::clone(packet.message)));
-            Verdict::Pass
-        })]);
     }
 
     fn others(&self, node: NodeId) -> Vec<NodeId> {
@@ -208,21 +195,21 @@ impl<'a> Play<'a> {
     fn step(&mut self, limit: Time) -> Result<bool, Stop> {
         let Some(step) = self.sim.step_until(limit) else { return Ok(false) };
         let (node, ended) = (step.node, step.ended.is_some());
-        let delivered = self.delivered.take();
+        let parcels = self.wire.borrow_mut().take_parcels();
 
         let violation = match self.failure {
             None => self.invariants.check(self.instances[&node], &step).err(),
             Some(_) => None,
         };
         let seen =
-            Observation::Step { step: &step, delivered: &delivered, violation: violation.as_ref() };
+            Observation::Step { step: &step, parcels: &parcels, violation: violation.as_ref() };
         let next = (self.watch)(seen);
 
         if let Input::Message { from, message } = &step.input {
             self.transcript.arrive(*from, step.node, message, step.time);
         }
         if step.time >= self.script.from {
-            TranscriptWriter::new(self.script, &step, delivered).write(self.transcript);
+            TranscriptWriter::new(self.script, &step, parcels).write(self.transcript);
         }
         if let Some(violation) = violation {
             let name = self.script.nodes.name(violation.node);
@@ -272,7 +259,7 @@ impl<'a> Play<'a> {
                 return Err(Stop::Impossible("a node can restart only after it has crashed"));
             }
             Action::Restart { node, keeps_disk } => self.restart(*node, *keeps_disk),
-            Action::Fault(..) => {}
+            Action::Fault(..) | Action::Drop(_) => {}
         }
         Ok(())
     }
@@ -283,6 +270,9 @@ impl<'a> Play<'a> {
             (Action::Command(_, Command::Status), _) => Ok(()),
             (Action::Command(..), Some((name, text))) => {
                 writeln!(self.transcript, "{now} {name} ? {text}")
+            }
+            (Action::Drop(name), _) if !self.wire.borrow().has_dropped(name) => {
+                writeln!(self.transcript, "{now} ~ {text} (no such message is on its way)")
             }
             _ => writeln!(self.transcript, "{now} ~ {text}"),
         };
@@ -400,33 +390,6 @@ fn config(script: &Script, index: usize, life: InstanceId) -> stack::Config {
     let detector = detector::Config { heartbeat: ms(500), suspect_min: ms(1500) };
     let (group, gossip) = (Some(group), has("gossip").then_some(gossip));
     stack::Config { name, life, detector, group, gossip }
-}
-
-fn add_rule(network: &mut Network<stack::Message>, fault: &NetworkFault, since: Time, until: Time) {
-    let path = |from, to| Path { from: Some(from), to: Some(to) };
-    let rule = match *fault {
-        NetworkFault::Cut(from, to) => Rule::cut(Cut { from, to, since, until }),
-        NetworkFault::Jam(from, to) => {
-            Rule::jam(Jam { path: path(from, to), shuffled: false, since, until })
-        }
-        NetworkFault::Slow(from, to, by) => {
-            Rule::slowness(Slowness { path: path(from, to), min: by, max: by, since, until })
-        }
-        NetworkFault::Split(ref islands) => {
-            Rule::partition(Partition { shape: Shape::Islands(islands.clone()), since, until })
-        }
-        NetworkFault::Double(from, to, lag) => {
-            let double = Rule::on_path(Fault::Duplication, path(from, to), |_| Verdict::Duplicate);
-            network.add([double.during(since..until)]);
-            // Of two copies of a message, one is delayed.
-            let mut is_late = false;
-            Rule::on_path(Fault::Straggling, path(from, to), move |_| {
-                is_late = !is_late;
-                if is_late { Verdict::DeliverAfter(lag) } else { Verdict::Pass }
-            })
-        }
-    };
-    network.add([rule.during(since..until)]);
 }
 
 fn lock_config(me: NodeId) -> tokenring::Config {

@@ -18,7 +18,9 @@
 //!                                          leave, status, force p3 p4, or `lock default for 800ms`
 //! at 1s p3 pauses 2s                       also: crashes, restarts, restarts without disk
 //! at 1s p3 cannot save                     the next write to disk fails, and the node stops
-//! at 1s cut p1 -> p2 for 300ms             drop all messages from p1 to p2
+//! at 1s cut p1 -> p2 for 300ms             lose all messages from p1 to p2, including those in flight
+//! at 1s drop pass p1 -> p2 sent at 995ms   lose one message; its kind is its first word in the transcript.
+//!                                          Add `number 2` for the second one of that millisecond
 //! at 1s jam p1 -> p2 for 300ms             hold messages back, and deliver them all at the end
 //! at 1s slow p1 -> p2 by 20ms for 300ms    delay messages
 //! at 1s double p1 -> p2 20ms later for 1ms deliver messages twice
@@ -27,6 +29,7 @@
 //! ```
 
 use super::rule::Rule;
+use crate::words::NodeNames as _;
 use roundelay_core::{
     gossip::Strategy,
     id::{Name, NodeId},
@@ -47,6 +50,8 @@ const NO_END: &str = "the end is missing, or before the beginning; add a line li
 const UNKNOWN_EVENT: &str = "unknown event; write one like p2 crashes, p2 pauses 2s or p2 restarts";
 const UNKNOWN_FAULT: &str =
     "unknown network fault; write one like cut p1 -> p2, or split p1 | p2 p3";
+const UNKNOWN_MESSAGE: &str = "unknown message; write one like drop pass p1 -> p2 sent at 995ms";
+const EARLY_DROP: &str = "the message has not left yet; drop it at least 1ms after it is sent";
 const UNKNOWN_COMMAND: &str =
     "unknown command; write one like lock default, send hello or publish hello";
 
@@ -86,6 +91,7 @@ pub(super) enum Action {
     CannotSave(NodeId),
     Restart { node: NodeId, keeps_disk: bool },
     Fault(NetworkFault, Duration),
+    Drop(MessageName),
 }
 
 impl Action {
@@ -119,6 +125,41 @@ pub(super) enum NetworkFault {
     Slow(NodeId, NodeId, Duration),
     Double(NodeId, NodeId, Duration),
     Split(Vec<Vec<NodeId>>),
+}
+
+impl NetworkFault {
+    /// Whether this loses all messages from one node to another. A node on no side of a split reaches nobody.
+    pub(super) fn blocks(&self, from: NodeId, to: NodeId) -> bool {
+        match self {
+            Self::Cut(sender, receiver) => (*sender, *receiver) == (from, to),
+            Self::Split(sides) => !sides.iter().any(|it| it.contains(&from) && it.contains(&to)),
+            Self::Jam(..) | Self::Slow(..) | Self::Double(..) => false,
+        }
+    }
+}
+
+/// Names one copy of a message. The loss of other messages does not change the name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MessageName {
+    pub(super) kind: String,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    /// The time of its sending, in whole milliseconds.
+    pub(super) sent: Time,
+    /// Counts the messages that agree in all other fields, from 1.
+    pub(super) number: usize,
+}
+
+impl MessageName {
+    /// Returns the words that follow `drop`.
+    pub(super) fn words(&self, script: &Script) -> String {
+        let from = script.nodes.name(self.from);
+        let to = script.nodes.name(self.to);
+        let sent = self.sent.since(Time::ZERO).as_millis();
+
+        let words = format!("{} {from} -> {to} sent at {sent}ms", self.kind);
+        if self.number == 1 { words } else { format!("{words} number {}", self.number) }
+    }
 }
 
 impl Script {
@@ -278,7 +319,13 @@ impl Script {
     }
 
     fn timed(&self, at: &str, words: &[&str]) -> Result<Timed, String> {
-        Ok(Timed { at: time(at)?, text: words.join(" "), action: self.action(words)? })
+        let at = time(at)?;
+        let action = self.action(words)?;
+        if matches!(&action, Action::Drop(name) if at <= name.sent) {
+            return Err(EARLY_DROP.into());
+        }
+
+        Ok(Timed { at, text: words.join(" "), action })
     }
 
     fn action(&self, words: &[&str]) -> Result<Action, String> {
@@ -297,7 +344,29 @@ impl Script {
             [node, "restarts", disk @ ..] if matches!(disk, [] | ["without", "disk"]) => {
                 Action::Restart { node: self.node(node)?, keeps_disk: disk.is_empty() }
             }
+            ["drop", name @ ..] => Action::Drop(self.message_name(name)?),
             _ => return Err(UNKNOWN_EVENT.into()),
+        })
+    }
+
+    fn message_name(&self, words: &[&str]) -> Result<MessageName, String> {
+        let [kind, from, "->", to, "sent", "at", sent, rest @ ..] = words else {
+            return Err(UNKNOWN_MESSAGE.into());
+        };
+        let number = match rest {
+            [] => 1,
+            ["number", number] => {
+                number.parse().map_err(|_| format!("{number} is not a number"))?
+            }
+            _ => return Err(UNKNOWN_MESSAGE.into()),
+        };
+
+        Ok(MessageName {
+            kind: current_kind(kind),
+            from: self.node(from)?,
+            to: self.node(to)?,
+            sent: time(sent)?,
+            number,
         })
     }
 

@@ -1,6 +1,10 @@
 //! Writes the transcript of a story.
 
-use super::{Arrow, script::Script};
+use super::{
+    Arrow,
+    script::Script,
+    wire::{Fate, Parcel},
+};
 use crate::{
     Step,
     words::{NodeNames, Wording, kind, protocol, quoted},
@@ -73,8 +77,8 @@ pub(super) struct TranscriptWriter<'a> {
     script: &'a Script,
     step: &'a Step<'a, Stack>,
     wording: Wording<'a>,
-    /// The copies of the step's messages that were not lost.
-    delivered: Vec<(NodeId, stack::Message)>,
+    /// The copies of the step's messages.
+    parcels: Vec<Parcel>,
     /// The messages that are not written yet.
     sent: Vec<Sent>,
 }
@@ -88,13 +92,9 @@ struct Sent {
 }
 
 impl<'a> TranscriptWriter<'a> {
-    pub(super) fn new(
-        script: &'a Script,
-        step: &'a Step<'a, Stack>,
-        delivered: Vec<(NodeId, stack::Message)>,
-    ) -> Self {
+    pub(super) fn new(script: &'a Script, step: &'a Step<'a, Stack>, parcels: Vec<Parcel>) -> Self {
         let wording = Wording { names: &script.nodes, view: step.machine.view() };
-        Self { script, step, wording, delivered, sent: Vec::new() }
+        Self { script, step, wording, parcels, sent: Vec::new() }
     }
 
     pub(super) fn write(mut self, transcript: &mut Transcript) {
@@ -121,8 +121,9 @@ impl<'a> TranscriptWriter<'a> {
 
     /// Messages to several peers with the same text become one line.
     fn on_send(&mut self, peer: NodeId, message: &stack::Message) {
-        let is_copy = |(to, copy): &mut (NodeId, stack::Message)| *to == peer && copy == message;
-        let copies = self.delivered.extract_if(.., is_copy).count();
+        let is_copy = |it: &mut Parcel| it.name.to == peer && it.message == *message;
+        let copies =
+            self.parcels.extract_if(.., is_copy).filter(|it| it.fate == Fate::Arrives).count();
         let text = self.wording.message(message);
         if !self.script.shows(protocol(message), kind(&text)) {
             return;

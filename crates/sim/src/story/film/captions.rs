@@ -1,8 +1,9 @@
 //! Describes a step in one sentence for each protocol: what the member has received, done and sent.
 
 use super::{
-    Film, Flight, Kind, State, enumerate,
+    Caption, Film, Flight, Kind, State, enumerate,
     flights::{Traffic, Transfer},
+    folding::Subject,
     millis,
 };
 use crate::{
@@ -33,19 +34,27 @@ pub(super) struct Narrator<'a> {
 }
 
 impl Narrator<'_> {
-    pub(super) fn captions(&self) -> Vec<(Topic, String)> {
+    pub(super) fn captions(&self) -> Vec<(Topic, Subject, String)> {
+        let command = self.command();
+        let creation = self.creation();
+        let events: Vec<Predicate> = self.step.events().filter_map(|it| self.event(it)).collect();
+        let deliveries = self.deliveries();
+
+        let results = command.iter().chain(&creation).chain(&events).chain(&deliveries);
+        let eventful: Vec<Topic> = results.map(|(topic, _)| *topic).collect();
+
+        let is_told = |it: &Transfer| !(it.is_repeated && it.flight.is_lost_from_start());
+        let sent = self.broadcasts(is_told, |_, _| true);
+
         let mut predicates: Vec<Predicate> = Vec::new();
-        predicates.extend(self.command());
+        predicates.extend(command);
         predicates.extend(self.traffic.arrived.as_ref().and_then(|arrived| self.arrival(arrived)));
-        predicates.extend(self.creation());
-        predicates.extend(self.step.events().filter_map(|event| self.event(event)));
+        predicates.extend(creation);
+        predicates.extend(events);
         predicates.extend(self.lease());
-        predicates.extend(self.deliveries());
-        predicates.extend(
-            self.broadcasts(|sent| !(sent.is_repeated && sent.flight.is_lost))
-                .into_iter()
-                .map(|(first, to)| self.sending(first, &to)),
-        );
+        predicates.extend(deliveries);
+        predicates.extend(self.jump());
+        predicates.extend(sent.into_iter().map(|(first, to)| self.sending(first, &to)));
 
         let sentence = |topic| {
             let predicates: Vec<String> = predicates
@@ -54,29 +63,52 @@ impl Narrator<'_> {
                 .map(|predicate| predicate.1.clone())
                 .collect();
             let name = &self.film.members[self.member];
-            (!predicates.is_empty()).then(|| (topic, format!("{name} {}.", enumerate(predicates))))
+            let subject = if eventful.contains(&topic) { Subject::Event } else { Subject::Traffic };
+            (!predicates.is_empty())
+                .then(|| (topic, subject, format!("{name} {}.", enumerate(predicates))))
         };
         TOPICS.into_iter().filter_map(sentence).collect()
     }
 
-    /// Describes the loss of the step's messages. The loss of a repetition is not worth a sentence.
-    pub(super) fn losses(&self) -> Vec<(Topic, String)> {
-        let is_news =
-            |it: &Transfer| it.flight.is_lost && !it.is_repeated && it.flight.kind != Kind::Control;
-        let sentence = |(Transfer { flight, .. }, to): (&Transfer, String)| {
-            let what =
-                if flight.kind == Kind::Token { "The token".into() } else { content(flight) };
-            (flight.topic, format!("{what} is lost on the way to {to}."))
+    /// Describes the future losses of the step's messages. Repetitions and control messages that are sent against
+    /// a wall are not worth a sentence.
+    pub(super) fn losses(&self) -> Vec<Caption> {
+        let is_news = |Transfer { flight, is_repeated }: &Transfer| {
+            let is_routine = *is_repeated || flight.kind == Kind::Control;
+            !(is_routine && flight.is_lost_from_start())
         };
-        self.broadcasts(is_news).into_iter().map(sentence).collect()
+
+        let caption = |(Transfer { flight, .. }, to): (&Transfer, String)| {
+            let loss = flight.loss?;
+            let from = &self.film.members[flight.from];
+            let what = match flight.kind {
+                Kind::Token => "The token".into(),
+                Kind::Control => format!("The {} message of {from}", flight.label),
+                Kind::Data | Kind::Rumor => content(flight),
+            };
+
+            let (subject, verb) = if loss.is_dropped {
+                (Subject::Fault, "dropped")
+            } else {
+                (Subject::Event, "lost")
+            };
+            let text = format!("{what} is {verb} on the way to {to}.");
+            Some(Caption { at: loss.at, topic: flight.topic, text, since: None, subject })
+        };
+        self.broadcasts(is_news, |a, b| a.loss == b.loss).into_iter().filter_map(caption).collect()
     }
 
     /// Returns each distinct message that was sent, with the names of its receivers.
-    fn broadcasts(&self, is_wanted: impl Fn(&Transfer) -> bool) -> Vec<(&Transfer, String)> {
+    fn broadcasts(
+        &self,
+        is_wanted: impl Fn(&Transfer) -> bool,
+        belong_together: impl Fn(&Flight, &Flight) -> bool,
+    ) -> Vec<(&Transfer, String)> {
         let mut all: Vec<(&Transfer, Vec<usize>)> = Vec::new();
         for sent in self.traffic.sent.iter().filter(|sent| is_wanted(sent)) {
             let is_same = |other: &Flight| {
                 (other.topic, &other.label) == (sent.flight.topic, &sent.flight.label)
+                    && belong_together(other, &sent.flight)
             };
             match all.iter_mut().find(|(first, _)| is_same(&first.flight)) {
                 Some((_, receivers)) => receivers.push(sent.flight.to),
@@ -125,6 +157,15 @@ impl Narrator<'_> {
             Kind::Control => format!("learns that the clock of {from} is at {}", flight.time?),
         };
         Some((flight.topic, predicate))
+    }
+
+    /// Points out a received time that makes the clock skip a value.
+    fn jump(&self) -> Option<Predicate> {
+        let time = self.traffic.arrived.as_ref()?.flight.time?;
+        let before = self.before.clock;
+
+        let has_jumped = self.after.clock == time && time > before + 1;
+        has_jumped.then(|| (Topic::Order, format!("raises its own clock from {before} to {time}")))
     }
 
     /// A token that rests is created when it is first needed, and no event says so.

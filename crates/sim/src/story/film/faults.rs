@@ -5,8 +5,7 @@ use crate::story::{
     Script,
     script::{Action, NetworkFault},
 };
-use roundelay_core::id::NodeId;
-use std::collections::BTreeMap;
+use roundelay_core::id::{Name, NodeId};
 
 const JAMMED: &str = "jammed";
 
@@ -18,11 +17,10 @@ pub(super) fn obstacles(
     until: f64,
 ) -> Vec<Obstacle> {
     let (paths, label) = match *fault {
-        NetworkFault::Cut(from, to) => (vec![(from, to)], None),
+        NetworkFault::Cut(..) | NetworkFault::Split(_) => (blocked_paths(script, fault), None),
         NetworkFault::Jam(from, to) => (vec![(from, to)], Some(JAMMED)),
         NetworkFault::Slow(from, to, _) => (vec![(from, to)], Some("slow")),
         NetworkFault::Double(from, to, _) => (vec![(from, to)], Some("makes copies")),
-        NetworkFault::Split(ref islands) => (paths_between(islands), None),
     };
 
     let obstacle = |(from, to)| Obstacle {
@@ -35,25 +33,18 @@ pub(super) fn obstacles(
     paths.into_iter().map(obstacle).collect()
 }
 
-fn paths_between(islands: &[Vec<NodeId>]) -> Vec<(NodeId, NodeId)> {
-    let places = islands.iter().enumerate();
-    let places: BTreeMap<NodeId, usize> =
-        places.flat_map(|(place, island)| island.iter().map(move |node| (*node, place))).collect();
-
-    let mut paths = Vec::new();
-    for (from, place) in &places {
-        paths
-            .extend(places.iter().filter(|(_, other)| *other != place).map(|(to, _)| (*from, *to)));
-    }
-    paths
+fn blocked_paths(script: &Script, fault: &NetworkFault) -> Vec<(NodeId, NodeId)> {
+    let nodes = || script.nodes.iter().map(Name::id);
+    let paths = nodes().flat_map(|from| nodes().map(move |to| (from, to)));
+    paths.filter(|(from, to)| from != to && fault.blocks(*from, *to)).collect()
 }
 
-/// Describes a line of the script. The step that executes a command describes it instead.
+/// Describes a line of the script. A command or a drop is described with the step that it concerns.
 pub(super) fn caption(script: &Script, film: &Film, action: &Action) -> Option<String> {
     let name = |node: &NodeId| &film.members[script.position(*node)];
 
     Some(match action {
-        Action::Command(..) => return None,
+        Action::Command(..) | Action::Drop(_) => return None,
         Action::Pause(node, span) => {
             format!("{} freezes for {} s.", name(node), span.as_secs_f64())
         }

@@ -1,21 +1,26 @@
 //! Follows the visible messages from their sending to their arrival.
 
-use super::{Flight, Kind, Process, State, millis, text};
+use super::{Flight, Kind, Loss, Process, State, millis, text};
 use crate::{
     Step,
-    story::{Script, Topic},
+    story::{
+        Script, Topic,
+        wire::{Fate, Parcel},
+    },
     words::{Wording, kind, protocol},
 };
 use roundelay_core::{
     gossip::{self, Content},
-    id::NodeId,
     multicast,
-    protocol::{Effect, Input},
+    protocol::Input,
     stack::{Message, Stack},
     time::Time,
     tokenring,
 };
 use std::collections::BTreeSet;
+
+/// A new wall stands this long before it stops a message, so that its own sentence comes first.
+const WALL_LEAD: f64 = 0.5;
 
 pub(super) struct Flights<'a> {
     script: &'a Script,
@@ -23,8 +28,6 @@ pub(super) struct Flights<'a> {
     all: Vec<Flight>,
     /// The messages that have not arrived yet, each with its index in `all`.
     open: Vec<(usize, Message)>,
-    /// The end of each member's last pause.
-    woke: Vec<f64>,
     sent: BTreeSet<Identity>,
     arrived: BTreeSet<Identity>,
 }
@@ -61,7 +64,6 @@ impl<'a> Flights<'a> {
             latency: millis(Time::ZERO + script.latency).max(0.1),
             all: Vec::new(),
             open: Vec::new(),
-            woke: vec![-1.0; script.nodes.len()],
             sent: BTreeSet::new(),
             arrived: BTreeSet::new(),
         }
@@ -71,7 +73,7 @@ impl<'a> Flights<'a> {
     pub(super) fn record(
         &mut self,
         step: &Step<'_, Stack>,
-        delivered: &[(NodeId, Message)],
+        parcels: &[Parcel],
         now: f64,
         states: &[State],
     ) -> Traffic {
@@ -82,21 +84,26 @@ impl<'a> Flights<'a> {
             traffic.arrived = self.land(self.script.position(*from), me, message, now);
         }
 
-        for effect in step.effects {
-            let Effect::Send { to, message } = effect else { continue };
-            let Some(appearance) = self.appearance(step, message) else { continue };
+        for parcel in parcels {
+            let Some(appearance) = self.appearance(step, &parcel.message) else { continue };
 
-            for peer in to.peers() {
-                let to = self.script.position(*peer);
-                let copies =
-                    delivered.iter().filter(|(to, copy)| to == peer && copy == message).count();
-                let copies = if states[to].process == Process::Stopped { 0 } else { copies };
-                traffic.sent.push(self.start(
-                    self.flight(me, to, &appearance, now),
-                    message,
-                    copies,
-                ));
+            let mut flight = self.flight(parcel, appearance, now);
+            let is_receiver_stopped = states[flight.to].process == Process::Stopped;
+            match parcel.fate {
+                _ if is_receiver_stopped => self.lose_halfway(&mut flight),
+                Fate::Blocked { since, .. } if since == step.time => self.lose_halfway(&mut flight),
+                Fate::Blocked { since, until } => {
+                    let halfway = flight.sent.midpoint(flight.due);
+                    let at = halfway.min(millis(until)).max(millis(since) + WALL_LEAD);
+                    self.lose(&mut flight, Loss { since: millis(since), at, is_dropped: false });
+                }
+                Fate::Dropped(at) => {
+                    let at = millis(at);
+                    self.lose(&mut flight, Loss { since: at, at, is_dropped: true });
+                }
+                Fate::Arrives => {}
             }
+            traffic.sent.push(self.start(flight, &parcel.message));
         }
         traffic
     }
@@ -105,19 +112,15 @@ impl<'a> Flights<'a> {
         self.all.len()
     }
 
-    pub(super) fn note_wake(&mut self, member: usize, at: f64) {
-        self.woke[member] = at;
-    }
-
-    /// Ends the flights to a member that has stopped.
-    pub(super) fn lose_all_to(&mut self, member: usize, now: f64) {
+    /// Ends the flights that can no longer arrive, because a process has stopped or restarted.
+    pub(super) fn abandon(&mut self, now: f64, is_affected: impl Fn(&Flight) -> bool) {
         let all = &mut self.all;
         self.open.retain(|(index, _)| {
             let flight = &mut all[*index];
-            if flight.to == member {
+            if is_affected(flight) {
                 flight.ends = flight.due.max(now);
             }
-            flight.to != member
+            !is_affected(flight)
         });
     }
 
@@ -126,43 +129,50 @@ impl<'a> Flights<'a> {
         for (index, _) in self.open {
             let flight = &mut self.all[index];
             flight.ends = flight.due.max(end + self.latency);
-            if flight.due < end {
-                flight.due = flight.ends;
-            }
         }
 
         self.all.retain(|flight| flight.ends > begin);
         self.all
     }
 
-    fn flight(&self, from: usize, to: usize, appearance: &Appearance, sent: f64) -> Flight {
-        let Appearance { topic, kind, time, .. } = *appearance;
-        let due = sent + self.latency;
+    fn flight(&self, parcel: &Parcel, appearance: Appearance, sent: f64) -> Flight {
+        let Appearance { topic, kind, label, time } = appearance;
+        let due = millis(parcel.due).max(sent + self.latency);
         Flight {
-            from,
-            to,
+            from: self.script.position(parcel.name.from),
+            to: self.script.position(parcel.name.to),
             topic,
             kind,
-            label: appearance.label.clone(),
+            label,
             time,
             sent,
             due,
             ends: due,
             is_lost: false,
+            loss: None,
+            name: parcel.name.words(self.script),
         }
     }
 
-    fn start(&mut self, mut flight: Flight, message: &Message, copies: usize) -> Transfer {
+    fn lose_halfway(&self, flight: &mut Flight) {
+        let since = flight.sent;
+        self.lose(flight, Loss { since, at: since + self.latency / 2.0, is_dropped: false });
+    }
+
+    /// A lost message stays in the picture for a moment.
+    fn lose(&self, flight: &mut Flight, loss: Loss) {
+        flight.is_lost = true;
+        flight.loss = Some(loss);
+        flight.ends = loss.at + self.latency / 2.0;
+    }
+
+    fn start(&mut self, flight: Flight, message: &Message) -> Transfer {
         let is_repeated = identity(&flight, message).is_some_and(|it| !self.sent.insert(it));
 
-        if copies == 0 {
-            flight.is_lost = true;
-            self.all.push(flight.clone());
-        }
-        for _ in 0..copies {
+        if !flight.is_lost {
             self.open.push((self.all.len(), message.clone()));
-            self.all.push(flight.clone());
         }
+        self.all.push(flight.clone());
         Transfer { flight, is_repeated }
     }
 
@@ -170,11 +180,14 @@ impl<'a> Flights<'a> {
         let is_same = |(index, sent): &(usize, Message)| {
             (self.all[*index].from, self.all[*index].to) == (from, to) && sent == message
         };
-        let (index, _) = self.open.remove(self.open.iter().position(is_same)?);
+        // A repetition can overtake its original.
+        let equal = self.open.iter().enumerate().filter(|(_, open)| is_same(open));
+        let due = equal.map(|(place, (index, _))| (place, self.all[*index].due));
+        let (place, _) = due.min_by(|a, b| a.1.total_cmp(&b.1))?;
+        let (index, _) = self.open.remove(place);
 
         let flight = &mut self.all[index];
-        let has_waited = now - self.woke[to] < 1.0;
-        flight.due = if has_waited { flight.due.min(now) } else { now };
+        flight.due = flight.due.min(now);
         flight.ends = now;
 
         let is_repeated = identity(flight, message).is_some_and(|it| !self.arrived.insert(it));

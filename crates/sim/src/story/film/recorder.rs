@@ -5,6 +5,7 @@ use super::{
     captions::Narrator,
     faults,
     flights::{Flights, Traffic},
+    folding::Subject,
     harm::{self, History},
     millis, text,
 };
@@ -15,6 +16,7 @@ use crate::{
         Script, Topic,
         play::Observation,
         script::{Action, Timed},
+        wire::Parcel,
     },
 };
 use core::{mem, ops::ControlFlow};
@@ -62,7 +64,7 @@ enum Planned {
     LeaseEnd(usize),
     /// An obstacle with this label ends.
     Repair(Option<&'static str>),
-    Caption(Topic, String),
+    Caption(Caption),
 }
 
 impl<'a> Recorder<'a> {
@@ -93,8 +95,8 @@ impl<'a> Recorder<'a> {
 
     pub(super) fn record(&mut self, seen: Observation<'_>) -> ControlFlow<()> {
         match seen {
-            Observation::Step { step, delivered, violation } => {
-                self.on_step(step, delivered, violation);
+            Observation::Step { step, parcels, violation } => {
+                self.on_step(step, parcels, violation);
             }
             Observation::Line(line) => self.on_line(line),
             Observation::End { time, node } => self.on_end(time, self.script.position(node)),
@@ -128,14 +130,14 @@ impl<'a> Recorder<'a> {
     fn on_step(
         &mut self,
         step: &Step<'_, Stack>,
-        delivered: &[(NodeId, stack::Message)],
+        parcels: &[Parcel],
         violation: Option<&Violation>,
     ) {
         self.steps += 1;
         self.advance(step.time);
         let member = self.script.position(step.node);
 
-        let traffic = self.flights.record(step, delivered, self.now, &self.states);
+        let traffic = self.flights.record(step, parcels, self.now, &self.states);
         let harm = self.history.see(step, member, &self.film, self.script);
         for event in step.events() {
             self.on_event(member, event);
@@ -201,14 +203,10 @@ impl<'a> Recorder<'a> {
         };
         let (captions, losses) = (narrator.captions(), narrator.losses());
 
-        for (topic, text) in captions {
-            self.caption(topic, text);
+        for (topic, subject, text) in captions {
+            self.caption(topic, subject, text);
         }
-
-        let halfway = self.now + millis(Time::ZERO + self.script.latency) / 2.0;
-        self.planned.extend(
-            losses.into_iter().map(|(topic, text)| (halfway, Planned::Caption(topic, text))),
-        );
+        self.planned.extend(losses.into_iter().map(|loss| (loss.at, Planned::Caption(loss))));
     }
 
     fn on_line(&mut self, line: &Timed) {
@@ -226,6 +224,8 @@ impl<'a> Recorder<'a> {
             }
             Action::Restart { node, .. } => {
                 let member = self.script.position(*node);
+                self.flights.abandon(self.now, |flight| flight.from == member);
+
                 let holds = self.history.locks_of(member);
                 self.set_state(member, State { started: self.now, holds, ..State::default() });
             }
@@ -237,11 +237,11 @@ impl<'a> Recorder<'a> {
                     .extend(obstacles.first().map(|first| (until, Planned::Repair(first.label))));
                 self.film.obstacles.extend(obstacles);
             }
-            Action::Command(..) | Action::CannotSave(_) => {}
+            Action::Command(..) | Action::CannotSave(_) | Action::Drop(_) => {}
         }
 
         if let Some(text) = faults::caption(self.script, &self.film, &line.action) {
-            self.caption(Topic::Group, text);
+            self.caption(Topic::Group, Subject::Fault, text);
         }
     }
 
@@ -249,7 +249,11 @@ impl<'a> Recorder<'a> {
         if self.states[member].process != Process::Stopped {
             self.advance(time);
             self.stop(member);
-            self.caption(Topic::Group, format!("{} stops.", self.film.members[member]));
+            self.caption(
+                Topic::Group,
+                Subject::Fault,
+                format!("{} stops.", self.film.members[member]),
+            );
         }
     }
 
@@ -263,7 +267,7 @@ impl<'a> Recorder<'a> {
 
     fn stop(&mut self, member: usize) {
         self.pauses[member] = 0.0;
-        self.flights.lose_all_to(member, self.now);
+        self.flights.abandon(self.now, |flight| flight.to == member);
         self.plan_lease_end(member);
         self.history.end_process(member);
 
@@ -300,10 +304,13 @@ impl<'a> Recorder<'a> {
             Planned::Wake(member) => {
                 let state = self.states[member].clone();
                 if state.process == Process::Paused && self.pauses[member] <= at {
-                    self.flights.note_wake(member, at);
                     self.history.set_expiry(member, None);
                     self.set_state(member, State { process: Process::Running, ..state });
-                    self.caption(Topic::Group, format!("{} wakes up.", self.film.members[member]));
+                    self.caption(
+                        Topic::Group,
+                        Subject::Fault,
+                        format!("{} wakes up.", self.film.members[member]),
+                    );
                 }
             }
             Planned::LeaseEnd(member) if self.history.expire(member, at) => {
@@ -313,16 +320,19 @@ impl<'a> Recorder<'a> {
                 let name = &self.film.members[member];
                 self.caption(
                     Topic::Lock,
+                    Subject::Event,
                     format!("The lease of {name} runs out, so its program has to stop."),
                 );
             }
             Planned::LeaseEnd(_) => {}
             Planned::Repair(label) => {
                 if let Some(text) = faults::repair(&self.film, label, at) {
-                    self.caption(Topic::Group, text.into());
+                    self.caption(Topic::Group, Subject::Fault, text.into());
                 }
             }
-            Planned::Caption(topic, text) => self.caption(topic, text),
+            Planned::Caption(Caption { topic, subject, text, .. }) => {
+                self.caption(topic, subject, text);
+            }
         }
     }
 
@@ -330,15 +340,15 @@ impl<'a> Recorder<'a> {
         self.now = time.max(self.now + INSTANT);
     }
 
-    fn caption(&mut self, topic: Topic, text: String) {
+    fn caption(&mut self, topic: Topic, subject: Subject, text: String) {
         let is_repeated = self
             .film
             .captions
             .last()
-            .is_some_and(|last| last.text == text && self.now - last.at < 1.0);
+            .is_some_and(|last| last.text == text && self.now - last.at < 0.5);
         if self.now >= self.film.begin && !is_repeated {
             self.tick(self.now);
-            self.film.captions.push(Caption { at: self.now, topic, text });
+            self.film.captions.push(Caption { at: self.now, topic, text, since: None, subject });
         }
     }
 
