@@ -268,7 +268,9 @@ function flights(scene, circle) {
     const lane = drawn.filter(isNear).length;
     drawn.push({ flight, progress });
 
-    const aside = (flight.kind === "token" ? 0 : 19) + 36 * Math.min(lane, 3);
+    // A message is wider than it is high, so the lanes of a steep link are further apart.
+    const flatness = Math.abs(Math.cos((circle.along(flight.from, flight.to, progress).degrees * Math.PI) / 180));
+    const aside = flight.kind === "token" ? 36 * Math.min(lane, 3) : 19 + 36 * Math.min(lane / Math.max(flatness, 0.5), 4);
     return drawFlight(scene, flight, circle.along(flight.from, flight.to, progress, aside), hasCopies);
   });
 }

@@ -159,7 +159,7 @@ fn folding_shortens_a_wait() {
     let steps =
         |film: &Film| sentences(film).iter().position(|it| it.contains("delivers")).unwrap();
 
-    let film = film_of("early-answer", None, &["at 1051ms split p1 | p2 p3 for 5s"]);
+    let film = film_of("clocks", None, &["at 1051ms split p1 | p2 p3 for 5s"]);
     assert!(steps(&film) > 50);
 
     let film = film.folded();
