@@ -199,7 +199,9 @@ fn explain(error: &Error) -> HandshakeError {
                 "according to its clock, the certificate of this node has expired",
             );
         }
-        Error::InvalidMessage(_) => "it does not speak TLS; it may have no key",
+        Error::InvalidMessage(_) => {
+            "it does not speak TLS, so it is another program, or a node without a key"
+        }
         error => return HandshakeError::Rejected(error.to_string()),
     };
 

@@ -30,8 +30,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const HELLO_BYTES_MAX: usize = 8 << 10;
 
 /// The reasons for refusing a caller if only one side has a key.
-const NO_KEY_HERE: &str =
-    "the caller uses a key, but the called node has none; give both the same key";
+const NO_KEY_HERE: &str = "the caller uses TLS, but the called node has no key; if both are nodes, give them the same key";
 const NO_KEY_THERE: &str =
     "the caller uses no key, but the called node requires one; give both the same key";
 

@@ -221,7 +221,7 @@ async fn other_protocols_are_refused() {
 
     for greeting in greetings {
         let expected = match greeting[0] {
-            0x16 => "the caller uses a key, but the called node has none",
+            0x16 => "the caller uses TLS, but the called node has no key",
             _ => "does not speak the Roundelay protocol",
         };
 

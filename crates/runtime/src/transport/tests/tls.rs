@@ -82,8 +82,8 @@ async fn group_key_is_required() {
     logs(&mut server_events, "was refused: this node has a different key or authority").await;
 
     let (caller, mut events) = start("caller", &[&plain], Some(&key)).await;
-    logs(&mut events, "it does not speak TLS; it may have no key").await;
-    logs(&mut plain_events, "was refused: the caller uses a key").await;
+    logs(&mut events, "another program, or a node without a key").await;
+    logs(&mut plain_events, "was refused: the caller uses TLS").await;
 
     for node in [one, two, three, plain, outsider, caller] {
         node.leave().await;
