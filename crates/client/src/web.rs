@@ -15,6 +15,9 @@ use tokio::{
     net::TcpStream,
 };
 
+/// With this query, `/metrics` runs no checks. The checks read the metrics of other agents, and must not start theirs.
+pub const WITHOUT_FINDINGS: &str = "findings=off";
+
 /// The size limit of the metrics of an agent, in bytes.
 const TEXT_BYTES_MAX: usize = 8 << 20;
 
@@ -39,7 +42,7 @@ pub struct Introduction {
 
 /// Identifies the agent at `address`.
 pub async fn introduction(address: &str) -> io::Result<Introduction> {
-    let answer = get(address, None, "/metrics").await?;
+    let answer = get(address, None, &format!("/metrics?{WITHOUT_FINDINGS}")).await?;
     let body = Limited::new(answer.into_body(), TEXT_BYTES_MAX).collect().await;
     let metrics = body.map_err(io::Error::other)?.to_bytes();
 

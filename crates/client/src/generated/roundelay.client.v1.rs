@@ -638,8 +638,8 @@ pub struct LockInfo {
     /// Holders of the lock. For members that did not answer, this can include holders that have just released it.
     #[prost(message, repeated, tag = "8")]
     pub holders: ::prost::alloc::vec::Vec<LockHolder>,
-    /// Set if clients wait for the lease of a lost member, which may still hold the lock: the longest time until it has
-    /// ended, in milliseconds.
+    /// Set if clients wait after a change of the members, until any earlier lease has ended: the longest remaining time,
+    /// in milliseconds.
     #[prost(uint64, optional, tag = "9")]
     pub lease_ms: ::core::option::Option<u64>,
     /// The machines of the waiting clients, in the order in which their members get the lock. Version 0.1.1 sets neither
@@ -1020,6 +1020,9 @@ pub struct Finding {
     /// The observation, with a remedy if there is a problem.
     #[prost(string, tag = "5")]
     pub text: ::prost::alloc::string::String,
+    /// The subject of an earlier finding that explains this one, and has the remedy. Otherwise empty.
+    #[prost(string, tag = "6")]
+    pub cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExamineRequest {}
@@ -1305,6 +1308,9 @@ pub struct Progress {
     /// For ordered messages: the first position that is not finished.
     #[prost(uint64, tag = "3")]
     pub next: u64,
+    /// Number of messages in a row that the subscriber has skipped, because their handler has failed.
+    #[prost(uint64, tag = "4")]
+    pub skipped: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProgressResponse {}

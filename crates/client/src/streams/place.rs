@@ -31,6 +31,8 @@ pub struct Place {
     pub(super) name: String,
     /// The position that was saved last, without its values.
     pub(super) committed: watch::Sender<Option<Position>>,
+    /// The number of messages in a row whose handler has failed.
+    pub(super) skipped: watch::Sender<u64>,
     ledger: Ledger,
     /// The topics whose versions may differ from the saved ones.
     changed: BTreeSet<String>,
@@ -119,6 +121,7 @@ impl Place {
             subject: subject.to_owned(),
             name: name.to_owned(),
             committed: watch::Sender::default(),
+            skipped: watch::Sender::default(),
             ledger,
             changed: BTreeSet::new(),
             journal,

@@ -1,4 +1,4 @@
-//! Reports the place of a named subscription to the agent, so that the dashboard can show its lag.
+//! Reports the place of a named subscription to the agent, which checks its health.
 
 use super::{Place, Position};
 use crate::{
@@ -23,7 +23,13 @@ impl Place {
         target: Target,
         topics: Option<Topics>,
     ) -> impl Future<Output = Infallible> + use<> {
-        Box::pin(report(target, self.name.clone(), topics, self.committed.subscribe()))
+        let saved = self.committed.subscribe();
+        Box::pin(report(target, self.name.clone(), topics, saved, self.skipped.subscribe()))
+    }
+
+    /// Notes for the reports whether a message was handled or skipped.
+    pub fn note_result(&self, is_handled: bool) {
+        self.skipped.send_modify(|count| *count = if is_handled { 0 } else { *count + 1 });
     }
 }
 
@@ -32,12 +38,14 @@ async fn report(
     name: String,
     topics: Option<Topics>,
     saved: watch::Receiver<Option<Position>>,
+    skipped: watch::Receiver<u64>,
 ) -> Infallible {
     let mut pause = FIRST_PAUSE;
     loop {
         sleep(mem::replace(&mut pause, INTERVAL)).await;
 
-        let mut progress = v1::Progress { name: name.clone(), ..<_>::default() };
+        let skipped = *skipped.borrow();
+        let mut progress = v1::Progress { name: name.clone(), skipped, ..<_>::default() };
         let position = saved.borrow().clone();
         match position {
             Some(Position::Cursor(cursor)) => {

@@ -105,7 +105,10 @@ impl Consumer<'_> {
                     }
                     tokio::select! {
                         Some((number, handled, item)) = running.next() => match handled {
-                            Ok(Outcome::Finished) => {
+                            Ok(Outcome::Finished { ok }) => {
+                                if let Some(place) = &self.place {
+                                    place.note_result(ok);
+                                }
                                 started.remove(&number);
                                 self.note(&item, Place::finish);
                             }

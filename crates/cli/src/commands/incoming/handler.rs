@@ -58,7 +58,7 @@ pub(super) struct Handler<'a> {
 /// The end of all runs for an item.
 pub(super) enum Outcome {
     /// The program has succeeded, or has no retries left.
-    Finished,
+    Finished { ok: bool },
     /// The item is a value, and a newer one follows.
     Replaced,
     /// The command stops, and the item stays unfinished.
@@ -142,7 +142,11 @@ impl<'a> Handler<'a> {
                 self.give_up(item).await?;
             }
             if !retries {
-                return Ok(if ok || !is_stopping { Outcome::Finished } else { Outcome::Stopped });
+                return Ok(if ok || !is_stopping {
+                    Outcome::Finished { ok }
+                } else {
+                    Outcome::Stopped
+                });
             }
             if timeout(pause, self.stop.requested()).await.is_ok() {
                 return Ok(Outcome::Stopped);
