@@ -72,6 +72,14 @@ groups:
           description: >-
             On a full disk, the agent exits at the next change of its members, its holds or its durable messages. Until then, it
             confirms no changes of values. Pauses and results of jobs fail if half of the members cannot save them. Free some space.
+      # The other rules cover the majority, members, the size and jobs.
+      - alert: RoundelayFinding
+        expr: sum without (severity) (roundelay_findings{check=~"certificate|clocks|disk|lock|network|subscriber|values"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The check {{ $labels.check }} has a finding on {{ $labels.instance }}
+          description: "`roundelay doctor` on that machine shows the cause and the remedy."
       - alert: RoundelayViewsApart
         expr: max(roundelay_view_number > 0) - min(roundelay_view_number > 0) > 0
         for: 5m

@@ -90,7 +90,7 @@ Seven agents of a new group are members, and the others observe. An observer rep
 dies or leaves. Commands work in the same way on both. `roundelay resize` changes the number of members.
 
 Every flag can also be set in roundelay.toml or as an environment variable, such as \
-ROUNDELAY_DATA_DIR for --data-dir. `roundelay config show` prints the settings in use. `man roundelay-agent` \
+ROUNDELAY_DATA_DIR for --data-dir. `roundelay config show` prints those of this shell. `man roundelay-agent` \
 describes restarts, SIGHUP and the HTTP endpoints for monitoring.")]
 pub struct Agent {
     /// Name of this agent, unique in its group [default: the host name]

@@ -2,21 +2,27 @@
 //!
 //! The checks depend only on the answers of an agent, so a command can run them for an earlier version.
 
+pub(crate) mod causes;
 mod certificate;
 mod checks;
 mod data;
 pub(crate) mod doctor;
+mod evidence;
 mod finding;
 mod fleet;
 pub(crate) mod jobs;
 mod locks;
 mod majority;
+pub(crate) mod metric;
+mod nodes;
 mod probe;
+pub(crate) mod subscribers;
 mod summary;
 
-pub use checks::{Facts, check_all};
+pub use causes::sort_by_urgency;
+pub use checks::Facts;
 pub use doctor::{Doctor, diagnose};
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub(crate) use locks::ignored_lease;
 pub(crate) use summary::way_in;
-pub use summary::{doubt, embargo, obstacle};
+pub use summary::{doubt, embargo, lease_wait, obstacle};

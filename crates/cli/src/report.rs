@@ -110,6 +110,9 @@ pub(crate) struct Finding {
     pub(crate) warning: bool,
     /// The observation, with a remedy if there is a problem.
     pub(crate) text: String,
+    /// The subject of the finding that explains this one, if there is one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) cause: String,
     /// Names the check for people.
     #[serde(skip)]
     pub(crate) subject: String,
@@ -176,8 +179,8 @@ impl From<v1::Finding> for Finding {
         let ok = finding.severity() != v1::Severity::Problem;
         let warning = finding.severity() == v1::Severity::Warning;
 
-        let v1::Finding { check, of, subject, text, .. } = finding;
-        Self { check, of, ok, warning, text, subject }
+        let v1::Finding { check, of, subject, text, cause, .. } = finding;
+        Self { check, of, ok, warning, text, cause, subject }
     }
 }
 
@@ -204,7 +207,9 @@ fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {
         [name.clone(), escape(value.as_deref().unwrap_or("-")), escape(origin)]
     };
     let rows: Vec<_> = settings.iter().map(row).collect();
-    format!("{}\n{}", escape(file.unwrap_or("no roundelay.toml found")), align(&rows))
+
+    let whose = "settings of an agent started from this shell; a running agent may have others";
+    format!("{}\n{whose}\n{}", escape(file.unwrap_or("no roundelay.toml found")), align(&rows))
 }
 
 fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {

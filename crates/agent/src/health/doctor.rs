@@ -3,6 +3,8 @@
 use super::{
     checks::{Facts, check_all},
     finding::Check,
+    metric::Counts,
+    nodes::probe_all,
     summary::summarize,
 };
 use roundelay_client::{
@@ -24,7 +26,7 @@ const PATIENCE: Duration = Duration::from_millis(300);
 
 /// Runs all checks now.
 pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
-    let findings = check_all(facts, is_brief).await;
+    let findings = check_all(facts, &probe_all(facts).await, is_brief);
 
     let (severity, summary) = summarize(&facts.status, count_members(facts), Some(&findings));
     Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false }
@@ -46,6 +48,7 @@ struct Round {
     situation: StatusResponse,
     members: usize,
     findings: Vec<Finding>,
+    counts: Counts,
 }
 
 impl Doctor {
@@ -82,6 +85,11 @@ impl Doctor {
         }
     }
 
+    /// Returns the numbers of findings in the last round, and its age.
+    pub(crate) fn counts(&self) -> Option<(Counts, Duration)> {
+        self.last.borrow().as_ref().map(|round| (round.counts.clone(), round.age()))
+    }
+
     fn begin_round(&self, facts: impl Future<Output = Option<Facts>> + Send + 'static) {
         let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() else { return };
 
@@ -89,7 +97,7 @@ impl Doctor {
         tokio::spawn(async move {
             let began = boot::now();
             let Some(facts) = facts.await else { return };
-            let findings = check_all(&facts, true).await;
+            let probes = probe_all(&facts).await;
 
             let situation = situation(&facts.status);
             let repeat_after = REPEAT_PER_MACHINE * facts.list.members.len() as u32;
@@ -98,7 +106,8 @@ impl Doctor {
                 repeat_after: repeat_after.clamp(REPEAT_MIN, REPEAT_MAX),
                 situation,
                 members: count_members(&facts),
-                findings,
+                findings: check_all(&facts, &probes, true),
+                counts: Counts::of(&check_all(&facts, &probes, false)),
             }));
             drop(turn);
         });
@@ -106,10 +115,13 @@ impl Doctor {
 }
 
 impl Round {
-    /// Of an outdated round, only problems and warnings remain, and no advice on recovery.
+    /// Of an outdated round, only problems and warnings remain, and no advice on recovery or reference to it.
     fn findings(&self, is_current: bool) -> Vec<Finding> {
-        let remains =
-            |it: &&Finding| it.severity() > Severity::Good && it.check != Check::Group.name();
+        let group = self.findings.iter().find(|it| it.check == Check::Group.name());
+        let remains = |it: &&Finding| {
+            it.severity() > Severity::Good
+                && group.is_none_or(|group| *it != group && it.cause != group.subject)
+        };
         self.findings.iter().filter(|it| is_current || remains(it)).cloned().collect()
     }
 
@@ -150,13 +162,7 @@ mod tests {
     async fn findings_of_another_situation_are_outdated() {
         let doctor = Doctor::default();
         let status = StatusResponse { view: 1, quorum: true, ..<_>::default() };
-        let facts = Facts {
-            status: status.clone(),
-            list: <_>::default(),
-            examined: <_>::default(),
-            jobs: Ok(Vec::new()),
-            stuck: Vec::new(),
-        };
+        let facts = Facts::new(status.clone(), <_>::default(), <_>::default());
 
         let first = doctor.recent(&status, ready(Some(facts))).await;
         assert_eq!((first.severity(), first.outdated), (Severity::Good, false));

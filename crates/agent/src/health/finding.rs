@@ -1,7 +1,7 @@
 //! The result of a check.
 
 use roundelay_client::api::v1::{Finding, Severity};
-use roundelay_program::output::without_codes;
+use roundelay_program::output::{first_names, without_codes};
 
 /// A description of the healthy state, or of the problem and its remedy.
 pub(super) type Verdict = Result<String, String>;
@@ -33,15 +33,41 @@ pub(super) enum Check {
     Lease,
     /// Values that are missing here, or have versions from the future.
     Values,
+    /// Missing connections that explain other findings.
+    Network,
+    /// A subscriber of this machine that skips messages or is behind.
+    Subscriber,
 }
 
 impl Check {
-    /// The finding about the machine, job or lock `of`, or about the whole group if that is empty.
+    pub(super) const ALL: [Self; 17] = [
+        Self::Group,
+        Self::Member,
+        Self::Versions,
+        Self::Clocks,
+        Self::Certificate,
+        Self::Disk,
+        Self::Holds,
+        Self::Size,
+        Self::Storage,
+        Self::Zones,
+        Self::Fleet,
+        Self::Job,
+        Self::Lock,
+        Self::Lease,
+        Self::Values,
+        Self::Network,
+        Self::Subscriber,
+    ];
+
+    /// The finding about the machine, job, lock or subscriber `of`, or about the whole group if that is empty.
     pub(super) fn finds(self, of: &str, severity: Severity, text: String) -> Finding {
         let subject = match self {
             Self::Group | Self::Member => of.into(),
-            Self::Job | Self::Lock if of.is_empty() => format!("{}s", self.name()),
-            Self::Job | Self::Lock => format!("{} {of}", self.name()),
+            Self::Job | Self::Lock | Self::Subscriber if of.is_empty() => {
+                format!("{}s", self.name())
+            }
+            Self::Job | Self::Lock | Self::Subscriber => format!("{} {of}", self.name()),
             _ => self.name().into(),
         };
         Finding {
@@ -50,7 +76,29 @@ impl Check {
             subject,
             severity: severity.into(),
             text,
+            cause: String::new(),
         }
+    }
+
+    /// Returns a warning for each name and its text. One line stands for those beyond the limit.
+    pub(super) fn warns(
+        self,
+        texts: &[(String, String)],
+        lines_max: Option<usize>,
+    ) -> Vec<Finding> {
+        let (shown, hidden) = texts.split_at(lines_max.unwrap_or(usize::MAX).min(texts.len()));
+        let warn = |name: &str, text| self.finds(name, Severity::Warning, text);
+        let mut findings: Vec<Finding> =
+            shown.iter().map(|(name, text)| warn(name, text.clone())).collect();
+
+        if !hidden.is_empty() {
+            let names: Vec<&String> = hidden.iter().map(|(name, _)| name).collect();
+            findings.push(warn(
+                "",
+                format!("`roundelay doctor --all` also explains {}", first_names(&names)),
+            ));
+        }
+        findings
     }
 
     /// Scripts rely on these names.
@@ -71,6 +119,8 @@ impl Check {
             Self::Lock => "lock",
             Self::Lease => "lease",
             Self::Values => "values",
+            Self::Network => "network",
+            Self::Subscriber => "subscriber",
         }
     }
 }

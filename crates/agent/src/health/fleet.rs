@@ -48,8 +48,13 @@ fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
     }
 
     let is_resized = (1..=MEMBERS_ADVISED_MAX).contains(&(size.size as usize));
-    let remedy = if is_resized {
-        "Members without a key, or of an earlier version, cannot retire: give them a key, or upgrade them".into()
+    let fixed = nodes.iter().filter(|node| node.member && !node.can_retire).count();
+    let remedy = if is_resized && fixed > MEMBERS_ADVISED_MAX {
+        format!(
+            "{fixed} of them cannot retire, which needs the current version and, on a network, a key"
+        )
+    } else if is_resized {
+        "It is shrinking to its size".into()
     } else {
         format!("`roundelay resize {SIZE_DEFAULT}` lets the others observe, without a restart")
     };

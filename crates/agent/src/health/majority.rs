@@ -1,16 +1,16 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
 use super::{
+    evidence::Evidence,
     finding::Verdict,
-    probe::Probe,
-    summary::{is_observer, stray_problem, unanswered},
+    summary::{stray_problem, unanswered},
 };
-use roundelay_client::api::{spare_members, v1};
+use roundelay_client::api::spare_members;
 use roundelay_program::output::{DrainLine, first_names, shell_word};
-use std::collections::BTreeSet;
 
 const NO_MAJORITY: &str =
     "cannot reach a majority of the group; locks and messages wait until it can";
+pub(super) const CHECK_THIS_MACHINE: &str = "Check the network and the firewall of this machine first, and run `roundelay doctor` on another one";
 const NOT_CUT_OFF: &str = "and not merely cut off from this machine";
 const NEW_GROUP: &str = "stop all agents, move their data directories away, and create a new group. Start its first \
                          agent without --join, and give it --fence-above with the largest fencing token that your \
@@ -19,14 +19,6 @@ const FORMER_MEMBER: &str = "The other machines have older data and lack the las
                              --fence-above if your resources check tokens";
 const IF_ONE_IS_MISSING: &str =
     "If a machine of a new group will not come, remove it from the list of every agent";
-
-/// The observations of the agent and of the probes.
-pub(super) struct Evidence<'a> {
-    pub(super) status: &'a v1::StatusResponse,
-    pub(super) nodes: &'a [v1::Member],
-    pub(super) examined: &'a v1::ExamineResponse,
-    pub(super) answers: &'a [&'a Probe],
-}
 
 impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
@@ -77,7 +69,7 @@ impl Evidence<'_> {
             |name: &String| self.is_running(name) && !(knows_members && self.has_lost_data(name));
         if awaited.iter().any(is_cut_off) {
             format!("waiting for {names}; the lines below show why they are not connected")
-        } else if self.answers.iter().any(|answer| answer.has_quorum) {
+        } else if self.answers().any(|answer| answer.has_quorum) {
             if awaited.is_empty() || self.examined.blank || self.dead().is_empty() {
                 return "not in a group; its log shows why".into();
             }
@@ -99,12 +91,6 @@ impl Evidence<'_> {
         }
     }
 
-    /// The nodes that the agent waits for. A former member waits for those of a view that no longer matters.
-    fn awaited(&self) -> &[String] {
-        let is_former = self.examined.blank && !self.examined.last_members.is_empty();
-        if is_former { &[] } else { &self.status.waiting_for }
-    }
-
     /// Explains the wait of an agent that has heard of no view.
     fn without_any_group(&self) -> String {
         if self.examined.failed_links.iter().any(|link| link.peer.is_empty()) {
@@ -124,7 +110,7 @@ impl Evidence<'_> {
 
     fn without_majority(&self) -> String {
         if self.is_observer()
-            && let Some(member) = self.answers.iter().find(|it| it.in_group && it.has_quorum)
+            && let Some(member) = self.answers().find(|it| it.in_group && it.has_quorum)
         {
             return format!(
                 "{} has a majority, but this observer is not connected to a member; locks and messages wait until it \
@@ -146,6 +132,12 @@ impl Evidence<'_> {
             format!("{NO_MAJORITY}. {}", self.recovery_without_data(&dead, &blank))
         } else if dead.is_empty() {
             NO_MAJORITY.into()
+        } else if self.is_isolated() {
+            format!(
+                "reaches no other machine, so it {NO_MAJORITY}. {CHECK_THIS_MACHINE}. Start {} if they are down. {}",
+                dead.join(", "),
+                self.recovery(&dead)
+            )
         } else {
             format!("{NO_MAJORITY}. Start {}. {}", dead.join(", "), self.recovery(&dead))
         }
@@ -213,62 +205,6 @@ impl Evidence<'_> {
             0 => "the loss of one member can stop it".into(),
             spare => format!("{spare} of its {members} members may still fail"),
         }
-    }
-
-    /// The members that show no sign of life.
-    fn dead(&self) -> Vec<&str> {
-        self.unheard().filter(|name| !self.is_running(name)).collect()
-    }
-
-    /// The members, sorted by name. Without a majority, other agents may know of a later view than this one.
-    fn members(&self) -> impl Iterator<Item = &str> {
-        let last = &self.examined.last_members;
-        let members: BTreeSet<&str> = if self.status.quorum || last.is_empty() {
-            self.nodes.iter().filter(|node| node.member).map(|node| node.name.as_str()).collect()
-        } else {
-            last.iter().map(String::as_str).collect()
-        };
-        members.into_iter()
-    }
-
-    /// The members that the agent misses. Outside of their view, it also misses those that fail their probes, because
-    /// gossip reports a death later.
-    fn unheard(&self) -> impl Iterator<Item = &str> {
-        let is_outside =
-            self.status.view == 0 || (self.is_observer() && self.status.through.is_empty());
-        self.members().filter(move |name| {
-            let is_missing = self.status.missing.iter().any(|it| it.member && it.name == *name);
-            let is_awaited = self.awaited().iter().any(|it| it == name);
-            is_missing
-                || is_awaited
-                || self.examined.blank_members.iter().any(|it| it == name)
-                || (is_outside && !self.is_running(name))
-        })
-    }
-
-    /// Whether a member that the agent misses is connected, but knows nothing of its place in the view.
-    fn has_lost_data(&self, name: &str) -> bool {
-        if self.examined.blank_members.iter().any(|it| it == name) {
-            return true;
-        }
-        if name == self.status.node {
-            return self.is_observer();
-        }
-
-        let is_blank = |it: &Probe| it.observes || (it.reaches_agent && !self.is_observer());
-        self.answers
-            .iter()
-            .any(|it| it.name == name && !it.in_group && !it.has_quorum && is_blank(it))
-    }
-
-    fn is_running(&self, name: &str) -> bool {
-        name == self.status.node
-            || self.examined.failed_links.iter().any(|link| link.peer == name)
-            || self.answers.iter().any(|answer| answer.name == name)
-    }
-
-    fn is_observer(&self) -> bool {
-        is_observer(self.status)
     }
 }
 

@@ -1,11 +1,17 @@
 //! Asks a member for its state, at the address that its peers use.
 
 use roundelay_client::{api::v1, web};
-use std::time::{Duration, Instant, SystemTime};
-use tokio::time::timeout;
+use roundelay_program::output::without_codes;
+use std::{
+    io,
+    time::{Duration, Instant, SystemTime},
+};
+use tokio::{net::TcpStream, time::timeout};
 
 /// The time limit for the answer of another member.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The machine of a frozen agent still accepts a connection within this time.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The answer of a member.
 #[derive(Default)]
@@ -14,8 +20,8 @@ pub(super) struct Probe {
     pub(super) name: String,
     pub(super) took: Duration,
     pub(super) version: String,
-    /// Whether it is connected to the agent that `doctor` uses.
-    pub(super) reaches_agent: bool,
+    /// The peers that it is connected to.
+    pub(super) connected: Vec<String>,
     /// Whether it has a view of its own.
     pub(super) in_group: bool,
     pub(super) observes: bool,
@@ -25,10 +31,43 @@ pub(super) struct Probe {
     pub(super) skew: Duration,
 }
 
-/// Probes a member on behalf of the agent `from`.
-pub(super) async fn probe(member: &v1::Member, from: &str) -> Result<Probe, String> {
+/// The reason why a member has not answered, for people.
+pub(super) enum Failure {
+    /// Its machine shows no sign of life.
+    Silent(String),
+    /// Nothing points to the network: its port is closed, it is frozen, or its address is unknown.
+    Absent(String),
+    /// Another agent answers.
+    Stranger(String),
+}
+
+impl Probe {
+    pub(super) fn reaches(&self, name: &str) -> bool {
+        self.connected.iter().any(|peer| peer == name)
+    }
+}
+
+impl Failure {
+    pub(super) fn text(&self) -> &str {
+        let (Self::Silent(text) | Self::Absent(text) | Self::Stranger(text)) = self;
+        text
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        let text = without_codes(error.to_string());
+
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused | io::ErrorKind::Other => Self::Absent(text),
+            _ => Self::Silent(text),
+        }
+    }
+}
+
+pub(super) async fn probe(member: &v1::Member) -> Result<Probe, Failure> {
     if member.address.is_empty() {
-        return Err("its address is unknown".into());
+        return Err(Failure::Absent("its address is unknown".into()));
     }
 
     let started = Instant::now();
@@ -36,23 +75,34 @@ pub(super) async fn probe(member: &v1::Member, from: &str) -> Result<Probe, Stri
     let answer = timeout(PROBE_TIMEOUT, web::introduction(&member.address)).await;
     let took = started.elapsed();
 
-    let answer = answer.map_err(|_| format!("no answer within {PROBE_TIMEOUT:?}"))?;
-    let answer = answer.map_err(|error| error.to_string())?;
+    let answer = match answer {
+        Ok(answer) => answer?,
+        Err(_) => return Err(explain_timeout(&member.address).await),
+    };
     if answer.name != member.name {
-        return Err(format!("another agent answers there: {}", answer.name));
+        return Err(Failure::Stranger(format!("another agent answers there: {}", answer.name)));
     }
 
     Ok(Probe {
         name: answer.name,
         took,
         version: answer.version,
-        reaches_agent: answer.connected.iter().any(|peer| peer == from),
+        connected: answer.connected,
         in_group: answer.view > 0 && !answer.observes,
         observes: answer.observes,
         has_quorum: answer.quorum,
         drains: answer.drains,
         skew: skew(answer.time, clock, took),
     })
+}
+
+async fn explain_timeout(address: &str) -> Failure {
+    let text = format!("no answer within {PROBE_TIMEOUT:?}");
+
+    match timeout(ACCEPT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Failure::Absent(format!("{text}, although its port is open")),
+        _ => Failure::Silent(text),
+    }
 }
 
 /// The minimum difference between two clocks, given that the remote one was read at some time

@@ -1,6 +1,9 @@
 //! Reads the state of the group from the status of an agent, without probes.
 
-use super::finding::is_problem;
+use super::{
+    causes::without_remedy,
+    finding::{Check, is_problem},
+};
 use roundelay_client::api::{
     readiness::Subject,
     v1::{Finding, Reason, Severity, StatusResponse},
@@ -24,7 +27,7 @@ pub fn obstacle(status: &StatusResponse) -> Option<String> {
     } else {
         let names = first_names(&unheard);
         Some(format!(
-            "the agent cannot reach a majority of the group; start {names}, or check the network"
+            "the agent cannot reach a majority of the group (no answer from {names}); `roundelay doctor` says what to do"
         ))
     }
 }
@@ -55,6 +58,16 @@ pub fn embargo(status: &StatusResponse) -> Option<String> {
     ))
 }
 
+/// Says why a lock without a holder waits for up to `left_ms`, or 0 to name no time. A member that has just joined waits
+/// without knowing of any loss, so the text claims none.
+pub fn lease_wait(left_ms: u64) -> String {
+    let reason = "the members have just changed, so any earlier lease has to end first";
+    match left_ms.next_multiple_of(1000) {
+        0 => reason.into(),
+        left_ms => format!("{reason}, in at most {}", lasting(left_ms)),
+    }
+}
+
 /// Describes the group in one line. `members` is their number, and `findings` are None while they are unknown.
 pub(super) fn summarize(
     status: &StatusResponse,
@@ -63,6 +76,10 @@ pub(super) fn summarize(
 ) -> (Severity, String) {
     if let Some(problem) = outage(status) {
         return (Severity::Problem, problem);
+    }
+
+    if let Some(fault) = findings.and_then(network_fault) {
+        return (Severity::Problem, format!("Network: {fault}"));
     }
 
     let online = match members {
@@ -92,6 +109,12 @@ pub(super) fn summarize(
     } else {
         (Severity::Good, online)
     }
+}
+
+/// Names the fault of the network, if it explains a problem.
+fn network_fault(findings: &[Finding]) -> Option<&str> {
+    let network = findings.iter().find(|it| it.check == Check::Network.name())?;
+    findings.iter().any(|it| it.cause == network.subject).then(|| without_remedy(&network.text))
 }
 
 /// Names the problem that stops this agent, or is about to.
@@ -144,7 +167,7 @@ fn missing(status: &StatusResponse, are_members: bool) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::finding::Check, *};
+    use super::*;
     use roundelay_client::api::v1::MissingMember;
 
     fn working() -> StatusResponse {
@@ -169,7 +192,7 @@ mod tests {
 
         let missing = vec![MissingMember { name: "web2".into(), member: true, silent_ms: None }];
         let cut_off = StatusResponse { quorum: false, missing, ..working() };
-        assert!(obstacle(&cut_off).unwrap().contains("start web2"));
+        assert!(obstacle(&cut_off).unwrap().contains("no answer from web2"));
 
         let alone = StatusResponse { unanswered: vec!["[::1]:7999".into()], ..<_>::default() };
         assert!(obstacle(&alone).unwrap().ends_with("open TCP port 7999"));

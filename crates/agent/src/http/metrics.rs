@@ -4,8 +4,10 @@
 use super::feed::Source;
 use crate::{
     admission::Admission,
+    health::Doctor,
     locks::{drain::Drain, grants::Grants, jobs, table::LockTable},
     messages::message_log::MessageLog,
+    server::service::Service,
     status::{StatusSource, examine::free_bytes},
 };
 use prometheus_client::{
@@ -42,6 +44,8 @@ pub(crate) struct Metrics {
     pub(crate) feed: Arc<Source>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) service: Service,
+    pub(crate) doctor: Doctor,
 }
 
 /// A metric with one label.
@@ -49,10 +53,13 @@ type Labeled<M> = Family<[(&'static str, String); 1], M>;
 
 impl Metrics {
     /// All metrics in the text format of Prometheus.
-    pub(crate) async fn text(&self) -> String {
-        let status = self.node.status().await;
+    pub(crate) async fn text(&self, with_findings: bool) -> String {
         let registry = &mut Registry::with_prefix("roundelay");
+        if with_findings {
+            self.findings(registry).await;
+        }
 
+        let status = self.node.status().await;
         self.group(registry, &status);
         self.fleet(registry).await;
         self.lock(registry, &status);
@@ -73,6 +80,20 @@ impl Metrics {
             registry.register_with_unit("data_dir_free", help, Unit::Bytes, free);
         }
         encoded(registry)
+    }
+
+    /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
+    async fn findings(&self, registry: &mut Registry) {
+        let service = self.service.clone();
+        let is_member = self.node.view().is_some();
+        let facts = Box::pin(async move {
+            Some(if is_member { service.facts().await } else { service.local_facts().await })
+        });
+
+        self.doctor.recent(&self.status.known_here().await, facts).await;
+        if let Some((counts, age)) = self.doctor.counts() {
+            counts.register(registry, age);
+        }
     }
 
     fn group(&self, registry: &mut Registry, status: &Status) {

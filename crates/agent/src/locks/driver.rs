@@ -319,6 +319,18 @@ impl Driver<'_> {
     fn stop(&mut self, loss: &Loss, end: Time) {
         self.returning = None;
 
+        // An observer may keep the lock of its client as a hold, so only its own session knows of a loss.
+        let Self { call, parts, first, .. } = *self;
+        if !call.request.relayed {
+            let events = &parts.acquirer.group.events;
+            events.lock_lost(
+                call.lock.as_str(),
+                call.owner.machine.as_str(),
+                first.fence,
+                &loss.to_string(),
+            );
+        }
+
         let broken = Some(matches!(loss, Loss::Broken(_)));
         let lost =
             Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos(), broken });
@@ -400,6 +412,10 @@ impl Driver<'_> {
     /// Records the result of a job while its lock is still held. Fails if it may not be recorded.
     async fn record_and_release_grant(&mut self) -> Result<(), Status> {
         let exit_code = self.release.as_ref().and_then(|release| release.exit_code);
+        if let (Some(job), Some(code @ 1..)) = (&self.call.job, exit_code) {
+            let events = &self.parts.acquirer.group.events;
+            events.job_failed(job.job.as_str(), job.call.machine.as_str(), self.first.fence, code);
+        }
 
         // The grant that has begun a job records its result, but is gone once the lock has been a hold.
         if let Some(grant) = self.grant.take_if(|grant| grant.due(self.call).is_some()) {

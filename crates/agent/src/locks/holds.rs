@@ -322,7 +322,7 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
 }
 
 /// Whether the hold of a running client should have been renewed by now.
-pub(super) fn lacks_renewals(hold: &Hold, expires_in: Duration) -> bool {
+pub(crate) fn lacks_renewals(hold: &Hold, expires_in: Duration) -> bool {
     hold.state == State::Held && !hold.terms.is_detached && is_unrenewed(hold.terms.ttl, expires_in)
 }
 

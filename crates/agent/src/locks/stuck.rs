@@ -1,7 +1,7 @@
 //! Says why a lock does not become free by itself, or only late.
 
 use super::{grants::Grants, orphans::Orphans};
-use crate::os;
+use crate::{health::lease_wait, os};
 use roundelay::Name;
 use roundelay_client::api::v1::{LockHolder, LockInfo};
 use roundelay_program::output::first_names;
@@ -16,7 +16,7 @@ pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority:
     if !has_majority && lock.waiting > 0 {
         "nobody gets it until the group has a majority again".into()
     } else if lock.lease_ms.is_some() {
-        "a lost member may hold it until its lease ends".into()
+        lease_wait(0)
     } else if let Some(names) = machines(lock, is_lost) {
         format!("no answer from {names}, so the lock ends unless it is renewed")
     } else if let Some(names) = machines(lock, |holder| holder.unrenewed) {

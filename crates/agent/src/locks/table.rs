@@ -280,7 +280,7 @@ impl LockTable {
 }
 
 /// Whether clients wait here for a lock that nobody holds. In a group with a majority, only the
-/// lease of a lost member can cause that.
+/// wait for earlier leases after a change of the members can cause that.
 pub(crate) fn waits_for_lease(lock: &LockStatus) -> bool {
     lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
 }

@@ -256,6 +256,21 @@ impl MessageLog {
         self.stored().count
     }
 
+    /// Counts the messages from this position on among the last `limit` entries, and returns whether there may be more.
+    /// Positions jump after a loss, so their difference is no count.
+    pub(super) fn count_from(&self, position: u64, limit: usize) -> (u64, bool) {
+        let mut first = self.reached() + 1;
+        let mut count = 0;
+
+        for entry in
+            self.stored().entries.iter().rev().take(limit).take_while(|it| it.last() >= position)
+        {
+            (first, _) = entry.positions();
+            count += u64::from(entry.payload().is_some());
+        }
+        (count, position < first)
+    }
+
     /// Whether the node has delivered the messages up to this position, and those from before its view.
     pub(super) fn has_ids_up_to(&self, position: u64) -> bool {
         let ids = &self.stored().ids;

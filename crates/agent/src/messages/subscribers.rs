@@ -1,6 +1,9 @@
 //! The named subscribers of this machine, and how far each has got.
 
-use super::rumor_log::{AGE_MAX, Entry, Now, Stored};
+use super::{
+    message_log::MessageLog,
+    rumor_log::{AGE_MAX, Entry, Now, Stored},
+};
 use roundelay_client::api::{
     cursor::Cursor,
     invalid, topic,
@@ -32,6 +35,8 @@ pub(crate) struct Subscribers(Mutex<ByName>);
 
 pub(crate) struct Subscriber {
     pub(crate) place: Place,
+    /// The number of messages in a row whose handler has failed.
+    pub(crate) skipped: u64,
     pub(crate) reported: Instant,
 }
 
@@ -60,7 +65,7 @@ pub(crate) struct Lag {
 impl Subscribers {
     /// `position` is that of the last ordered message.
     pub(crate) fn note(&self, progress: v1::Progress, position: u64) -> Result<(), Status> {
-        let v1::Progress { name, listen, next } = progress;
+        let v1::Progress { name, listen, next, skipped } = progress;
         topic(&name)
             .map_err(|_| invalid("a name must have 1 to 255 bytes and no control characters"))?;
         let rumors = listen.map(Place::of_rumors).transpose()?;
@@ -70,7 +75,7 @@ impl Subscribers {
             let before = all.get(&name).map(|it| &it.place);
             Place::of_order(next.max(1), position, Now::read().wall_ms, before)
         });
-        all.insert(name, Arc::new(Subscriber { place, reported: Instant::now() }));
+        all.insert(name, Arc::new(Subscriber { place, skipped, reported: Instant::now() }));
         if all.len() > SUBSCRIBERS_MAX {
             let oldest = all.values().map(|subscriber| subscriber.reported).min();
             all.retain(|_, subscriber| Some(subscriber.reported) != oldest);
@@ -124,16 +129,11 @@ impl Place {
         Self::Order { next, arrivals }
     }
 
-    /// `position` is that of the last ordered message.
-    pub(crate) fn lag(&self, rumors: &Stored, position: u64) -> Lag {
+    pub(crate) fn lag(&self, rumors: &Stored, log: &MessageLog) -> Lag {
         let (topics, cursor) = match self {
             Self::Order { next, arrivals } => {
-                let count = (position + 1).saturating_sub(*next);
-                return Lag {
-                    count,
-                    at_least: false,
-                    since_ms: arrivals.front().map(|(_, ms)| *ms),
-                };
+                let (count, at_least) = log.count_from(*next, EXAMINED_MAX);
+                return Lag { count, at_least, since_ms: arrivals.front().map(|(_, ms)| *ms) };
             }
             Self::Rumors { topics, cursor } => (topics, cursor),
         };
@@ -163,17 +163,14 @@ mod tests {
 
     #[test]
     fn backlog_keeps_its_age_while_the_subscriber_works() {
-        let since = |place: &Place, position| place.lag(&Stored::default(), position).since_ms;
+        let since = |place: &Place| place.lag(&Stored::default(), &MessageLog::default()).since_ms;
 
         let first = Place::of_order(1, 100, 1000, None);
         let second = Place::of_order(50, 120, 4000, Some(&first));
         let third = Place::of_order(110, 120, 7000, Some(&second));
         let last = Place::of_order(121, 120, 9000, Some(&third));
 
-        assert_eq!(
-            [&second, &third, &last].map(|it| since(it, 120)),
-            [Some(1000), Some(4000), None]
-        );
+        assert_eq!([&second, &third, &last].map(since), [Some(1000), Some(4000), None]);
     }
 
     #[test]
@@ -181,14 +178,12 @@ mod tests {
         let subscribers = Subscribers::default();
         for number in 0..=SUBSCRIBERS_MAX {
             subscribers
-                .note(v1::Progress { name: number.to_string(), listen: None, next: 3 }, 10)
+                .note(v1::Progress { name: number.to_string(), next: 3, ..<_>::default() }, 10)
                 .unwrap();
         }
 
         let all = subscribers.list();
         assert!(all.len() <= SUBSCRIBERS_MAX && !all.contains_key("0"));
-        let lag = all["200"].place.lag(&Stored::default(), 10);
-        assert_eq!((lag.count, lag.since_ms.is_some()), (8, true));
         assert!(subscribers.note(v1::Progress::default(), 0).is_err());
     }
 }

@@ -1,9 +1,8 @@
-//! The summary and the findings, the most severe first.
+//! The summary and the findings, the most urgent first.
 
-use crate::health::embargo;
+use crate::health::{embargo, sort_by_urgency};
 use roundelay_client::api::v1::{self, Severity};
 use serde::Serialize;
-use std::cmp::Reverse;
 
 #[derive(Serialize)]
 pub(super) struct Health {
@@ -26,7 +25,7 @@ pub(super) struct Finding {
 /// Selects the color of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Level {
+pub(crate) enum Level {
     Plain,
     Good,
     Wait,
@@ -36,7 +35,7 @@ pub(super) enum Level {
 pub(super) fn describe(diagnosis: v1::Diagnosis, status: &v1::StatusResponse) -> Health {
     let level = diagnosis.severity().into();
     let v1::Diagnosis { summary, mut findings, age_ms, outdated, .. } = diagnosis;
-    findings.sort_by_key(|finding| Reverse(finding.severity));
+    sort_by_urgency(&mut findings);
 
     let embargo =
         embargo(status).map(|text| Finding { subject: "locks".into(), level: Level::Wait, text });

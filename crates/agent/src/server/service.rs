@@ -1,5 +1,7 @@
 //! The gRPC service. Each method passes its call to the responsible part of the agent.
 
+mod facts;
+
 use crate::{
     group::{
         GroupState, membership,
@@ -7,7 +9,7 @@ use crate::{
         recovery,
         route::{GROUP_TIMEOUT, Policy, Route, require_upgrade},
     },
-    health::{self, Facts, doctor::Doctor},
+    health::{self, doctor::Doctor},
     locks::{
         breaking,
         call::{ClosedByAgent, LockCall, LockEvents},
@@ -31,7 +33,7 @@ use futures_util::{
 use roundelay::{ForgetError, Name, Node};
 use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
-    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1, versions},
+    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
     connection::Client,
 };
 use roundelay_program::Shutdown;
@@ -109,39 +111,6 @@ impl Service {
         Ok(Response::new(with_validity(renewed?)))
     }
 
-    /// Reads the answers that the checks start from.
-    async fn facts(self) -> Facts {
-        use v1::agent_server::Agent as _;
-
-        let status = self.calls.status.agent().await;
-        let lacks_member = status.observer && status.through.is_empty();
-        let list =
-            if lacks_member { self.listed_without_member().await } else { self.listed().await };
-        let examined = self.calls.examiner.examine().await;
-
-        let mut jobs = Ok(Vec::new());
-        let mut stuck = Vec::new();
-        if status.quorum {
-            let answer = self.jobs(Request::new(v1::JobsRequest::default())).await;
-            jobs = answer.map(|it| it.into_inner().jobs).map_err(|error| error.message().into());
-            stuck = self.stuck_locks(&status).await;
-        }
-        Facts { status, list, examined, jobs, stuck }
-    }
-
-    /// The locks that a process of this machine keeps or that nobody renews, each with the reason.
-    async fn stuck_locks(&self, status: &v1::StatusResponse) -> Vec<(String, String)> {
-        use v1::agent_server::Agent as _;
-
-        let mut stuck = self.calls.sessions.stuck_here().await;
-        if !versions::is_before_0_1_3(status) {
-            let request = v1::LocksRequest { unrenewed: true, ..Default::default() };
-            let locks = self.locks(Request::new(request)).await.map(|it| it.into_inner().locks);
-            stuck.extend(locks.into_iter().flatten().map(|lock| (lock.lock, lock.obstacle)));
-        }
-        stuck.into_iter().filter(|(_, reason)| !reason.is_empty()).collect()
-    }
-
     async fn listed(&self) -> v1::MembersResponse {
         let status = &self.calls.status;
         let own = |_| async { Ok(status.members().await) };
@@ -182,7 +151,10 @@ impl Service {
 
     async fn jobs_here(&self, request: v1::JobsRequest) -> Result<v1::JobsResponse, Status> {
         self.require_tables(Need::Jobs, "the jobs").await?;
-        jobs::list::answer(request, &self.calls.table).await
+
+        let mut answer = jobs::list::answer(request, &self.calls.table).await?;
+        self.explain_jobs(&mut answer.jobs).await;
+        Ok(answer)
     }
 
     async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
@@ -301,7 +273,21 @@ impl v1::agent_server::Agent for Service {
                 member.r#break(request).await
             }
         };
-        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
+        let answer = self
+            .route()
+            .call(Policy::Write, request.clone(), own, relayed)
+            .await
+            .map_err(require_upgrade)?;
+
+        for holder in &answer.get_ref().broken {
+            self.calls.group.events.lock_broken(
+                &request.lock,
+                &holder.member,
+                holder.fence,
+                &request.by,
+            );
+        }
+        Ok(answer)
     }
 
     async fn break_holder(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
@@ -366,6 +352,7 @@ impl v1::agent_server::Agent for Service {
         let own = |request| self.locks_here(request);
         let relayed = |mut member: Client, request| async move { member.locks(request).await };
         let mut answer = self.route().call(Policy::Read, request, own, relayed).await?;
+        self.calls.sessions.remove_ended(&mut answer.get_mut().locks);
 
         let mut stuck = self.calls.sessions.stuck_here().await;
         for lock in &mut answer.get_mut().locks {

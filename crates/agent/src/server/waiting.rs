@@ -140,13 +140,7 @@ impl Waiting {
 
     async fn diagnose(&self) -> v1::Diagnosis {
         let examined = self.examine().await;
-        let facts = Facts {
-            status: self.status(),
-            list: self.members(),
-            examined,
-            jobs: Ok(Vec::new()),
-            stuck: Vec::new(),
-        };
+        let facts = Facts::new(self.status(), self.members(), examined);
         health::diagnose(&facts, true).await
     }
 

@@ -40,6 +40,11 @@ pub(crate) struct Examiner {
 impl Examiner {
     /// Checks the disk, the certificate and the links, and reports what the agent remembers of its group.
     pub(crate) async fn examine(&self) -> v1::ExamineResponse {
+        self.add_group(self.examine_machine().await).await
+    }
+
+    /// Runs the checks that ask no other agent.
+    pub(crate) async fn examine_machine(&self) -> v1::ExamineResponse {
         let failed = self.node.failed_links().into_iter().filter(|link| link.peer.is_some());
         let convert = |FailedLink { peer, address, reason, .. }| v1::FailedLink {
             peer: peer.unwrap_or_default(),
@@ -48,7 +53,6 @@ impl Examiner {
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
 
-        let group = self.examine_group().await;
         let disk =
             OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
         let certificate = self.read_certificate().await;
@@ -59,12 +63,12 @@ impl Examiner {
             certificate,
             failed_links,
             lease_ms: self.lease_ms,
-            ..group
+            ..<_>::default()
         }
     }
 
-    /// Names the last members. Without a majority, it asks the other agents for them and for their data.
-    async fn examine_group(&self) -> v1::ExamineResponse {
+    /// Adds the last members. Without a majority, it asks the other agents for them and for their data.
+    pub(crate) async fn add_group(&self, machine: v1::ExamineResponse) -> v1::ExamineResponse {
         let own = last_view(&self.node).await;
         if self.group.has(Need::Majority) {
             let is_member = self.node.view().is_some();
@@ -72,7 +76,7 @@ impl Examiner {
                 last_members: own.members,
                 blank: !is_member,
                 recovers: is_member,
-                ..<_>::default()
+                ..machine
             };
         }
 
@@ -84,7 +88,7 @@ impl Examiner {
             needs_anyway: inquiry.needs_choice(),
             blank_members: inquiry.blank_members(),
             last_members: inquiry.last.members,
-            ..<_>::default()
+            ..machine
         }
     }
 

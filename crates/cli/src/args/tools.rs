@@ -54,8 +54,10 @@ pub(crate) struct Top {
 
 #[derive(Subcommand)]
 pub(crate) enum Config {
-    /// Print every setting of the agent, its value, and where the value comes from
+    /// Print the settings that an agent would get from this shell, and their sources
     #[command(after_help = "\
+This command asks no running agent, whose flags, environment and file may differ.
+
 Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
 which overrides the file:
 

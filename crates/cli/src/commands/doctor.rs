@@ -44,8 +44,8 @@ pub(super) async fn lost_majority(agent: &Agent) -> anyhow::Result<Option<String
     }
 
     let findings = diagnose(agent, v1::DiagnoseRequest::default()).await?.findings;
-    let group = findings.into_iter().map(Finding::from).next();
-    Ok(group.filter(|finding| !finding.ok).map(|finding| finding.text))
+    let cause = findings.into_iter().next();
+    Ok(cause.filter(|finding| finding.severity() > v1::Severity::Good).map(|finding| finding.text))
 }
 
 /// Asks the agent for its findings. For an earlier version, runs the same checks here.
@@ -82,7 +82,7 @@ async fn facts(agent: &Agent) -> anyhow::Result<Facts> {
         Err(error) if error.is::<Unsupported>() => Ok(Vec::new()),
         Err(error) => Err(error_text(&error)),
     };
-    Ok(Facts { status, list, examined, jobs, stuck: Vec::new() })
+    Ok(Facts { jobs, ..Facts::new(status, list, examined) })
 }
 
 async fn slow_call<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {

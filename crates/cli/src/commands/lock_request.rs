@@ -9,7 +9,7 @@ use crate::{
     args::client::Lock,
     failure::{error_text, exit_code},
 };
-use roundelay_agent::health::{embargo, obstacle};
+use roundelay_agent::health::{embargo, lease_wait, obstacle};
 use roundelay_client::{
     api::v1,
     connection::Agent,
@@ -17,7 +17,7 @@ use roundelay_client::{
 };
 use roundelay_program::{
     args::Format,
-    output::{OtherGroup, describe_holders, lasting},
+    output::{OtherGroup, describe_holders},
 };
 use std::{env, process::ExitCode};
 
@@ -102,8 +102,7 @@ impl Explainer<'_> {
 
         let request = v1::LocksRequest { lock: Some(self.args.name.to_string()), ..<_>::default() };
         let locks = ask(agent, agent.calls.clone().locks(request)).await.ok()?.locks;
-        let left = lasting(locks.first()?.lease_ms?.next_multiple_of(1000));
-        Some(format!("a lost member may still hold it; its lease ends in at most {left}"))
+        locks.first()?.lease_ms.map(lease_wait)
     }
 
     async fn holders(&self, agent: &Agent) -> Option<String> {

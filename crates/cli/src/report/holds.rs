@@ -117,7 +117,7 @@ impl Printable for UnlockReport {
                     ));
                 }
                 lines.extend(unlisted_ms.map(|ms| {
-                    format!("the members have just changed; a command on a lost one may hold {lock} for another {}", lasting(ms))
+                    format!("the members have just changed; if one was lost, its command may hold {lock} for another {}", lasting(ms))
                 }));
                 lines.join("\n")
             }

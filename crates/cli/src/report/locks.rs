@@ -5,6 +5,7 @@ use super::{
     jobs::{RunLine, zone},
     names, tenths, waited,
 };
+use roundelay_agent::health::lease_wait;
 use roundelay_client::api::v1;
 use roundelay_program::output::{
     HolderLine, Printable, escape, fence_fields, first_names, lasting,
@@ -92,7 +93,7 @@ pub(crate) struct LockLine {
     /// The number of permits, if the lock is a semaphore.
     pub(crate) permits: Option<u32>,
     pub(crate) holders: Vec<HolderLine>,
-    /// The longest remaining wait for the lease of a lost member, if there is such a wait.
+    /// The longest remaining wait for earlier leases after a change of the members, if there is such a wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_ms: Option<u64>,
     /// The machines of the waiting clients, the next one first.
@@ -219,11 +220,7 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
     let holders = holders.iter().map(holder).collect::<Vec<_>>().join(", ");
 
     let place = match (permits, at, fence) {
-        // `--watch` does not count down.
-        _ if *lease_ms == Some(0) => "waiting until the lease of a lost member ends".into(),
-        _ if let Some(ms) = lease_ms => {
-            format!("waiting until the lease of a lost member ends, in at most {}", lasting(*ms))
-        }
+        _ if let Some(ms) = lease_ms => lease_wait(*ms),
         _ if *shared => format!("shared by {holders}"),
         (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
         (Some(permits), ..) => format!("{permits} permits, held by {holders}"),

@@ -69,7 +69,7 @@ function open(root, group) {
 
   async function poll() {
     if (!card.isConnected) return;
-    const answer = document.hidden ? null : await fetch("/metrics").catch(() => null);
+    const answer = document.hidden ? null : await fetch("/metrics?findings=off").catch(() => null);
     const text = answer?.ok ? await answer.text().catch(() => "") : "";
     // A fixed pause, because two answers at the same moment would have no rate.
     setTimeout(poll, PAUSE);

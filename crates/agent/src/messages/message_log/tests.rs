@@ -24,6 +24,18 @@ fn burst_is_kept_for_a_connected_reader() {
     assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
 }
 
+#[test]
+fn jump_of_the_positions_is_no_backlog() {
+    let log = MessageLog::default();
+    log.add(message(1), None, None);
+    log.add(Delivered::Missed { from: 2, to: 999_999 }, None, None);
+    log.add(message(1_000_000), None, None);
+
+    assert_eq!(log.count_from(1, 10), (2, false));
+    assert_eq!(log.count_from(1, 1), (1, true));
+    assert_eq!(log.count_from(1_000_001, 10), (0, false));
+}
+
 #[tokio::test]
 async fn readers_are_told_of_gaps() {
     let log = MessageLog::default();

@@ -18,6 +18,10 @@ fn command_on_observer_is_stopped() {
     }
 
     holder.finish().reports(76, "ann on web2");
+    for index in [1, 2] {
+        group[index].wait_stderr("web3 lost the lock deploy (fence ");
+        group[index].wait_stderr("it was broken by ann on web2");
+    }
     group.ok(0, "lock deploy --try -- true");
 }
 
@@ -30,6 +34,7 @@ fn detached_hold_blocks_until_it_is_released() {
     let printed = Process::spawn(group.command(1, "unlock deploy --break").env("USER", "ann"));
     printed.pipe("").prints(0, "not free yet").prints(0, &unlock);
     group.run(0, "locks").prints(0, "broken by ann");
+    group[0].wait_stderr("it was broken by ann on web2");
     group.run(0, &format!("lock deploy --renew {id}")).reports(76, "ann");
     group.run(0, "lock deploy --try -- true").reports(75, "");
 

@@ -27,12 +27,19 @@ fn holder_that_no_longer_renews_is_shown() {
     let mut group = Group::joined(1, "");
     group.observe(1);
     let _holder = start_held(&group, 1, "backup", "--ttl 1h");
+    let _expiring = start_held(&group, 1, "report", "");
+    start_held(&group, 1, "released", "").0.release();
     assert!(holders(&group, 0, "backup")[0]["unrenewed"].is_null());
 
     group[1].stop();
     group.wait_output(0, "locks", "no longer renewed, expires in");
     group.wait_output(0, "doctor", "lock backup");
     group.run(0, "lock backup --try -- true").reports(75, "no longer renewed");
+
+    group[0].wait_stderr("it was not renewed in time");
+    group[0].signal("TERM");
+    let log = group[0].finish().reports(0, "web2 lost the lock report").stderr;
+    assert!(!log.contains("lost the lock released"), "{log}");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! `roundelay doctor` reports each problem.
 
-use crate::harness::{Group, assert_contains, end_all, is_available, json_lines, retry};
+use crate::harness::{
+    Group, assert_contains, end_all, is_available, json_lines, retry, wait_until,
+};
 use std::fs;
 
 /// A library that makes the clock of a process one hour fast when it is preloaded.
@@ -56,6 +58,33 @@ fn doctor_names_each_problem() {
     if let Some([_, text]) = failed.iter().find(|[check, _]| check == "disk") {
         assert_contains(text, &format!("cannot write to {error}"));
     }
+}
+
+#[test]
+fn failures_of_clients_reach_the_log_and_the_metrics() {
+    let mut group = Group::joined(2, "");
+    group.observe(2);
+    let wait_finding = |index, check: &str, severity: &str| {
+        let line = format!(r#"roundelay_findings{{check="{check}",severity="{severity}"}} 1"#);
+        wait_until(&line, || group.get(index, "/metrics").contains(&line));
+    };
+
+    group.ok(1, "set config v7");
+    let _subscriber = group.spawn(2, "subscribe config --as loader --state-dir state --exec false");
+    group.wait_output(2, "doctor", "warn   subscriber loader: its handler fails");
+    group.wait_ok(2, "doctor");
+    wait_finding(2, "subscriber", "warning");
+
+    group.run(2, "lock report --every 1h -- false").reports(1, "");
+    wait_finding(0, "job", "problem");
+    for index in 0..3 {
+        group[index].wait_stderr("web2 set the value of config (2 bytes)");
+        group[index].wait_stderr("web3 ran the job report, which failed with exit code 1");
+    }
+
+    group.ok(0, "lock sync --every 1s -- true");
+    group.ok(1, "lock sync --ttl 1h --detach");
+    group.wait_output(0, "jobs", "Its lock is held on web2");
 }
 
 #[test]

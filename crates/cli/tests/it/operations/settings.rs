@@ -67,7 +67,7 @@ fn invalid_setting_is_reported() {
     // An invalid value does not matter if the environment overrides it.
     dir.write("roundelay.toml", "name = \"web 1\"\n");
     let mut show = dir.start_with("config show", &[("ROUNDELAY_NAME", "web1")]);
-    assert_eq!(show.finish().reports(0, "").stderr, "");
+    assert_eq!(show.finish().prints(0, "a running agent may have others").stderr, "");
 }
 
 #[test]

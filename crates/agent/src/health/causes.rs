@@ -1,0 +1,158 @@
+//! Finds the faults that explain other findings: no majority, a machine that reaches nobody, and two nodes without a
+//! connection. The finding about such a cause comes first. The others keep their severity, and lose their remedies.
+
+use super::{
+    evidence::Evidence,
+    finding::{Check, finding, is_problem},
+    majority::CHECK_THIS_MACHINE,
+    probe::Failure,
+};
+use roundelay_client::api::v1::{self, Finding, Severity};
+use roundelay_program::output::first_names;
+use std::{cmp::Reverse, collections::BTreeSet};
+
+pub(super) struct Causes<'a> {
+    evidence: &'a Evidence<'a>,
+    pairs: BTreeSet<[&'a str; 2]>,
+    /// Whether a missing connection keeps the agent out of a working group.
+    is_shut_out: bool,
+    /// Whether the agent has a majority by itself, and reaches none of several other machines.
+    is_alone: bool,
+    /// Whether neither the agent nor any member that answers has a majority.
+    lacks_majority: bool,
+}
+
+/// Sorts findings for a screen: first those that explain others, then the most severe ones.
+pub fn sort_by_urgency(findings: &mut [Finding]) {
+    let causes: BTreeSet<String> = findings.iter().map(|finding| finding.cause.clone()).collect();
+    findings.sort_by_key(|it| Reverse((causes.contains(&it.subject), it.severity)));
+}
+
+/// Replaces the remedy for a problem of a job, because `cause` keeps it from running.
+pub(crate) fn explain_job(finding: &mut v1::JobFinding, cause: &str) {
+    finding.text = format!("{}. {cause}", without_remedy(&finding.text));
+}
+
+impl<'a> Causes<'a> {
+    pub(super) fn find(evidence: &'a Evidence<'a>) -> Self {
+        let status = evidence.status;
+        let pairs = evidence.unconnected_pairs();
+        let is_in_pair = pairs.iter().flatten().any(|name| *name == status.node);
+
+        let is_stopped =
+            !status.quorum && status.joins_other.is_none() && evidence.members().next().is_some();
+        let group_works = evidence.answers().any(|answer| answer.has_quorum);
+
+        Self {
+            evidence,
+            pairs,
+            is_shut_out: is_stopped && group_works && is_in_pair,
+            is_alone: status.quorum && evidence.is_isolated(),
+            lacks_majority: is_stopped && !group_works,
+        }
+    }
+
+    /// Returns the findings about the agent's place in its group and about the network.
+    pub(super) fn leading_findings(&self) -> Vec<Finding> {
+        let mut group = finding(Check::Group, &self.evidence.status.node, self.evidence.verdict());
+        let Some(network) = self.network() else { return vec![group] };
+        let network = Check::Network.finds("", Severity::Warning, network);
+
+        if self.is_shut_out {
+            refer(
+                &mut group,
+                "cut off from its group, so locks and messages wait",
+                &network.subject,
+            );
+            vec![network, group]
+        } else {
+            vec![group, network]
+        }
+    }
+
+    /// Makes the finding about a node point to its cause, if it has one.
+    pub(super) fn explain_node(&self, node: &v1::Member, mut finding: Finding) -> Finding {
+        let Some(cause) = self.cause_for(node).filter(|_| is_problem(&finding)) else {
+            return finding;
+        };
+
+        let address = &node.address;
+        let observation = match self.evidence.probes.get(&node.name) {
+            Some(Ok(probe)) if !probe.in_group => {
+                format!("responds at {address}, but is not in the group")
+            }
+            Some(Ok(_)) => format!("responds at {address}, but cannot work with this agent"),
+            Some(Err(why)) if !address.is_empty() => {
+                format!("not reachable at {address}: {}", why.text())
+            }
+            Some(Err(_)) | None => "not connected".into(),
+        };
+        refer(&mut finding, &observation, cause);
+        finding
+    }
+
+    /// Without a majority, the members cannot change.
+    pub(super) fn explain_size(&self, mut finding: Finding) -> Finding {
+        if self.lacks_majority && finding.check == Check::Size.name() {
+            let observation = without_remedy(&finding.text).to_owned();
+            refer(&mut finding, &observation, &self.evidence.status.node);
+        }
+        finding
+    }
+
+    fn network(&self) -> Option<String> {
+        if self.is_alone {
+            return Some(format!(
+                "this machine reaches no other one. {CHECK_THIS_MACHINE}. Start the others if they are down. Only if \
+                 none of them is coming back: roundelay forget --dead"
+            ));
+        }
+
+        let pairs: Vec<String> =
+            self.pairs.iter().map(|[one, other]| format!("between {one} and {other}")).collect();
+        (!pairs.is_empty()).then(|| {
+            format!(
+                "no connection {}. These agents run, but every member must reach every other. Check the firewalls and \
+                 routes between them, and their --advertise addresses",
+                first_names(&pairs)
+            )
+        })
+    }
+
+    /// Returns the subject of the finding that explains the trouble with a node.
+    fn cause_for(&self, node: &v1::Member) -> Option<&str> {
+        let name = node.name.as_str();
+        let evidence = self.evidence;
+        let has_own_fault = match evidence.probes.get(name) {
+            Some(Ok(probe)) => probe.drains,
+            Some(Err(why)) => matches!(why, Failure::Stranger(_)),
+            None => false,
+        };
+        if has_own_fault || evidence.refusal(name).is_some() {
+            return None;
+        }
+
+        let is_in_pair = self.pairs.iter().any(|pair| pair.contains(&name));
+        let is_running = evidence.is_running(name);
+        if self.is_alone || is_in_pair || (self.is_shut_out && is_running) {
+            Some(Check::Network.name())
+        } else {
+            // The loss of other members does not explain that of an observer.
+            let is_related = !node.observer || evidence.is_isolated();
+            (self.lacks_majority && !is_running && is_related).then_some(&evidence.status.node)
+        }
+    }
+}
+
+/// The first sentence of a finding is its observation.
+pub(super) fn without_remedy(text: &str) -> &str {
+    text.split_once(". ").map_or(text, |(observation, _)| observation)
+}
+
+fn refer(finding: &mut Finding, observation: &str, cause: &str) {
+    finding.text = format!("{observation}; see \"{cause}\" above");
+    finding.cause = cause.into();
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,146 @@
+//! The observations of the agent and of its probes: which nodes run, and which are connected.
+
+use super::{
+    probe::{Failure, Probe},
+    summary::is_observer,
+};
+use roundelay_client::api::v1::{self, member::State};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The results of the probes, by name.
+pub(super) type Probes = BTreeMap<String, Result<Probe, Failure>>;
+
+pub(super) struct Evidence<'a> {
+    pub(super) status: &'a v1::StatusResponse,
+    pub(super) nodes: &'a [v1::Member],
+    pub(super) examined: &'a v1::ExamineResponse,
+    pub(super) probes: &'a Probes,
+}
+
+impl Evidence<'_> {
+    pub(super) fn answers(&self) -> impl Iterator<Item = &Probe> {
+        self.probes.values().flatten()
+    }
+
+    /// The nodes that the agent waits for. A former member waits for those of a view that no longer matters.
+    pub(super) fn awaited(&self) -> &[String] {
+        let is_former = self.examined.blank && !self.examined.last_members.is_empty();
+        if is_former { &[] } else { &self.status.waiting_for }
+    }
+
+    /// The members that show no sign of life.
+    pub(super) fn dead(&self) -> Vec<&str> {
+        self.unheard().filter(|name| !self.is_running(name)).collect()
+    }
+
+    /// The members, sorted by name. Without a majority, other agents may know of a later view than this one.
+    pub(super) fn members(&self) -> impl Iterator<Item = &str> {
+        let last = &self.examined.last_members;
+        let members: BTreeSet<&str> = if self.status.quorum || last.is_empty() {
+            self.nodes.iter().filter(|node| node.member).map(|node| node.name.as_str()).collect()
+        } else {
+            last.iter().map(String::as_str).collect()
+        };
+        members.into_iter()
+    }
+
+    /// The members that the agent misses. Outside of their view, it also misses those that fail their probes, because
+    /// gossip reports a death later.
+    pub(super) fn unheard(&self) -> impl Iterator<Item = &str> {
+        let is_outside =
+            self.status.view == 0 || (self.is_observer() && self.status.through.is_empty());
+        self.members().filter(move |name| {
+            let is_missing = self.status.missing.iter().any(|it| it.member && it.name == *name);
+            let is_awaited = self.awaited().iter().any(|it| it == name);
+            is_missing
+                || is_awaited
+                || self.examined.blank_members.iter().any(|it| it == name)
+                || (is_outside && !self.is_running(name))
+        })
+    }
+
+    /// Whether a member that the agent misses is connected, but knows nothing of its place in the view.
+    pub(super) fn has_lost_data(&self, name: &str) -> bool {
+        if self.examined.blank_members.iter().any(|it| it == name) {
+            return true;
+        }
+        if name == self.status.node {
+            return self.is_observer();
+        }
+
+        let is_blank =
+            |it: &Probe| it.observes || (it.reaches(&self.status.node) && !self.is_observer());
+        self.answers().any(|it| it.name == name && !it.in_group && !it.has_quorum && is_blank(it))
+    }
+
+    pub(super) fn is_running(&self, name: &str) -> bool {
+        name == self.status.node
+            || self.refusal(name).is_some()
+            || self.answers().any(|answer| answer.name == name || answer.reaches(name))
+    }
+
+    pub(super) fn is_observer(&self) -> bool {
+        is_observer(self.status)
+    }
+
+    /// Says why the link to a node fails, if something answers at its address.
+    pub(super) fn refusal(&self, name: &str) -> Option<&str> {
+        let link = self.examined.failed_links.iter().find(|link| link.peer == name)?;
+        Some(&link.reason)
+    }
+
+    /// Whether none of several other machines shows a sign of life. Even a closed port proves that the network works.
+    pub(super) fn is_isolated(&self) -> bool {
+        let has_link =
+            self.nodes.iter().any(|it| it.name != self.status.node && it.state() == State::Up);
+        let are_silent = self.probes.values().all(|probe| matches!(probe, Err(Failure::Silent(_))));
+
+        are_silent && self.probes.len() > 1 && !has_link && self.examined.failed_links.is_empty()
+    }
+
+    /// The pairs of nodes that need a link and have none. A third node is connected to both, so both work.
+    pub(super) fn unconnected_pairs(&self) -> BTreeSet<[&str; 2]> {
+        let links = self.links();
+        let members: BTreeSet<&str> = self.members().collect();
+        let needs_links = |name: &str| {
+            let is_candidate =
+                links.contains_key(name) || self.probes.get(name).is_some_and(Result::is_err);
+            (is_candidate || members.contains(name)) && self.refusal(name).is_none()
+        };
+        let connected: BTreeSet<&str> =
+            links.values().flatten().copied().filter(|it| needs_links(it)).collect();
+
+        let mut pairs = BTreeSet::new();
+        for (&one, peers) in links.iter().filter(|(name, _)| connected.contains(*name)) {
+            for &other in connected.difference(peers).filter(|other| **other != one) {
+                let has_member = members.contains(one) || members.contains(other);
+                let is_mutual = links.get(other).is_none_or(|peers| !peers.contains(one));
+                let both_work =
+                    || links.values().any(|third| third.contains(one) && third.contains(other));
+
+                if has_member && is_mutual && both_work() {
+                    pairs.insert([one.min(other), one.max(other)]);
+                }
+            }
+        }
+        pairs
+    }
+
+    /// The peers of each node that has reported them. Observers are left out, because they need only a few links.
+    fn links(&self) -> BTreeMap<&str, BTreeSet<&str>> {
+        let mut links = BTreeMap::new();
+        for answer in self.answers().filter(|answer| !answer.observes) {
+            links.insert(
+                answer.name.as_str(),
+                answer.connected.iter().map(String::as_str).collect(),
+            );
+        }
+
+        if !self.is_observer() {
+            let own = self.status.node.as_str();
+            let peers = self.nodes.iter().filter(|it| it.state() == State::Up && it.name != own);
+            links.insert(own, peers.map(|peer| peer.name.as_str()).collect());
+        }
+        links
+    }
+}

@@ -1,0 +1,211 @@
+//! Checks whether the agent and the other nodes can reach each other.
+
+use super::{
+    checks::{Facts, LINES_MAX},
+    evidence::{Evidence, Probes},
+    finding::{Check, finding, is_problem},
+    probe::{Failure, Probe, probe},
+};
+use futures_util::future::join_all;
+use roundelay_client::api::v1::{self, Finding};
+use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
+
+/// The most nodes outside the view that are probed.
+const OUTSIDERS_MAX: usize = 64;
+
+pub(super) async fn probe_all(Facts { status, list, examined, .. }: &Facts) -> Probes {
+    let last_members = if status.quorum { &[][..] } else { &examined.last_members };
+
+    let chosen = choose(&list.members, &status.node, last_members);
+    let probes = chosen.into_iter().map(async |it| (it.name.clone(), probe(it).await));
+    join_all(probes).await.into_iter().collect()
+}
+
+/// Returns the finding about a node, unless the group does not depend on it.
+pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
+    match evidence.probes.get(&node.name) {
+        Some(probe) => Some(reachability(node, probe, evidence)),
+        None if node.name != evidence.status.node && is_expected(node) => Some(outsider(node)),
+        None => dead_observer(node),
+    }
+}
+
+/// Replaces long runs of findings about nodes by one line each.
+pub(super) fn condense(mut findings: Vec<Finding>) -> Vec<Finding> {
+    let healthy = findings.iter().filter(|finding| !is_problem(finding)).count();
+    if healthy > LINES_MAX {
+        findings.retain(is_problem);
+    }
+
+    let mut problems = 0;
+    let is_hidden = |finding: &mut Finding| {
+        problems += usize::from(is_problem(finding));
+        is_problem(finding) && problems > LINES_MAX
+    };
+    let hidden: Vec<String> = findings.extract_if(.., is_hidden).map(|it| it.of).collect();
+
+    if healthy > LINES_MAX {
+        findings
+            .insert(0, finding(Check::Member, &counted(healthy, "member"), Ok("reachable".into())));
+    }
+    if !hidden.is_empty() {
+        let text = format!("{}; `roundelay doctor --all` explains each", first_names(&hidden));
+        findings.push(finding(Check::Member, &counted(hidden.len(), "further agent"), Err(text)));
+    }
+    findings
+}
+
+/// Reports the strays that call this agent, and the join addresses that refuse it.
+pub(super) fn other_groups(status: &v1::StatusResponse, failed: &[v1::FailedLink]) -> Vec<Finding> {
+    let strays = status.strays.iter().cloned().map(OtherGroup::from).map(|stray| {
+        finding(Check::Member, stray.name.as_ref().unwrap_or(&stray.address), Err(stray.calls()))
+    });
+
+    // A stray is refused at its join addresses, which the first finding explains.
+    let unnamed = failed.iter().filter(|link| link.peer.is_empty() && status.joins_other.is_none());
+    let refusals = unnamed.map(|link| {
+        let text =
+            format!("{} cannot join a group through this address: {}", status.node, link.reason);
+        finding(Check::Member, &link.address, Err(text))
+    });
+    strays.chain(refusals).collect()
+}
+
+/// Returns the nodes to probe.
+fn choose<'a>(nodes: &'a [v1::Member], own: &str, last_members: &[String]) -> Vec<&'a v1::Member> {
+    let others = nodes.iter().filter(|node| node.name != own);
+    let (mut chosen, outsiders): (Vec<_>, Vec<_>) =
+        others.partition(|node| node.member || last_members.contains(&node.name));
+
+    chosen.extend(outsiders.into_iter().filter(|node| is_expected(node)).take(OUTSIDERS_MAX));
+    chosen
+}
+
+/// No other node depends on an observer, and a node that has left or was replaced is not missing.
+fn is_expected(node: &v1::Member) -> bool {
+    !(node.observer || node.dispensable || node.state() == v1::member::State::Left)
+}
+
+fn reachability(
+    member: &v1::Member,
+    probe: &Result<Probe, Failure>,
+    evidence: &Evidence<'_>,
+) -> Finding {
+    let v1::Member { name, address, .. } = member;
+    let status = evidence.status;
+    let from = &status.node;
+    let is_gone = status.view > 0 && !member.member && member.state() != v1::member::State::Up;
+    let waits_for_others = !status.waiting_for.is_empty() && !status.waiting_for.contains(name);
+
+    let found = match (probe.as_ref().map_err(Failure::text), evidence.refusal(name)) {
+        (Ok(_), None) if is_gone => Err(format!(
+            "responds at {address}, but is not in the group; `roundelay doctor` on that machine shows why"
+        )),
+        (Err(why), refusal) if is_gone => {
+            let why = refusal.unwrap_or(why);
+            let forget = forget_command(name);
+            let effect = if status.quorum { "works without it" } else { "has removed it" };
+            Err(format!(
+                "gone; the group {effect} ({why}). Start it, or check the network. If it is not coming \
+                 back: {forget}"
+            ))
+        }
+        (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
+        (Err(why), _) if address.is_empty() => Err(format!("not reachable: {why}")),
+        (Err(why), _) => Err(format!(
+            "not reachable at {address}: {why}; check that it is running and that no firewall blocks the port"
+        )),
+        (Ok(probe), _) if probe.drains => Err(
+            "draining: it leaves when its commands have ended; restart no other member until it is back".into(),
+        ),
+        // An observer has no links to most members.
+        (Ok(_), _) if evidence.is_observer() => Ok(format!("reachable at {address}")),
+        // A restarted agent that waits for other members cannot join before they are back.
+        (Ok(probe), _) if probe.in_group && waits_for_others => Ok(format!("reachable at {address}")),
+        (Ok(probe), _) if status.view == 0 && probe.in_group => {
+            Err(format!("in a group without {from}; the log of {from} shows how it can join"))
+        }
+        (Ok(_), _) if member.state() != v1::member::State::Up => Err(format!(
+            "responds at {address}, but has no connection to {from}; the logs of both may show why"
+        )),
+        (Ok(probe), _) if !probe.reaches(from) => Err(format!(
+            "responds at {address}, but cannot reach {from}; make sure that it can connect to the --listen or \
+             --advertise address of {from}"
+        )),
+        // The first finding says why there is no group.
+        (Ok(_), _) if status.view == 0 => {
+            Ok(format!("reachable at {address}, and not a member either"))
+        }
+        (Ok(_), _) if !member.member => {
+            Err(format!("responds at {address}, but is not in the group"))
+        }
+        (Ok(probe), _) => {
+            let ms = probe.took.as_secs_f64() * 1000.0;
+            Ok(format!("reachable at {address} in {ms:.1} ms, and can reach {from}"))
+        }
+    };
+    finding(Check::Member, name, found)
+}
+
+/// Reports a node outside the view without a probe.
+fn outsider(node: &v1::Member) -> Finding {
+    let text = if node.state() == v1::member::State::Up {
+        "running, but not in the group; its log shows why".into()
+    } else {
+        let forget = forget_command(&node.name);
+        format!("not connected. Start it, or check the network. If it is not coming back: {forget}")
+    };
+    finding(Check::Member, &node.name, Err(text))
+}
+
+fn dead_observer(member: &v1::Member) -> Option<Finding> {
+    let v1::Member { name, address, observer, dispensable, .. } = member;
+    (*observer && !dispensable && member.state() == v1::member::State::Down).then(|| {
+        let forget = forget_command(name);
+        let text = format!(
+            "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
+             {forget}"
+        );
+        finding(Check::Member, name, Err(text))
+    })
+}
+
+/// The command that removes a node from the member list.
+fn forget_command(name: &str) -> String {
+    let separator = if name.starts_with('-') { "-- " } else { "" };
+    format!("roundelay forget {separator}{}", shell_word(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_nodes_of_a_fleet_are_probed() {
+        let node = |index: usize| v1::Member {
+            name: format!("web{index}"),
+            member: index >= 493,
+            observer: index < 300,
+            ..<_>::default()
+        };
+        let nodes: Vec<v1::Member> = (0..500).map(node).collect();
+
+        let probed = choose(&nodes, "web499", &[]);
+        assert_eq!(probed.iter().filter(|node| node.member).count(), 6);
+        assert_eq!(probed.len(), 6 + OUTSIDERS_MAX);
+    }
+
+    #[test]
+    fn many_findings_are_condensed() {
+        let subjects = |healthy: usize, problems: usize| {
+            let verdict =
+                |index| if index < healthy { Ok(String::new()) } else { Err(String::new()) };
+            let about = |index: usize| finding(Check::Member, &index.to_string(), verdict(index));
+            let findings = condense((0..healthy + problems).map(about).collect());
+            findings.into_iter().map(|finding| finding.of).collect::<Vec<_>>().join(",")
+        };
+
+        assert_eq!(subjects(2, 1), "0,1,2");
+        assert_eq!(subjects(40, 100), "40 members,40,41,42,43,44,45,46,93 further agents");
+    }
+}

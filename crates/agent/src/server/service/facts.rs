@@ -1,0 +1,101 @@
+//! Collects the facts that the checks of `health` start from.
+
+use super::Service;
+use crate::health::{Facts, causes::explain_job, subscribers};
+use roundelay::LockName;
+use roundelay_agent_core::readiness::Need;
+use roundelay_client::api::{
+    v1::{self, agent_server::Agent as _},
+    versions,
+};
+use std::ops::Bound;
+use tonic::Request;
+
+const NO_MAJORITY: &str =
+    "This agent has no majority, so that may be out of date; `roundelay doctor` says what to do";
+
+impl Service {
+    /// Reads the facts about this machine and its group.
+    pub(crate) async fn facts(self) -> Facts {
+        let mut facts = self.local_facts().await;
+        let status = &facts.status;
+
+        let lacks_member = status.observer && status.through.is_empty();
+        facts.list =
+            if lacks_member { self.listed_without_member().await } else { self.listed().await };
+        facts.examined = self.calls.examiner.add_group(facts.examined).await;
+
+        if status.quorum {
+            let answer = self.jobs(Request::new(v1::JobsRequest::default())).await;
+            facts.jobs =
+                answer.map(|it| it.into_inner().jobs).map_err(|error| error.message().into());
+        } else {
+            self.add_last_members(&mut facts.list.members, &facts.examined.last_members).await;
+        }
+        if status.quorum && !versions::is_before_0_1_3(status) {
+            let unrenewed = self.unrenewed_locks().await;
+            facts.stuck.retain(|(lock, _)| unrenewed.iter().all(|(other, _)| other != lock));
+            facts.stuck.extend(unrenewed);
+        }
+        facts
+    }
+
+    /// Reads only the facts about this machine, whose cost does not grow with the fleet.
+    pub(crate) async fn local_facts(&self) -> Facts {
+        let calls = &self.calls;
+        let examined = calls.examiner.examine_machine().await;
+        let stuck = calls.sessions.stuck_here().await.into_iter().collect();
+        let subscribers = subscribers::check(&calls.messages, &calls.log).await;
+
+        Facts {
+            stuck,
+            subscribers,
+            ..Facts::new(calls.status.agent().await, <_>::default(), examined)
+        }
+    }
+
+    /// Names the cause for each job that cannot run, whatever its callers do.
+    pub(super) async fn explain_jobs(&self, jobs: &mut [v1::JobInfo]) {
+        let has_majority = self.calls.group.has(Need::Vote);
+
+        for v1::JobInfo { lock, running, findings, .. } in jobs {
+            for finding in findings.iter_mut().filter(|finding| !finding.warning) {
+                let is_waiting = !*running && finding.text.starts_with("overdue");
+
+                if !has_majority {
+                    explain_job(finding, NO_MAJORITY);
+                } else if is_waiting && let Some(machine) = self.machine_with_hold(lock).await {
+                    let cause = format!("Its lock is held on {machine}; see `roundelay locks`");
+                    explain_job(finding, &cause);
+                }
+            }
+        }
+    }
+
+    /// An agent outside of its group may not list the last members, but the checks have to probe them.
+    async fn add_last_members(&self, list: &mut Vec<v1::Member>, last_members: &[String]) {
+        for record in self.calls.node.members().await {
+            let name = record.name.to_string();
+
+            if last_members.contains(&name) && list.iter().all(|node| node.name != name) {
+                let state = v1::member::State::Down.into();
+                list.push(v1::Member { name, address: record.address, state, ..<_>::default() });
+            }
+        }
+    }
+
+    async fn machine_with_hold(&self, lock: &str) -> Option<String> {
+        let holds = self.calls.node.known_holds(Bound::Included(LockName::new(lock)?), 1).await;
+        let listed = holds.first().filter(|listed| listed.hold.lock.as_str() == lock)?;
+        Some(listed.hold.terms.machine.to_string())
+    }
+
+    /// The locks that nobody renews, each with the reason.
+    async fn unrenewed_locks(&self) -> Vec<(String, String)> {
+        let request = v1::LocksRequest { unrenewed: true, ..Default::default() };
+        let locks = self.locks(Request::new(request)).await.map(|it| it.into_inner().locks);
+
+        let blocked = locks.into_iter().flatten().filter(|lock| !lock.obstacle.is_empty());
+        blocked.map(|lock| (lock.lock, lock.obstacle)).collect()
+    }
+}
