@@ -131,6 +131,10 @@ fn wrong_drops_are_explained() {
         |actions: &[&str]| film_of("clocks", None, actions).transcript.contains("no such message");
     assert!(is_missing(&[drop, "at 1010ms p3 crashes"]));
     assert!(!is_missing(&[drop]));
+
+    let late = "at 2s drop data p3 -> p1 sent at 1050ms";
+    assert!(is_missing(&[late]));
+    assert!(!is_missing(&[late, "at 1060ms p1 pauses 5s"]));
 }
 
 #[test]

@@ -104,7 +104,11 @@ impl Wire {
     /// The earliest line that stops a message decides its fate.
     fn fate(&self, name: &MessageName, sent: Time, due: Time) -> Fate {
         let first = self.script.timeline.iter().find_map(|line| match &line.action {
-            Action::Drop(dropped) if dropped == name => Some(Fate::Dropped(line.at)),
+            Action::Drop(dropped)
+                if dropped == name && line.at <= self.last_chance(name.to, due) =>
+            {
+                Some(Fate::Dropped(line.at))
+            }
             Action::Fault(fault, span) if fault.blocks(name.from, name.to) => {
                 let since = line.at.max(sent);
                 let until = line.at + *span;
@@ -113,6 +117,17 @@ impl Wire {
             _ => None,
         });
         first.unwrap_or(Fate::Arrives)
+    }
+
+    /// Returns the latest time for dropping a message. A message for a paused node waits until the node wakes up.
+    fn last_chance(&self, to: NodeId, due: Time) -> Time {
+        let wakes = self.script.timeline.iter().filter_map(|line| match line.action {
+            Action::Pause(node, span) if node == to && line.at <= due => Some(line.at + span),
+            _ => None,
+        });
+
+        // The page rounds the time of a click up to a whole millisecond.
+        wakes.fold(due, Time::max) + Duration::from_millis(1)
     }
 }
 
