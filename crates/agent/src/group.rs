@@ -11,7 +11,7 @@ pub(crate) mod route;
 mod second_group;
 pub(crate) mod stray;
 
-use crate::{messages::message_log::MessageLog, options::Options};
+use crate::{events::EventLog, messages::message_log::MessageLog, options::Options};
 use anyhow::Context as _;
 use observer::Upstream;
 use roundelay::{
@@ -44,6 +44,7 @@ pub(crate) struct GroupState {
     node: Node,
     pub(crate) stray: StrayGate,
     pub(crate) route: Route,
+    pub(crate) events: Arc<EventLog>,
     readiness: watch::Sender<Readiness>,
     refreshing: tokio::sync::Mutex<()>,
     lock_queue: tokio::sync::Mutex<()>,
@@ -64,9 +65,10 @@ impl GroupState {
 
         Self {
             stray: StrayGate::new(node.clone(), options.list.clone()),
-            route: Route::new(node.clone(), upstream),
+            route: Route::new(node.clone(), upstream, options.relays.clone()),
             node,
             readiness,
+            events: Arc::default(),
             refreshing: <_>::default(),
             lock_queue: <_>::default(),
             hand_overs: Mutex::new(0),

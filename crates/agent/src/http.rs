@@ -15,7 +15,7 @@ use crate::{
 use axum::{
     Extension, Json, Router,
     extract::{DefaultBodyLimit, Request, State},
-    http::{HeaderName, HeaderValue, StatusCode, Version, header, uri::Authority},
+    http::{HeaderName, HeaderValue, StatusCode, Uri, Version, header, uri::Authority},
     middleware::{self, Next},
     response::{
         IntoResponse, Response,
@@ -28,7 +28,7 @@ use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay::Topic;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::v1;
+use roundelay_client::{api::v1, web::WITHOUT_FINDINGS};
 use roundelay_program::Shutdown;
 use serde::Deserialize;
 use serde_json::json;
@@ -75,6 +75,7 @@ pub(crate) fn routes(front: FrontEnd) -> Router {
         .route("/api/picture", get(picture))
         .route("/api/send", post(send))
         .route("/api/publish", post(publish))
+        .route("/api/next", post(next_chapter))
         .fallback(get(page))
         .layer(DefaultBodyLimit::max(TEXT_BYTES_MAX))
         .layer(middleware::from_fn(guard))
@@ -183,9 +184,11 @@ fn unavailable(why: impl Display) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response()
 }
 
-async fn metrics(State(front): State<Arc<FrontEnd>>) -> Response {
+async fn metrics(State(front): State<Arc<FrontEnd>>, uri: Uri) -> Response {
     const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, TEXT)], front.metrics.text().await).into_response()
+
+    let with_findings = uri.query() != Some(WITHOUT_FINDINGS);
+    ([(header::CONTENT_TYPE, TEXT)], front.metrics.text(with_findings).await).into_response()
 }
 
 /// A file of the dashboard.
@@ -221,6 +224,16 @@ fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) ->
         Ok::<_, Infallible>(Event::default().data(text))
     });
     Sse::new(feed).keep_alive(KeepAlive::default()).into_response()
+}
+
+/// The Next button of a tour. It names its chapter, so that a second click skips nothing.
+async fn next_chapter(State(front): State<Arc<FrontEnd>>, Json(chapter): Json<usize>) -> Response {
+    if front.feed.story.borrow().as_ref().is_none_or(|story| story.number != chapter) {
+        return (StatusCode::CONFLICT, "no tour is at this chapter\n").into_response();
+    }
+
+    front.feed.chapter_read.send_replace(chapter);
+    StatusCode::NO_CONTENT.into_response()
 }
 
 /// A text that a user sends from the dashboard.

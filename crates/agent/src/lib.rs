@@ -13,6 +13,7 @@
 //! | `http` | probes, metrics and the [`dashboard`] |
 //! | `picture` | the state of the group as the dashboard shows it |
 //! | [`health`] | the findings of `roundelay doctor`, and their summary |
+//! | `events` | the recent events, for the dashboard and the log |
 //! | `status` | the state of the agent, for clients, probes and the checks |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
 //! | `messages` | publishes and sends for clients, and keeps what has arrived |
@@ -23,6 +24,7 @@
 
 mod admission;
 pub mod args;
+mod events;
 mod group;
 pub mod health;
 mod http;
@@ -38,7 +40,8 @@ mod status;
 mod systemd;
 
 pub use self::http::{dashboard, guarded};
-pub use lifecycle::{reload::ReadSettings, run};
+pub use lifecycle::{hosted, reload::ReadSettings, run};
 pub use options::Options;
+pub use picture::labels::Labels;
 pub use server::entrance::{GUESTS, accept};
 pub use state::AgentState;

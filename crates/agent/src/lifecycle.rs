@@ -4,6 +4,7 @@ mod bootstrap_plan;
 mod departure;
 mod dns_bootstrap;
 mod fleet;
+pub mod hosted;
 mod identity;
 mod lease;
 mod rejoin;
@@ -77,7 +78,7 @@ async fn run_until_exit(
     };
 
     let exit = if let Some(plan) = planned {
-        serve(&args, plan, &context, &mut entrance, reload).await
+        serve(&args, plan, &context, &mut entrance, reload, None).await
     } else {
         entrance.server.close().await;
         Ok(Some(Exit::ListChanged))
@@ -99,6 +100,7 @@ async fn serve(
     context: &Context,
     entrance: &mut Entrance,
     reload: Reload,
+    started: Option<hosted::Started>,
 ) -> anyhow::Result<Option<Exit>> {
     let is_new = plan.is_new(args)?;
     let (node, events, rumors) = plan.start(args, entrance.guests.clone()).await?;
@@ -114,6 +116,7 @@ async fn serve(
 
     context.ready(&node, &plan.peers, &args.security).await;
     entrance.announce(&context.output).await;
+    drop(started.map(|host| host.send((node.clone(), Arc::clone(&state)))));
     systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
     let status = Arc::clone(&state.calls.status);
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
@@ -125,6 +128,7 @@ async fn serve(
         tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));
     }
     let group = Arc::clone(&state.group);
+    tokio::spawn(Arc::clone(&group.events).print(context.output.clone()));
     tokio::spawn(lease::report(
         args.lease,
         Arc::clone(&group),

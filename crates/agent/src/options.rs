@@ -2,7 +2,7 @@
 
 use crate::group::list::JoinList;
 use roundelay_program::{args::Security, files::Peer};
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// The settings of an [`AgentState`](crate::AgentState).
 #[derive(Debug, Default)]
@@ -21,4 +21,6 @@ pub struct Options {
     pub is_stateless: bool,
     /// The `--lease` of the agent, if it has that setting.
     pub lease_ms: Option<u64>,
+    /// The addresses to call in place of those that members advertise. The demo cuts its network there.
+    pub relays: BTreeMap<String, String>,
 }

@@ -3,22 +3,28 @@
 //! Each part comes from the calls that the commands use, so both tell the same. The parts are read independently, and
 //! only while a page is open. A silent member therefore delays only the parts that need its answer.
 
-pub(crate) mod events;
-mod health;
+pub(crate) mod health;
+mod history;
 mod jobs;
+pub(crate) mod labels;
 mod locks;
 mod machines;
 mod messages;
 pub(crate) mod parts;
 
-use crate::messages::{Messages, message_log::MessageLog};
-use events::EventLog;
+use crate::events::EventLog;
+use crate::messages::{Messages, message_log::MessageLog, rumor_log::Now};
 use futures_util::future::try_join_all;
+use history::History;
+use labels::Labels;
 use parts::{Name, Parts, Reading};
 use roundelay_client::api::v1::{self, agent_server::Agent};
 use roundelay_client::api::{readiness::Subject, versions};
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::{Mutex, watch},
+    time::sleep,
+};
 use tonic::{Request, Status};
 
 /// The pause between readings. It grows with the number of items, so that their cost stays a small share of a core.
@@ -27,26 +33,26 @@ const PAUSE_PER_ITEM: Duration = Duration::from_micros(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The picture of the ring follows a lock of a small group more closely.
 const LOCKS_PAUSE_MIN: Duration = Duration::from_millis(200);
-const LOCKS_PAUSE_PER_MACHINE: Duration = Duration::from_millis(4);
+const LOCKS_PAUSE_PER_MACHINE: Duration = Duration::from_millis(10);
 
 /// Reads the parts of the picture from `agent`.
 pub(crate) struct Picture<A> {
     pub(crate) agent: A,
     pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
-    pub(crate) events: EventLog,
+    pub(crate) events: Arc<EventLog>,
     pub(crate) parts: Arc<Parts>,
+    pub(crate) labels: watch::Sender<Labels>,
+    pub(crate) history: Mutex<History>,
 }
 
 impl<A: Agent> Picture<A> {
-    /// Records events, and keeps the parts current whenever they are watched.
+    /// Keeps the parts current whenever they are watched.
     pub(crate) async fn run(&self) {
-        let refresh = async {
-            loop {
-                self.parts.while_watched(Box::pin(self.refresh())).await;
-            }
-        };
-        tokio::join!(self.events.record(), refresh);
+        loop {
+            self.parts.while_watched(Box::pin(self.refresh())).await;
+            self.history.lock().await.interrupt();
+        }
     }
 
     async fn refresh(&self) {
@@ -62,9 +68,7 @@ impl<A: Agent> Picture<A> {
             ),
             self.repeat(Name::Jobs, pause_for, || self.jobs()),
             self.repeat(Name::Messages, pause_for, || self.messages()),
-            self.repeat(Name::Events, pause_for, || async {
-                Ok(Reading::new(&self.events.list(), 0))
-            }),
+            self.repeat(Name::Events, pause_for, || async { Ok(self.events()) }),
         );
     }
 
@@ -88,7 +92,8 @@ impl<A: Agent> Picture<A> {
 
     async fn health(&self) -> Result<Reading, Status> {
         let request = v1::DiagnoseRequest { brief: true, recent: true };
-        let diagnosis = self.agent.diagnose(Request::new(request)).await?.into_inner();
+        let mut diagnosis = self.agent.diagnose(Request::new(request)).await?.into_inner();
+        diagnosis.summary = self.labels.borrow().in_text(&diagnosis.summary);
         Ok(Reading::new(&health::describe(diagnosis, &self.status().await?), 0))
     }
 
@@ -97,21 +102,38 @@ impl<A: Agent> Picture<A> {
         let items = list.members.len();
         let is_old = list.view == 0 && list.members.iter().any(|node| node.member);
         count.send_replace(items);
+        self.labels.send_modify(|labels| {
+            labels.update(list.members.iter().map(|node| node.name.as_str()));
+        });
 
         let doubt = is_old.then(|| "no member answers".into());
-        Ok(Reading { doubt, ..Reading::new(&machines::describe(list), items) })
+        Ok(Reading {
+            doubt,
+            ..Reading::new(&machines::describe(list, &self.labels.borrow()), items)
+        })
     }
 
     async fn locks(&self) -> Result<Reading, Status> {
-        let answer =
-            self.agent.locks(Request::new(v1::LocksRequest::default())).await?.into_inner();
-        let status = self.status().await?;
+        let mut history = self.history.lock().await;
+        let asked_ms = Now::read().wall_ms;
+        let answer = self.agent.locks(Request::new(v1::LocksRequest::default())).await;
+        let during = asked_ms..Now::read().wall_ms;
 
-        let items = answer.locks.len();
-        Ok(Reading {
-            doubt: crate::health::doubt(&status),
-            ..Reading::new(&locks::describe(answer, &status), items)
-        })
+        let mut answer = answer.inspect_err(|_| history.interrupt())?.into_inner();
+        let status = self.status().await?;
+        let total = answer.locks.len();
+        locks::keep_most_urgent(&mut answer);
+
+        // A table that may be out of date does not show that its holders still work.
+        let doubt = crate::health::doubt(&status);
+        match doubt {
+            Some(_) => history.interrupt(),
+            None => history.add(status.group, &answer.locks, &during),
+        }
+        history.watched_ms.take_if(|_| !answer.silent.is_empty());
+
+        let shown = locks::describe(answer, total, &status, &history, &self.labels.borrow());
+        Ok(Reading { doubt, ..Reading::new(&shown, total) })
     }
 
     /// Only the jobs that the page lists are read with their histories.
@@ -137,6 +159,14 @@ impl<A: Agent> Picture<A> {
         })
     }
 
+    fn events(&self) -> Reading {
+        let mut events = self.events.list();
+        for event in &mut events {
+            event.text = self.labels.borrow().in_text(&event.text);
+        }
+        Reading::new(&events, 0)
+    }
+
     async fn messages(&self) -> Result<Reading, Status> {
         let subscribers = self.messages.subscribers.list();
         let doubt =
@@ -144,7 +174,7 @@ impl<A: Agent> Picture<A> {
         let rumors = self.messages.rumors.open().await;
         let rumors = rumors.borrow();
 
-        let shown = messages::describe(&rumors, &subscribers, self.log.reached());
+        let shown = messages::describe(&rumors, &subscribers, &self.log);
         Ok(Reading {
             doubt,
             ..Reading::new(&shown, messages::SUBSCRIBER_ITEMS * subscribers.len())

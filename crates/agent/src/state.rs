@@ -2,6 +2,7 @@
 
 use crate::{
     admission::Admission,
+    events,
     group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
@@ -14,7 +15,7 @@ use crate::{
     },
     options::Options,
     os::Boot,
-    picture::{Picture, events::EventLog, parts::Parts},
+    picture::{Picture, parts::Parts},
     server::{
         Server, discovery,
         router::{Services, Stage},
@@ -29,9 +30,9 @@ use roundelay::{
 };
 use roundelay_program::Shutdown;
 use std::{fmt, sync::Arc};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
-/// A node that serves clients: an agent, a peer of `roundelay multicast`, or a node of the demo.
+/// A node that serves clients: an agent, or a peer of `roundelay multicast`.
 pub struct AgentState {
     pub(crate) group: Arc<GroupState>,
     pub(crate) calls: Arc<Calls>,
@@ -150,6 +151,7 @@ impl AgentState {
                 calls.status.roster.run(),
                 calls.messages.earlier_ids.run(),
                 calls.group.watch_clock(),
+                events::record(&calls.node, &calls.group.events),
                 picture.run()
             );
         });
@@ -161,15 +163,22 @@ impl AgentState {
         upkeep.abort();
     }
 
+    /// The service for the calls that the agent makes to itself.
+    fn own_service(&self) -> Service {
+        Service { calls: self.calls.clone(), closed_by_agent: Arc::default() }
+    }
+
     fn picture(&self) -> Picture<Service> {
-        let Calls { node, messages, log, .. } = &*self.calls;
+        let Calls { messages, log, .. } = &*self.calls;
 
         Picture {
-            agent: Service { calls: self.calls.clone(), closed_by_agent: Arc::default() },
+            agent: self.own_service(),
             messages: messages.clone(),
             log: log.clone(),
-            events: EventLog::new(node.clone()),
+            events: self.group.events.clone(),
             parts: Arc::default(),
+            labels: <_>::default(),
+            history: <_>::default(),
         }
     }
 
@@ -184,6 +193,8 @@ impl AgentState {
             log: log.clone(),
             feed: self.feed.clone(),
             admission,
+            service: self.own_service(),
+            doctor: <_>::default(),
             data_dir: self.options.data_dir.clone(),
         };
 
@@ -233,7 +244,7 @@ impl AgentState {
     }
 
     /// Refuses further messages of clients, before the node leaves its group.
-    pub(crate) fn close_messages(&self) {
+    pub fn close_messages(&self) {
         self.calls.messages.close();
     }
 
@@ -261,6 +272,11 @@ impl AgentState {
     /// Shows this story on the dashboard from now on.
     pub fn show_story(&self, story: Story) {
         self.feed.story.send_replace(Some(story));
+    }
+
+    /// Reports the number of each chapter in which the user presses Next.
+    pub fn chapters_read(&self) -> watch::Receiver<usize> {
+        self.feed.chapter_read.subscribe()
     }
 
     /// Gives up the group that this agent has created alone, if no client has used it.

@@ -17,7 +17,7 @@ use roundelay_client::{
     api::{Failure, Reply, refused, unavailable, unknown},
     connection::Client,
 };
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Response, Status};
 
@@ -37,6 +37,8 @@ const SILENT: &str = "the member that this observer uses does not respond";
 pub(crate) struct Route {
     node: Node,
     upstream: Upstream,
+    /// See [`crate::Options::relays`].
+    relays: BTreeMap<String, String>,
 }
 
 /// The next hop of a call.
@@ -46,8 +48,8 @@ pub(crate) enum Hop {
 }
 
 impl Route {
-    pub(crate) fn new(node: Node, upstream: Upstream) -> Self {
-        Self { node, upstream }
+    pub(crate) fn new(node: Node, upstream: Upstream, relays: BTreeMap<String, String>) -> Self {
+        Self { node, upstream, relays }
     }
 
     /// The connection to a member, while this agent observes.

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/jobs.js", SCRIPT, include_str!("dashboard/jobs.js")),
     ("/messages.js", SCRIPT, include_str!("dashboard/messages.js")),
     ("/ring.js", SCRIPT, include_str!("dashboard/ring.js")),
+    ("/history.js", SCRIPT, include_str!("dashboard/history.js")),
     ("/order.js", SCRIPT, include_str!("dashboard/order.js")),
     ("/gossip.js", SCRIPT, include_str!("dashboard/gossip.js")),
     ("/trees.js", SCRIPT, include_str!("dashboard/trees.js")),

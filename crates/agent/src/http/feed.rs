@@ -43,6 +43,8 @@ pub(crate) struct Source {
     pub(crate) listed: Vec<Peer>,
     /// A story that the page shows beside the group. The demo has one.
     pub(crate) story: watch::Sender<Option<Story>>,
+    /// The last chapter of the story in which the user has pressed Next.
+    pub(crate) chapter_read: watch::Sender<usize>,
     watchers: Arc<Semaphore>,
 }
 
@@ -55,7 +57,15 @@ impl Source {
     ) -> Self {
         let listed = options.listed.clone();
         let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
-        Self { node, log, status, listed, story: watch::Sender::default(), watchers }
+        Self {
+            node,
+            log,
+            status,
+            listed,
+            story: <_>::default(),
+            chapter_read: <_>::default(),
+            watchers,
+        }
     }
 
     /// Admits a watcher until it drops the permit. None if there are too many.

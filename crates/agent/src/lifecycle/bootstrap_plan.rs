@@ -3,7 +3,7 @@
 use super::{
     dns_bootstrap::{self, DnsBootstrap, Found},
     fleet::{FOUNDERS, Fleet, Machine},
-    identity, rejoin,
+    hosted, identity, rejoin,
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
@@ -21,9 +21,13 @@ use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
-    node::{Context, launch, with_data_dir},
+    node::{Context, launch, with_data_dir, with_record},
 };
-use std::{net::TcpListener, path::Path};
+use std::{
+    collections::BTreeMap,
+    net::TcpListener,
+    path::{Path, PathBuf},
+};
 use tokio::sync::mpsc;
 
 /// A member of a fleet asks this number of machines whether they are in another group (V13).
@@ -54,6 +58,11 @@ pub(super) struct Plan {
     advertise: Option<Address>,
     /// The port of the node, if the agent has opened it already.
     listener: Option<TcpListener>,
+    /// Whether the agent stays a member even if it could observe.
+    is_fixed: bool,
+    /// See [`Options::relays`].
+    relays: BTreeMap<String, String>,
+    record: Option<PathBuf>,
 }
 
 /// How an agent learns of the others.
@@ -155,6 +164,18 @@ impl Plan {
         Ok(Some(plan))
     }
 
+    /// Makes the plan of an agent that runs inside another program.
+    pub(super) fn hosted(settings: hosted::Settings) -> Result<Self, Usage> {
+        let hosted::Settings { name, members, routes, record, .. } = settings;
+        let own = members.named(&name)?.clone();
+
+        let address = |peer: &Peer| peer.address.to_string();
+        let relays =
+            members.list.iter().map(address).zip(routes.list.iter().map(address)).collect();
+        let plan = Self::together(own.name, routes, Some(own.address));
+        Ok(Self { is_fixed: true, relays, record, ..plan })
+    }
+
     /// Starts the node. It hands the connections of clients over to `guests`.
     pub(super) async fn start(
         &mut self,
@@ -182,7 +203,7 @@ impl Plan {
             let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
             let builder = builder.limits(limits).check_join(self.joins.clone());
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
-            with_data_dir(builder, args.data_dir.clone())
+            with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
         };
 
         launch(&self.peers, self.name.as_str(), args.listen.as_deref(), &args.security, configure)
@@ -209,6 +230,7 @@ impl Plan {
             creates_alone: self.creates_alone,
             is_stateless: args.data_dir.is_none(),
             lease_ms: args.lease.chosen_ms(),
+            relays: self.relays.clone(),
         }
     }
 
@@ -223,7 +245,7 @@ impl Plan {
         let mut group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
             .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
             .open(true)
-            .automatic(can_observe(args, reached) && !must_be_found)
+            .automatic(can_observe(args, reached) && !must_be_found && !self.is_fixed)
             .avoid(rejoin::given_up())
             .lease(args.lease.time)
             .fences_above(args.fence_above.unwrap_or(0));
@@ -375,6 +397,9 @@ impl Plan {
             book: Vec::new(),
             advertise: None,
             listener: None,
+            is_fixed: false,
+            relays: BTreeMap::new(),
+            record: None,
         }
     }
 }

@@ -12,7 +12,7 @@ use roundelay_agent_core::attempt::HoldIds;
 use roundelay_program::log::TARGET;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
     time::Duration,
@@ -30,6 +30,8 @@ pub(crate) struct HoldFile {
     path: Option<PathBuf>,
     boot: Option<Boot>,
     records: watch::Sender<BTreeMap<u64, Record>>,
+    /// The fencing tokens of the records whose clients have worked, and then stopped.
+    ended: watch::Sender<BTreeMap<u64, u64>>,
     /// Has seen the records that are saved. It is locked during a write.
     saved: Mutex<watch::Receiver<BTreeMap<u64, Record>>>,
 }
@@ -77,22 +79,40 @@ impl HoldFile {
         }
 
         let (records, saved) = watch::channel(content.holds);
-        Self { path, boot, records, saved: Mutex::new(saved) }
+        Self { path, boot, records, ended: <_>::default(), saved: Mutex::new(saved) }
     }
 
     pub(super) fn set(&self, id: HoldId, record: Record) {
         self.records.send_modify(|records| {
             let state = record.state;
             let known = records.entry(id.0).or_insert(record);
+            if let State::Held { fence, .. } = known.state
+                && state >= State::Releasing
+            {
+                self.ended.send_modify(|ended| _ = ended.insert(id.0, fence));
+            }
             known.state = known.state.max(state);
         });
     }
 
     pub(super) fn remove_if(&self, id: HoldId, is_done: impl FnOnce(State) -> bool) {
-        self.records.send_if_modified(|records| {
+        let is_removed = self.records.send_if_modified(|records| {
             records.get(&id.0).is_some_and(|record| is_done(record.state))
                 && records.remove(&id.0).is_some()
         });
+        if is_removed {
+            self.ended.send_modify(|ended| _ = ended.remove(&id.0));
+        }
+    }
+
+    /// The locks and fencing tokens of the holds that wait for their release after their clients have stopped.
+    pub(super) fn ended(&self) -> BTreeSet<(String, u64)> {
+        let records = self.records.borrow();
+        let ended = self.ended.borrow();
+        ended
+            .iter()
+            .filter_map(|(id, fence)| Some((records.get(id)?.lock.clone(), *fence)))
+            .collect()
     }
 
     pub(super) fn all(&self) -> Vec<(HoldId, Record)> {

@@ -129,6 +129,8 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
     let answered: Vec<String> = pages.iter().map(|(name, _)| name.clone()).collect();
     let mut all: BTreeMap<String, v1::LockInfo> = BTreeMap::new();
     let mut waiting = BTreeMap::<String, Queues>::new();
+    // The newest fencing token of each lock that a member lists as exclusive.
+    let mut exclusive = BTreeMap::<String, u64>::new();
 
     for (name, locks) in pages {
         for mut lock in locks {
@@ -139,6 +141,11 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
 
             lock.holders
                 .retain(|holder| !is_hearsay(holder, &name) || !answered.contains(&holder.member));
+            for holder in lock.holders.iter().filter(|_| !lock.shared && lock.permits == 0) {
+                let newest = exclusive.entry(lock.lock.clone()).or_default();
+                *newest = holder.fence.max(*newest);
+            }
+
             let new = || v1::LockInfo { lock: lock.lock.clone(), ..Default::default() };
             let known = all.entry(lock.lock.clone()).or_insert_with(new);
             merge_lock(known, lock, &name);
@@ -154,15 +161,25 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
 
         lock.shared &= !lock.holders.is_empty();
         summarize_holders(lock);
-        if let [holder] = &lock.holders[..]
-            && !lock.shared
-            && lock.permits == 0
-        {
-            lock.at.clone_from(&holder.member);
-            lock.fence = Some(holder.fence);
+        if let Some(fence) = exclusive.get(&lock.lock) {
+            remove_succeeded(lock, *fence);
         }
     }
     all.into_values().collect()
+}
+
+/// Members answer at different moments, so their holders may have followed each other. The grant with the fencing token
+/// `exclusive` proves that all earlier ones have ended, and any later grant proves that it has ended itself.
+fn remove_succeeded(lock: &mut v1::LockInfo, exclusive: u64) {
+    let Some(holder) = lock.holders.pop_if(|newest| newest.fence == exclusive) else {
+        return lock.holders.retain(|holder| holder.fence > exclusive);
+    };
+
+    lock.at.clone_from(&holder.member);
+    lock.fence = Some(holder.fence);
+    lock.shared = false;
+    lock.permits = 0;
+    lock.holders = vec![holder];
 }
 
 /// Takes the waiters out of the answer of a member. Version 0.1.1 only counts them.
@@ -297,8 +314,23 @@ mod tests {
     }
 
     #[test]
+    fn exclusive_lock_has_one_holder_during_a_hand_over() {
+        let pages =
+            vec![answer_of("a", info("a", Some(6), 0)), answer_of("b", info("b", Some(5), 0))];
+        assert_eq!(merge_locks(pages), [info("a", Some(6), 0)]);
+
+        for (fence, newest) in [(5, holder("a", 6)), (7, holder("b", 7))] {
+            let reader = v1::LockInfo { shared: true, ..info("b", Some(fence), 0) };
+            let all =
+                merge_locks(vec![answer_of("a", info("a", Some(6), 0)), answer_of("b", reader)]);
+            assert_eq!(all[0].holders, [newest]);
+            assert_eq!(all[0].shared, fence == 7);
+        }
+    }
+
+    #[test]
     fn all_shared_holders_are_listed() {
-        let mut lock = info("b", Some(5), 0);
+        let mut lock = v1::LockInfo { shared: true, ..info("b", Some(5), 0) };
         lock.holders.push(holder("b", 6));
         let all = merge_locks(vec![answer_of("a", info("b", None, 0)), answer_of("b", lock)]);
         assert_eq!(all[0].holders.len(), 2);

@@ -15,6 +15,7 @@ use crate::group::stray;
 use roundelay::holds::HoldId;
 use roundelay_agent_core::{
     attempt::Attempt,
+    readiness::Need,
     session::{Input, Loss},
     timing::HAND_OVER_TIME,
 };
@@ -104,6 +105,27 @@ impl LockSessions {
     /// Names the processes of this machine that keep a lock, by lock.
     pub(crate) async fn stuck_here(&self) -> BTreeMap<String, String> {
         stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.orphans).await
+    }
+
+    /// Removes the holders whose commands have ended on this machine. Without a majority, their holds stay in the table.
+    pub(crate) fn remove_ended(&self, locks: &mut [v1::LockInfo]) {
+        if self.acquirer.group.has(Need::Majority) {
+            return;
+        }
+
+        let ended = self.acquirer.releaser.file.ended();
+        for lock in locks {
+            let has_ended =
+                |holder: &mut v1::LockHolder| ended.contains(&(lock.lock.clone(), holder.fence));
+            let Some(holder) = lock.holders.extract_if(.., has_ended).last() else { continue };
+
+            lock.fence = lock.holders.last().map(|holder| holder.fence);
+            lock.shared &= !lock.holders.is_empty();
+            lock.obstacle = format!(
+                "its command on {} has ended, but the agent cannot release the lock without a majority",
+                holder.member
+            );
+        }
     }
 
     /// The locks of commands that nothing can stop, because they have no `roundelay lock` connected.

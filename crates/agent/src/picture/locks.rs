@@ -1,15 +1,19 @@
 //! The locks with all their holders and waiters, those in use first.
 
-use super::health::Level;
-use crate::{health::embargo, messages::rumor_log::Now};
+use super::{
+    health::Level,
+    history::{Grant, History},
+    labels::Labels,
+};
+use crate::health::{embargo, lease_wait};
 use roundelay_client::api::v1;
-use roundelay_program::output::{HolderLine, first_names, join_with_and, lasting};
+use roundelay_program::output::{HolderLine, first_names, join_with_and};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// The most locks on the page, and the most holders and waiters of each.
 const LOCKS_MAX: usize = 200;
-const CLIENTS_MAX: usize = 100;
+pub(super) const CLIENTS_MAX: usize = 100;
 /// A sentence lists this many machines.
 const NAMED_MAX: usize = 8;
 
@@ -19,6 +23,8 @@ pub(super) struct Locks {
     total: usize,
     /// Facts about all locks.
     notes: Vec<String>,
+    /// Grants before this time may be missing. None while the agent cannot see them.
+    watched_ms: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -31,6 +37,8 @@ struct Lock {
     /// The member with the token of a free lock.
     at: Option<String>,
     holders: Vec<Holder>,
+    /// The current and the recent grants, the oldest first.
+    grants: Vec<Grant>,
     waiters: Vec<Waiter>,
     /// The number of waiting clients.
     waiting: u64,
@@ -65,12 +73,20 @@ struct Waiter {
     count: u64,
 }
 
-pub(super) fn describe(answer: v1::LocksResponse, status: &v1::StatusResponse) -> Locks {
-    let v1::LocksResponse { mut locks, silent, draining, .. } = answer;
-    let total = locks.len();
-    let state_of = |lock: &v1::LockInfo| state(lock, status.quorum && silent.is_empty());
-    locks.sort_by_key(|lock| (lock.obstacle.is_empty(), state_of(lock)));
-    locks.truncate(LOCKS_MAX);
+/// Reduces an answer to the locks that the page lists.
+pub(super) fn keep_most_urgent(answer: &mut v1::LocksResponse) {
+    answer.locks.sort_by_key(|lock| (lock.obstacle.is_empty(), state(lock, true)));
+    answer.locks.truncate(LOCKS_MAX);
+}
+
+pub(super) fn describe(
+    answer: v1::LocksResponse,
+    total: usize,
+    status: &v1::StatusResponse,
+    history: &History,
+    labels: &Labels,
+) -> Locks {
+    let v1::LocksResponse { locks, silent, draining, .. } = answer;
 
     let mut notes = Vec::from_iter(embargo(status));
     notes.extend(
@@ -85,8 +101,13 @@ pub(super) fn describe(answer: v1::LocksResponse, status: &v1::StatusResponse) -
         ));
     }
 
-    let list = locks.into_iter().map(|info| lock(state_of(&info), info, status.quorum)).collect();
-    Locks { list, total, notes }
+    let list = locks.into_iter().map(|info| {
+        let state = state(&info, status.quorum && silent.is_empty());
+        let grants = history.of(&info.lock);
+        lock(state, info, status.quorum, grants, labels)
+    });
+    let notes = notes.iter().map(|note| labels.in_text(note)).collect();
+    Locks { list: list.collect(), total, notes, watched_ms: history.watched_ms }
 }
 
 /// `is_complete` says whether all members have answered, and form a majority.
@@ -104,14 +125,19 @@ fn state(lock: &v1::LockInfo, is_complete: bool) -> State {
     }
 }
 
-fn lock(state: State, mut info: v1::LockInfo, has_majority: bool) -> Lock {
+fn lock(
+    state: State,
+    mut info: v1::LockInfo,
+    has_majority: bool,
+    grants: &[Grant],
+    labels: &Labels,
+) -> Lock {
     if let Some(ms) = info.lease_ms.filter(|_| state == State::Blocked && has_majority) {
-        let left = lasting(ms.next_multiple_of(1000));
-        info.obstacle =
-            format!("a lost member may hold it until its lease ends, in at most {left}");
+        info.obstacle = lease_wait(ms);
     }
 
-    let sentence = sentence(state, &info);
+    info.obstacle = labels.in_text(&info.obstacle);
+    let sentence = sentence(state, &info, has_majority, labels);
     let level = match state {
         _ if !info.obstacle.is_empty() => Level::Bad,
         State::Blocked | State::Unknown => Level::Wait,
@@ -131,7 +157,8 @@ fn lock(state: State, mut info: v1::LockInfo, has_majority: bool) -> Lock {
         level,
         mode,
         at: Some(info.at).filter(|at| state == State::Free && !at.is_empty()),
-        holders: info.holders.into_iter().take(CLIENTS_MAX).map(holder).collect(),
+        holders: info.holders.into_iter().take(CLIENTS_MAX).map(|it| holder(it, grants)).collect(),
+        grants: grants.to_vec(),
         waiters: info.waiters.into_iter().take(CLIENTS_MAX).map(waiter).collect(),
         waiting: info.waiting,
         obstacle: info.obstacle,
@@ -139,25 +166,30 @@ fn lock(state: State, mut info: v1::LockInfo, has_majority: bool) -> Lock {
     }
 }
 
-fn holder(holder: v1::LockHolder) -> Holder {
+fn holder(holder: v1::LockHolder, grants: &[Grant]) -> Holder {
+    let since_ms = grants.iter().find(|grant| grant.is_of(&holder)).map(|grant| grant.since_ms);
     let holder = HolderLine::from(holder);
     let permit = holder.slot.map(|slot| format!("permit {slot}"));
 
     Holder {
         remarks: permit.into_iter().chain(holder.remarks()).collect(),
-        since_ms: holder.held_ms.map(|ms| Now::read().wall_ms.saturating_sub(ms)),
+        since_ms,
         fence: holder.fence.to_string(),
         name: holder.member,
     }
 }
 
-fn sentence(state: State, info: &v1::LockInfo) -> String {
+fn sentence(state: State, info: &v1::LockInfo, has_majority: bool, labels: &Labels) -> String {
     let lock = &info.lock;
     let holders: BTreeSet<&str> =
-        info.holders.iter().map(|holder| holder.member.as_str()).collect();
-    let waiters: Vec<&str> = info.waiters.iter().map(|waiter| waiter.machine.as_str()).collect();
+        info.holders.iter().map(|holder| labels.of(&holder.member)).collect();
+    let waiters: Vec<&str> = info.waiters.iter().map(|waiter| labels.of(&waiter.machine)).collect();
 
     let mut parts = vec![match state {
+        State::Held if !has_majority => {
+            let had = with_verb(&Vec::from_iter(holders), "had", "had");
+            format!("{had} the lock {lock} when the agent last reached a majority")
+        }
         State::Held => {
             format!("{} the lock {lock}", with_verb(&Vec::from_iter(holders), "has", "have"))
         }
@@ -182,7 +214,11 @@ mod tests {
 
     fn described(locks: Vec<v1::LockInfo>, quorum: bool) -> Locks {
         let status = v1::StatusResponse { view: 1, quorum, ..<_>::default() };
-        describe(v1::LocksResponse { locks, ..<_>::default() }, &status)
+        let total = locks.len();
+        let mut answer = v1::LocksResponse { locks, ..<_>::default() };
+
+        keep_most_urgent(&mut answer);
+        describe(answer, total, &status, &History::default(), &Labels::default())
     }
 
     fn idle(name: &str) -> v1::LockInfo {

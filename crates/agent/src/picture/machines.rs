@@ -1,6 +1,6 @@
 //! The machines with their roles and states: the members first, then the others that need attention.
 
-use super::health::Level;
+use super::{health::Level, labels::Labels};
 use roundelay_client::api::v1::{self, Promotion, member::State};
 use roundelay_program::output::counted;
 use serde::Serialize;
@@ -16,6 +16,7 @@ pub(super) struct Machines {
 #[derive(Serialize)]
 struct Machine {
     name: String,
+    label: String,
     role: &'static str,
     state: &'static str,
     level: Level,
@@ -28,6 +29,7 @@ struct Machine {
 
 pub(super) fn describe(
     v1::MembersResponse { view, mut members, .. }: v1::MembersResponse,
+    labels: &Labels,
 ) -> Machines {
     // Shorter names come first, so that web2 precedes web10.
     members.sort_by_key(|node| {
@@ -49,7 +51,7 @@ pub(super) fn describe(
     Machines {
         view: (view > 0).then(|| view.to_string()),
         summary: summary.join(", "),
-        list: members.into_iter().map(machine).collect(),
+        list: members.into_iter().map(|node| machine(node, labels)).collect(),
     }
 }
 
@@ -61,7 +63,7 @@ fn needs_attention(node: &v1::Member) -> bool {
     }
 }
 
-fn machine(node: v1::Member) -> Machine {
+fn machine(node: v1::Member, labels: &Labels) -> Machine {
     let (state, level) = match node.state() {
         State::Up if needs_attention(&node) => ("online", Level::Wait),
         State::Up => ("online", Level::Good),
@@ -82,5 +84,15 @@ fn machine(node: v1::Member) -> Machine {
         Promotion::Possible | Promotion::Unspecified => "",
     };
 
-    Machine { name: node.name, role, state, level, address: node.address, zone: node.zone, remark }
+    let label = labels.of(&node.name).into();
+    Machine {
+        name: node.name,
+        label,
+        role,
+        state,
+        level,
+        address: node.address,
+        zone: node.zone,
+        remark,
+    }
 }

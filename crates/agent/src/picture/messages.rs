@@ -1,7 +1,10 @@
 //! The topics with recent messages, the current values, and the subscribers with their lag.
 
 use super::health::Level;
+use crate::health::subscribers::State;
+use crate::http::dashboard::update::preview;
 use crate::messages::{
+    message_log::MessageLog,
     rumor_log::{Now, Stored},
     subscribers::{Lag, Place, Subscriber},
 };
@@ -14,8 +17,6 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 const LINES_MAX: usize = 100;
 /// The topics are those of this many of the last messages.
 const RECENT_MAX: usize = 5000;
-/// A subscriber is behind if a message has waited for it this long.
-const BEHIND_MS: u64 = 60_000;
 /// Longer texts are cut.
 const TEXT_BYTES_MAX: usize = 200;
 /// Finding the lag of a subscriber takes about as long as listing this many machines.
@@ -60,7 +61,7 @@ struct Reader {
 pub(super) fn describe(
     rumors: &Stored,
     subscribers: &BTreeMap<String, Arc<Subscriber>>,
-    position: u64,
+    log: &MessageLog,
 ) -> Messages {
     let mut topics = recent_topics(rumors);
     let mut values = values(rumors);
@@ -70,10 +71,9 @@ pub(super) fn describe(
     topics.truncate(LINES_MAX);
     values.truncate(LINES_MAX);
 
-    let readers =
-        subscribers.iter().map(|(name, it)| reader(name, it, &it.place.lag(rumors, position)));
+    let readers = subscribers.iter().map(|(name, it)| reader(name, it, &it.place.lag(rumors, log)));
     Messages {
-        position: position.to_string(),
+        position: log.reached().to_string(),
         topics,
         more_topics,
         values,
@@ -125,10 +125,11 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
     };
     let silent_ms = subscriber.reported.elapsed().as_millis() as u64;
     let now_ms = Now::read().wall_ms;
-    let (state, level) = match lag.since_ms {
-        _ if subscriber.has_stopped() => ("stopped", Level::Wait),
-        Some(since_ms) if since_ms + BEHIND_MS < now_ms => ("behind", Level::Bad),
-        _ => ("running", Level::Good),
+    let (state, level) = match State::of(subscriber, lag) {
+        State::Running => ("running", Level::Good),
+        State::Stopped => ("stopped", Level::Wait),
+        State::Skipping => ("skipping", Level::Wait),
+        State::Behind { .. } => ("behind", Level::Wait),
     };
 
     Reader {
@@ -144,10 +145,5 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
 }
 
 fn beginning(payload: &[u8]) -> String {
-    match payload.split_at_checked(TEXT_BYTES_MAX) {
-        Some((shown, [_, ..])) => {
-            format!("{}… ({} bytes)", String::from_utf8_lossy(shown), payload.len())
-        }
-        _ => String::from_utf8_lossy(payload).into_owned(),
-    }
+    preview(payload, TEXT_BYTES_MAX)
 }

@@ -466,7 +466,7 @@ impl v1::agent_server::Agent for Service {
 
     async fn diagnose(&self, request: Request<v1::DiagnoseRequest>) -> Reply<v1::Diagnosis> {
         let v1::DiagnoseRequest { brief, recent } = request.into_inner();
-        let facts = self.clone().facts();
+        let facts = Box::pin(self.clone().facts());
 
         Ok(Response::new(if recent {
             self.calls

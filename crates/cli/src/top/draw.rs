@@ -14,10 +14,11 @@ use ratatui::{
     text::{Line, Span},
     widgets::Paragraph,
 };
+use roundelay_agent::Labels;
+use roundelay_agent::health::sort_by_urgency;
 use roundelay_client::api::v1::{self, Severity};
 use roundelay_program::output::{PeerState, first_names, grouped, lasting};
 use std::{
-    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -27,6 +28,7 @@ const AGE_MAX: Duration = Duration::from_millis(2500);
 
 pub(super) struct Page {
     snapshot: Snapshot,
+    labels: Labels,
     rates: Rates,
     /// The reason if the last request failed.
     error: Option<String>,
@@ -36,7 +38,7 @@ impl Page {
     pub(super) fn new(snapshot: Snapshot) -> Self {
         let mut rates = Rates::default();
         rates.add(&snapshot);
-        Self { snapshot, rates, error: None }
+        Self { labels: snapshot.labels(), snapshot, rates, error: None }
     }
 
     /// Shows a new snapshot. After an error, the previous one stays visible.
@@ -44,17 +46,18 @@ impl Page {
         self.error = snapshot.as_ref().err().map(|error| format!("{error:#}"));
         if let Ok(snapshot) = snapshot {
             self.rates.add(&snapshot);
+            self.labels = snapshot.labels();
             self.snapshot = snapshot;
         }
     }
 }
 
 pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
-    let snapshot = &page.snapshot;
+    let Page { snapshot, labels, .. } = page;
     let width = usize::from(frame.area().width);
     let height = usize::from(frame.area().height);
 
-    let mut body = findings(snapshot, width, height / 3);
+    let mut body = findings(page, width, height / 3);
     if snapshot.doubt.is_some() && snapshot.work.is_some() {
         let cause = if snapshot.status.quorum {
             "Until the agent is in its group"
@@ -65,7 +68,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
             Line::from(format!("{cause}, the locks and jobs below may be out of date")).bold(),
         );
     }
-    let tables = vec![locks(snapshot, &page.rates), jobs(snapshot.jobs()), machines(snapshot)];
+    let tables = vec![locks(page), jobs(snapshot.jobs(), labels), machines(page)];
     body.extend(table::stack(tables, width, height.saturating_sub(3 + body.len())));
 
     let age = snapshot.at.elapsed();
@@ -74,7 +77,10 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
         let age = lasting(age.as_millis() as u64);
         format!("No answer from the agent; this is the state of {age} ago").red()
     } else {
-        colored(sanitize(&snapshot.diagnosis.summary), snapshot.diagnosis.severity())
+        colored(
+            sanitize(&labels.in_text(&snapshot.diagnosis.summary)),
+            snapshot.diagnosis.severity(),
+        )
     };
 
     let mut rows = vec![line::title(&title(page), width), summary.bold().into()];
@@ -91,12 +97,16 @@ fn title(page: &Page) -> String {
     let status = &page.snapshot.status;
     let view = status.view.map_or_else(|| "no view".into(), |view| format!("view {view}"));
     let messages = format!(
-        "ordered messages: {}, {}/s",
+        "position {}, {} messages/s",
         grouped(status.position),
         rate(page.rates.deliveries.per_second)
     );
 
-    format!("{} at {} · {view} · {messages}", sanitize(&status.node), sanitize(&status.listen))
+    format!(
+        "{} at {} · {view} · {messages}",
+        sanitize(page.labels.of(&status.node)),
+        sanitize(&status.listen)
+    )
 }
 
 fn colored(text: String, severity: Severity) -> Span<'static> {
@@ -110,7 +120,11 @@ fn colored(text: String, severity: Severity) -> Span<'static> {
 
 /// The problems and warnings, in at most `height` lines. A finding is shown whole or not at all, because a part of it
 /// could be a command without its condition.
-fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'static>> {
+fn findings(
+    Page { snapshot, labels, .. }: &Page,
+    width: usize,
+    height: usize,
+) -> Vec<Line<'static>> {
     let v1::Diagnosis { findings, outdated, age_ms, .. } = &snapshot.diagnosis;
     let describe = |it: &v1::Finding| {
         let text = format!("{}: {}", it.subject, it.text);
@@ -120,15 +134,17 @@ fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'stati
             (it.severity(), text)
         }
     };
+
+    let mut sorted = findings.clone();
+    sort_by_urgency(&mut sorted);
     let mut findings: Vec<_> =
-        findings.iter().filter(|it| it.severity() > Severity::Good).map(describe).collect();
+        sorted.iter().filter(|it| it.severity() > Severity::Good).map(describe).collect();
     findings.extend(snapshot.embargo.clone().map(|text| (Severity::Warning, text)));
-    findings.sort_by_key(|(severity, _)| Reverse(*severity));
 
     let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
-    findings.extend(
-        blocked.map(|lock| (Severity::Warning, format!("lock {}: {}", lock.lock, lock.obstacle))),
-    );
+    findings.extend(blocked.map(|lock| {
+        (Severity::Warning, format!("lock {}: {}", lock.lock, labels.in_text(&lock.obstacle)))
+    }));
 
     let mut lines = Vec::new();
     for (index, (severity, text)) in findings.iter().enumerate() {
@@ -148,14 +164,15 @@ fn findings(snapshot: &Snapshot, width: usize, height: usize) -> Vec<Line<'stati
     lines
 }
 
-fn locks(snapshot: &Snapshot, rates: &Rates) -> Table {
+fn locks(Page { snapshot, labels, rates, .. }: &Page) -> Table {
     let mut locks: Vec<&LockLine> = snapshot.locks().iter().collect();
     locks.sort_by_key(|lock| (lock.obstacle.is_empty(), lock.is_idle()));
     let is_certain =
         snapshot.doubt.is_none() && snapshot.work.as_ref().is_some_and(|it| it.silent.is_empty());
 
     let row = |lock: &&LockLine| -> Row {
-        let holders: Vec<&str> = lock.holders.iter().map(|holder| holder.member.as_str()).collect();
+        let holders: Vec<&str> =
+            lock.holders.iter().map(|holder| labels.of(&holder.member)).collect();
         let holders = match holders[..] {
             [] if !lock.obstacle.is_empty() => "blocked".red(),
             [] if is_certain => "free".dim(),
@@ -166,7 +183,13 @@ fn locks(snapshot: &Snapshot, rates: &Rates) -> Table {
         let fence = lock.fence.map_or("-".into(), |fence| fence.to_string());
         let grants = rate(rates.grants.get(&lock.lock).and_then(|rate| rate.per_second));
 
-        [sanitize(&lock.lock).into(), holders, fence.into(), grants.into(), waiters(lock).into()]
+        [
+            sanitize(&lock.lock).into(),
+            holders,
+            fence.into(),
+            grants.into(),
+            waiters(lock, labels).into(),
+        ]
     };
 
     Table {
@@ -177,8 +200,8 @@ fn locks(snapshot: &Snapshot, rates: &Rates) -> Table {
 }
 
 /// The waiting machines, the next one first.
-fn waiters(lock: &LockLine) -> String {
-    let machines = lock.waiting_machines();
+fn waiters(lock: &LockLine, labels: &Labels) -> String {
+    let machines: Vec<_> = lock.waiting_machines().into_iter().map(|it| labels.of(it)).collect();
     let count =
         (lock.waiting > machines.len() as u64).then(|| format!("({} clients)", lock.waiting));
     let lease = lock.lease_ms.map(|ms| format!("(lease ends in {} s)", ms.div_ceil(1000)));
@@ -187,14 +210,14 @@ fn waiters(lock: &LockLine) -> String {
     [names, count, lease].into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-fn jobs(jobs: &[JobLine]) -> Table {
+fn jobs(jobs: &[JobLine], labels: &Labels) -> Table {
     let mut jobs: Vec<&JobLine> = jobs.iter().collect();
     jobs.sort_by_key(|job| (job.findings.is_empty(), !job.running));
 
     let row = |job: &&JobLine| -> Row {
         let [name, _, when, machine, _, result, due] = job_row(job);
         let name = if job.findings.is_empty() { name.into() } else { name.red() };
-        [name, when.into(), machine.into(), result.into(), due.into()]
+        [name, when.into(), labels.in_text(&machine).into(), result.into(), due.into()]
     };
 
     Table {
@@ -205,7 +228,7 @@ fn jobs(jobs: &[JobLine]) -> Table {
 }
 
 /// The nodes, each with the locks that it holds.
-fn machines(snapshot: &Snapshot) -> Table {
+fn machines(Page { snapshot, labels, .. }: &Page) -> Table {
     // A screen shows few machines of a fleet, so failures and members come first.
     let has_failed = |node: &MemberLine| matches!(node.state, PeerState::Down | PeerState::Suspect);
     let mut nodes: Vec<&MemberLine> = snapshot.list.members.iter().collect();
@@ -235,7 +258,7 @@ fn machines(snapshot: &Snapshot) -> Table {
         let address = node.address.as_deref().map(sanitize).unwrap_or_default();
         let locks = list(held.get(node.name.as_str()).into_iter().flatten().copied());
 
-        [sanitize(&node.name).into(), state, role.into(), address.into(), locks.into()]
+        [sanitize(labels.of(&node.name)).into(), state, role.into(), address.into(), locks.into()]
     };
 
     Table {
@@ -289,7 +312,7 @@ mod tests {
         let mut page = Page::new(snapshot(begin, 1000, 5));
         page.update(Ok(snapshot(begin + Duration::from_secs(2), 1050, 25)));
         let rows = drawn(&page, 80, 24);
-        assert_eq!(rows[0], "web1 at 10.0.0.4:7464 · view 3 · ordered messages: 1,050, 25.0/s");
+        assert_eq!(rows[0], "web1 at 10.0.0.4:7464 · view 3 · position 1,050, 25.0 messages/s");
         assert_eq!(rows[1], "Not responding: web2");
         assert_eq!(rows[4], "nightly web1 25 10.0 web2 (2 clients)");
         assert_eq!(rows[7..9], ["web2\\u{1b} no reply member", "web1 up member nightly"]);

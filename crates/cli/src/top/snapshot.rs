@@ -4,7 +4,7 @@ use crate::{
     commands::{calls, doctor::diagnose, jobs},
     report::{AgentStatus, Detail, JobLine, LockLine, MemberList, Role},
 };
-use roundelay_agent::health;
+use roundelay_agent::{Labels, health};
 use roundelay_client::{
     api::v1,
     connection::{Agent, Unsupported},
@@ -57,6 +57,10 @@ impl Snapshot {
         Ok(Self { at: Instant::now(), status, list, diagnosis, doubt, embargo, work })
     }
 
+    pub(super) fn labels(&self) -> Labels {
+        Labels::new(self.list.members.iter().map(|node| node.name.as_str()))
+    }
+
     pub(super) fn locks(&self) -> &[LockLine] {
         self.work.as_ref().map_or(&[], |work| &work.locks)
     }
@@ -98,6 +102,7 @@ pub(super) async fn read_jobs(agent: &Agent) -> anyhow::Result<Vec<JobLine>> {
 #[derive(Default)]
 pub(super) struct Rates {
     pub(super) deliveries: Rate,
+    view: Option<u64>,
     /// Grants of each lock by any member. Each grant has the next fence.
     pub(super) grants: BTreeMap<String, Rate>,
 }
@@ -106,7 +111,14 @@ impl Rates {
     pub(super) fn add(&mut self, snapshot: &Snapshot) {
         let Snapshot { at, status, .. } = snapshot;
         let locks = snapshot.locks();
+
+        // Positions can jump between views.
+        if self.view != status.view {
+            self.view = status.view;
+            self.deliveries = Rate::default();
+        }
         self.deliveries.add(*at, status.position);
+
         // A lock that the agent has dropped needs no rate.
         self.grants.retain(|name, _| locks.iter().any(|lock| lock.lock == *name));
         for lock in locks {

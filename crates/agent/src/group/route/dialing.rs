@@ -18,6 +18,7 @@ pub(crate) struct Dialed {
 impl Route {
     /// Connects to the member at this address. The caller sets the time limit.
     pub(crate) async fn dial(&self, address: String) -> anyhow::Result<Box<Dialed>> {
+        let address = self.relays.get(&address).cloned().unwrap_or(address);
         let target = MemberTarget::new(&self.node, address);
         let mut calls = Box::pin(Agent::reach_member(&target)).await?.calls;
 

@@ -56,14 +56,11 @@ export function shorten(name, longest = 16) {
 }
 
 /** The width that these names need to the left of a drawing. */
-export const labelWidth = (names) => Math.max(4, ...names.map((name) => shorten(name).length)) * 8 + 14;
-
-/** The longest name that fits into a chip. */
-const CHIP = 18;
+export const labelWidth = (group, names) => Math.max(4, ...names.map((name) => group.label(name).length)) * 8 + 14;
 
 /** A member's name in its color. */
 export const chip = (group, name) =>
-  h("span", { class: "chip", "--hue": group.hue(name), title: name.length > CHIP ? name : null }, shorten(name, CHIP));
+  h("span", { class: "chip", "--hue": group.hue(name), title: name }, group.label(name));
 
 /** Formats a number with thin spaces between thousands. */
 export const digits = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, "\u2009");

@@ -5,6 +5,8 @@
 
 /** The agent sends an update twice a second. */
 const SILENCE_MS = 2200;
+/** Updates arrive with delays that differ by up to this much. Following them would make drawings jump. */
+const JITTER_MS = 300;
 
 export class Facts {
   /** @type {Parts} */
@@ -17,6 +19,12 @@ export class Facts {
   isSilent = false;
   /** The reason that the agent has given for sending none. */
   refusal = "";
+
+  /** The clock of the agent minus that of the page. */
+  #offset = 0;
+
+  /** The present by the clock of the agent. It stands still while the agent is silent. */
+  now = () => (this.isSilent ? this.time : performance.now() + this.#offset);
 
   /** Formats a point in time. */
   clock = (/** @type {number} */ time) => {
@@ -34,6 +42,7 @@ export class Facts {
     this.time = time;
     this.isSilent = false;
     this.refusal = "";
+    if (Math.abs(this.now() - time) > JITTER_MS) this.#offset = time - performance.now();
   }
 
   /**

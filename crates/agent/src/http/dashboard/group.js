@@ -1,10 +1,10 @@
 // The state of the page: the picture from the agent, and the updates of the members for the drawings.
 
+import { shorten } from "./draw.js";
 import { Facts } from "./facts.js";
 
 const MESSAGES_MAX = 10_000;
 const RUMORS_MAX = 60;
-const GRANTS_MAX = 400;
 /** With more nodes outside the ring, only those that need attention are drawn. */
 const OUTSIDE_MAX = 8;
 /** The colors of members. The first ones differ the most. */
@@ -32,7 +32,6 @@ export class Group {
     this.forgotten = 0;
     /** The newest event first. */
     this.rumors = [];
-    this.grants = [];
   }
 
   /** Handles an update of a member. */
@@ -68,27 +67,14 @@ export class Group {
   show(update) {
     this.facts.take(update);
     if (update.parts.machines) this.#machines = new Map(update.parts.machines.list.map((machine) => [machine.name, machine]));
-    if (update.parts.locks) this.noteHolders(update.parts.locks.list);
-  }
-
-  /** Continues the history of grants with the current holders. */
-  noteHolders(locks) {
-    const now = this.now();
-    const held = new Map(locks.flatMap((lock) => lock.holders.map(({ name, fence }) =>
-      [`${fence} ${name} ${lock.name}`, { lock: lock.name, fence, node: name }])));
-    for (const grant of this.grants) {
-      const isHeld = held.delete(`${grant.fence} ${grant.node} ${grant.lock}`);
-      grant.until = isHeld ? null : (grant.until ?? now);
-    }
-    for (const grant of held.values()) this.grants.push({ ...grant, since: now, until: null });
-    const ended = this.grants.filter((grant) => grant.until !== null);
-    if (ended.length > GRANTS_MAX) this.grants = [...ended.slice(-GRANTS_MAX / 2), ...this.grants.filter((grant) => grant.until === null)];
   }
 
   #delivered(member, message, now) {
     let known = this.positions.get(message.position);
     // The sender may differ: an earlier version names the member that an observer has used.
-    if (known && ["time", "sequence", "text"].some((key) => known[key] !== message[key])) {
+    // It also shows binary messages as text.
+    const isText = known && !/[\0\ufffd]/.test(known.text + message.text);
+    if (known && (known.time !== message.time || known.sequence !== message.sequence || (isText && known.text !== message.text))) {
       // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];
@@ -130,10 +116,20 @@ export class Group {
     return [...new Set([...members, ...shown, ...users].map(({ name }) => name))].sort(BY_NAME.compare);
   }
 
-  /** The color of a machine, which depends only on its name. Names that differ in their last number get different ones. */
+  /** The short name of a machine. The agent has none for a machine that has been gone for long. */
+  label(name) {
+    return this.#machines.get(name)?.label ?? shorten(name.length > 16 ? name.replace(/\.\D.*/s, "") : name);
+  }
+
+  /** The chapter of the tour, if the agent of this page is in one. */
+  story() {
+    return this.members.get(this.self)?.state?.story;
+  }
+
+  /** The color of a machine, which depends only on its name. Hosts that differ in their last number get different ones. */
   hue(name) {
-    const [, stem, number] = /^(.*?)(\d{0,9})$/s.exec(name);
-    const hash = [...stem].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 65_521, 0);
+    const [, stem, number, domain = ""] = /^(.*?)(\d{0,9})(\.\D.*)?$/s.exec(name);
+    const hash = [...stem + domain].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 65_521, 0);
     return HUES[(hash + Number(number)) % HUES.length];
   }
 
@@ -149,7 +145,7 @@ export class Group {
   /** The default selection: a lock that is in use, or else the one that was used last. */
   mainLock() {
     const locks = this.locks();
-    const last = this.grants.at(-1)?.lock;
-    return locks.find((lock) => lock.waiting) ?? locks.find((lock) => lock.holders.length) ?? locks.find((lock) => lock.name === last) ?? locks[0];
+    const granted = (lock) => lock.grants.at(-1)?.since_ms ?? 0;
+    return locks.find((lock) => lock.waiting) ?? locks.find((lock) => lock.holders.length) ?? locks.toSorted((a, b) => granted(b) - granted(a))[0];
   }
 }

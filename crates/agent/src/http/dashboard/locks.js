@@ -8,10 +8,10 @@ import { chip, digits, h, setText } from "./draw.js";
 /** @import { Holder, Lock, View } from "./picture.d.ts" */
 
 /**
- * The time of a grant differs slightly from reading to reading, which is no reason for a new row.
+ * A change of the history is no reason for a new row.
  * @param {Lock} lock
  */
-export const withoutTimes = (lock) => ({ ...lock, holders: lock.holders.map((holder) => ({ ...holder, since_ms: null })) });
+export const withoutHistory = (lock) => ({ ...lock, grants: [] });
 
 /**
  * @param {Group} group
@@ -44,7 +44,7 @@ function open(root, group, redraw) {
   const search = searchField("Search locks", redraw);
   const notes = h("ul", { class: "notes" });
   const rest = h("p", { class: "note lead" });
-  const rows = table(["Lock", "State", "Holder, fence and grant", "Waiting"], (/** @type {Lock} */ lock) => cells(group, lock), withoutTimes);
+  const rows = table(["Lock", "State", "Holder, fence and grant", "Waiting"], (/** @type {Lock} */ lock) => cells(group, lock), withoutHistory);
   const frame = card(group, { part: "locks", head: [h("h1", {}, "Locks"), search] }, notes, rows, rest);
   root.append(frame);
 

@@ -16,7 +16,7 @@ function open(root, group, redraw) {
   const summary = h("p", { class: "note" });
   const rest = h("p", { class: "note lead" });
   const rows = table(["Machine", "State", "Role", "Zone", "Address"], (/** @type {Machine} */ machine) => [
-    chip(group, machine.name),
+    h("span", {}, chip(group, machine.name), " ", h("span", { class: "note text" }, machine.label === machine.name ? "" : machine.name)),
     badge(machine.level, machine.state),
     h("span", {}, machine.role, ...(machine.remark ? [" ", h("span", { class: "note" }, `(${machine.remark})`)] : [])),
     machine.zone ?? "",

@@ -16,6 +16,8 @@ import { storyCard } from "./story.js";
 import { begin } from "./source.js";
 
 const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat };
+/** A tour leaves out the pages for operators. */
+const TOUR_VIEWS = ["ring", "order", "gossip", "chat"];
 const group = new Group();
 const main = document.getElementById("main");
 const nav = document.querySelector("nav");
@@ -24,6 +26,8 @@ const story = storyCard(group);
 main.before(story);
 let draw = () => {};
 let isScheduled = false;
+/** The list of machines from which the chips have their labels. */
+let labeled = null;
 
 /** Draws before the next frame, once for any number of changes. */
 function redraw() {
@@ -37,11 +41,16 @@ function redraw() {
     setText(health, text);
     story.update();
     draw();
+    if (labeled !== group.facts.parts.machines) {
+      labeled = group.facts.parts.machines;
+      for (const chip of main.querySelectorAll(".chip")) setText(chip, group.label(chip.title));
+    }
   });
 }
 
 function open() {
-  const name = location.hash.slice(1) in VIEWS ? location.hash.slice(1) : "overview";
+  const names = group.story() ? TOUR_VIEWS : Object.keys(VIEWS);
+  const name = names.find((name) => location.hash === `#${name}`) ?? names[0];
   for (const link of nav.children) {
     set(link, { "aria-current": link.hash === `#${name}` ? "page" : null });
   }
@@ -53,7 +62,7 @@ function open() {
 }
 
 for (const [name, view] of Object.entries(VIEWS)) {
-  nav.append(h("a", { href: `#${name}` }, view.title));
+  nav.append(h("a", { href: `#${name}`, class: TOUR_VIEWS.includes(name) ? null : "operator" }, view.title));
 }
 addEventListener("hashchange", open);
 // This address selects no view but moves to the content of the current one.

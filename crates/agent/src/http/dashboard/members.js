@@ -1,6 +1,6 @@
 // The members on a circle, for the lock and gossip views.
 
-import { keyed, s, set, setText, shorten } from "./draw.js";
+import { keyed, s, set, setText } from "./draw.js";
 
 const RADIUS = 165;
 const DISC = 31;
@@ -9,8 +9,8 @@ const INSIDE_NAME_MAX = 5;
 /** With more members, names are written around the circle. */
 const UPRIGHT_MAX = 16;
 const UPRIGHT_LONG_MAX = 8;
-/** The longest name around the circle. */
-const AROUND_NAME_MAX = 13;
+/** The average width of a letter of a name. */
+const LETTER = 7.4;
 
 /** The part of the radius reserved for the text in the middle. Links lead around it. */
 const MIDDLE = 0.66;
@@ -30,7 +30,8 @@ export function drawMembers(picture, discs, group, lock) {
   const names = group.names(lock);
   const count = names.length;
   const index = new Map(names.map((name, at) => [name, at]));
-  const isLong = names.some((name) => name.length > INSIDE_NAME_MAX);
+  const longest = Math.max(...names.map((name) => group.label(name).length));
+  const isLong = longest > INSIDE_NAME_MAX;
   const around = count > (isLong ? UPRIGHT_LONG_MAX : UPRIGHT_MAX);
   const disc = DISC * Math.min(1, 14 / Math.max(count, 1));
   const place = (name) => {
@@ -40,29 +41,34 @@ export function drawMembers(picture, discs, group, lock) {
   };
 
   function label(text, name, angle) {
-    setText(text, around ? shorten(name, AROUND_NAME_MAX) : shorten(name));
+    setText(text, group.label(name));
     if (around) {
       // Names are never upside down: they run outwards on the right and inwards on the left.
       const left = Math.cos(angle) < -0.001;
       const turned = (angle * 180) / Math.PI + (left ? 180 : 0);
-      set(text, { class: left ? "around end" : "around", x: (disc + 7) * (left ? -1 : 1), y: 4, transform: `rotate(${turned.toFixed(1)})` });
-    } else if (name.length > INSIDE_NAME_MAX) {
-      set(text, { class: "outside", x: 0, y: Math.sin(angle) < -0.5 ? -disc - 14 : disc + 20, transform: null });
+      set(text, { class: left ? "around end" : "around", x: (disc + 11) * (left ? -1 : 1), y: 4, transform: `rotate(${turned.toFixed(1)})` });
+    } else if (isLong) {
+      set(text, { class: "outside", x: 0, y: Math.sin(angle) < -0.5 ? -disc - 14 : disc + 24, transform: null });
     } else set(text, { class: null, x: 0, y: 5.5, transform: null });
   }
 
-  const viewBox = around ? "-270 -270 540 540" : isLong ? "-240 -226 480 448" : "-232 -212 464 408";
+  const { killed = [], isolated = [] } = group.story() ?? {};
+  const fault = (name) => (killed.includes(name) ? "killed" : isolated.includes(name) ? "cut off" : "");
+  const edge = Math.round(RADIUS + disc + 14 + LETTER * longest);
+  const viewBox = around ? `${-edge} ${-edge} ${2 * edge} ${2 * edge}` : isLong ? "-240 -226 480 448" : "-232 -212 464 408";
   set(picture, { viewBox });
   // Usually nothing has changed.
-  const drawn = names.map((name) => `${name} ${group.isOnline(name)}`).join(" ");
+  const drawn = names.map((name) => `${name} ${group.label(name)} ${group.isOnline(name)} ${fault(name)}`).join(" ");
   if (discs.drawn === drawn) return { names, place, disc, radius: RADIUS, viewBox };
   discs.drawn = drawn;
-  keyed(discs, names, (name) => name, (name) => s("g", {}, s("circle", {}), s("text", {}), s("title", {}, name)), (node, name) => {
+  keyed(discs, names, (name) => name, (name) => s("g", {}, s("circle", {}), s("text", {}), s("text", { class: "fault" }), s("title", {}, name)), (node, name) => {
     const { x, y, angle } = place(name);
     node.style.transform = `translate(${x}px, ${y}px)`;
     set(node, { class: group.isOnline(name) ? "member up" : "member", "--hue": group.hue(name) });
     set(node.firstChild, { r: disc });
     label(node.children[1], name, angle);
+    set(node.children[2], { y: disc + 24 });
+    setText(node.children[2], around ? "" : fault(name));
   });
   return { names, place, disc, radius: RADIUS, viewBox };
 }

@@ -45,7 +45,7 @@ function open(root, group) {
       values.update(messages.values, "The agent has no value. roundelay publish TOPIC TEXT --retain sets one.");
       topics.update(messages.topics, "The agent stores no published message.");
 
-      setText(position, `last ordered message: ${digits(messages.position)}`);
+      setText(position, `last ordered message at position ${digits(messages.position)}`);
       setText(moreValues, messages.more_values ? "the first ones; roundelay get '*' lists all" : "");
       setText(moreTopics, messages.more_topics ? "only those of the latest messages" : "");
     }

@@ -1,6 +1,6 @@
 // The total order as a space-time diagram: a line for each member, a column for each message.
 
-import { chip, digits, h, keyed, labelWidth, list, s, set, setText, shorten, span } from "./draw.js";
+import { chip, digits, h, keyed, labelWidth, list, s, set, setText, span } from "./draw.js";
 
 const COLUMN = 82;
 /** Where in its column a message is sent and first delivered. */
@@ -100,13 +100,15 @@ function diagram(group, redraw) {
 
   function drawLanes({ names, index, lane }, left) {
     keyed(lanes, names, (name) => name, (name) =>
-      s("g", { "--hue": group.hue(name) }, s("line", { x2: "100%" }), s("text", { class: "name" }, shorten(name)), s("text", { class: "clock", y: 13 })),
+      s("g", { "--hue": group.hue(name) }, s("line", { x2: "100%" }), s("text", { class: "name" }), s("text", { class: "clock", y: 13 })),
     (node, name) => {
       set(node, { transform: `translate(0 ${Math.round(TOP + index.get(name) * lane)})` });
       set(node.firstChild, { x1: left });
+      setText(node.children[1], group.label(name));
       set(node.children[1], { y: lane < 30 ? 4 : -1 });
       const clock = group.members.get(name)?.state?.order?.clock;
       setText(node.lastChild, clock === undefined || lane < 30 ? "" : `clock ${clock}`);
+      set(node, { class: group.isOnline(name) ? null : "absent" });
     });
   }
 
@@ -116,7 +118,7 @@ function diagram(group, redraw) {
     const lane = Math.min(LANE, HEIGHT / Math.max(names.length, 1));
     const height = Math.round(TOP + (names.length - 1) * lane + BOTTOM);
     // Lamport times appear below the names if there is room.
-    const left = Math.max(labelWidth(names), lane < 30 ? 0 : 86);
+    const left = Math.max(labelWidth(group, names), lane < 30 ? 0 : 86);
     const width = Math.max(frame.clientWidth, 260);
     Object.assign(picture.style, { width: `${width}px`, height: `${height}px` });
     sight.style.left = `${left}px`;
@@ -175,8 +177,8 @@ function describe(group, message) {
   const missing = group.ring.filter((name) => !message.held.has(name));
   const times = [...message.held.values()];
   const within = times.includes(null) ? "" : ` within ${span(Math.max(...times) - Math.min(...times))}`;
-  const all = missing.length ? `not delivered yet at ${list(missing)}` : `delivered at all ${group.ring.length} members${within}`;
-  return `“${message.text}”: position ${digits(message.position)}, sent by ${message.sender} at Lamport time ${message.time}; ${all}. Underlined messages happened before it, dotted ones after it; the others may be concurrent.`;
+  const all = missing.length ? `not delivered yet at ${list(missing.map((name) => group.label(name)))}` : `delivered at all ${group.ring.length} members${within}`;
+  return `“${message.text}”: position ${digits(message.position)}, sent by ${group.label(message.sender)} at Lamport time ${message.time}; ${all}. Underlined messages happened before it, dotted ones after it; the others may be concurrent.`;
 }
 
 function open(root, group, redraw) {
@@ -206,7 +208,7 @@ function open(root, group, redraw) {
 
     const order = group.members.get(group.self)?.state?.order;
     const queue = (order?.queue ?? []).slice(0, 8);
-    setText(late, queue.length && order.waits_for.length ? `The first one is waiting for ${list(order.waits_for)}.` : "");
+    setText(late, queue.length && order.waits_for.length ? `The first one is waiting for ${list(order.waits_for.map((name) => group.label(name)))}.` : "");
     keyed(held, queue.length ? queue : [{}], (one) => (one.sender ? `${one.sender} ${one.sequence}` : ""), (one) =>
       one.sender ? h("li", {}, h("span", { class: "number" }, one.time), chip(group, one.sender), h("span", { class: "text" }, `message ${one.sequence} of this member`))
         : h("li", { class: "none" }, "None: every message received is delivered"));

@@ -6,7 +6,7 @@ import { chip, digits, h, set, setText } from "./draw.js";
 import { eventList } from "./events.js";
 import { findingItem } from "./findings.js";
 import { noJobs } from "./jobs.js";
-import { noLocks, withoutTimes } from "./locks.js";
+import { noLocks, withoutHistory } from "./locks.js";
 import { describe, ringPicture } from "./ring.js";
 
 /** @import { Group } from "./group.js" */
@@ -112,7 +112,7 @@ function locks(group) {
     h("span", {}, ...holders.length ? [chips(group, holders.map((holder) => holder.name), NAMES_MAX)] : [],
       ...holders.length && level !== "bad" ? [] : [badge(level, holders.length ? "blocked" : state)]),
     waiters.length ? chips(group, waiters.map((waiter) => waiter.name), NAMES_MAX) : "",
-  ], withoutTimes);
+  ], withoutHistory);
   const frame = card(group, { part: "locks", head: heading("Locks", "locks") }, rows, rest);
 
   function fill() {

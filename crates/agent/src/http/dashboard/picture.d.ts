@@ -16,6 +16,7 @@ export interface Health {
 
 export interface Machine {
   name: string;
+  label: string;
   role: "member" | "observer" | "not in the group";
   state: string;
   level: Level;
@@ -26,6 +27,8 @@ export interface Machine {
 
 export interface Holder { name: string; fence: string; since_ms: number | null; remarks: string[] }
 
+export interface Grant { name: string; fence: string; slot: number | null; since_ms: number; until_ms: number | null }
+
 export interface Lock {
   name: string;
   state: "blocked" | "held" | "wanted" | "unknown" | "free";
@@ -33,6 +36,7 @@ export interface Lock {
   mode: string;
   at: string | null;
   holders: Holder[];
+  grants: Grant[];
   waiters: { name: string; count: number }[];
   waiting: number;
   obstacle: string;
@@ -86,7 +90,7 @@ export interface GroupEvent { number: number; time_ms: number; level: Level; tex
 export interface Parts {
   health?: Health;
   machines?: { view: string | null; summary: string; list: Machine[] };
-  locks?: { list: Lock[]; total: number; notes: string[] };
+  locks?: { list: Lock[]; total: number; notes: string[]; watched_ms: number | null };
   jobs?: { list: Job[]; total: number };
   messages?: Messages;
   events?: GroupEvent[];

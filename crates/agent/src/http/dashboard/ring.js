@@ -1,18 +1,24 @@
 // The lock: its token, holder, waiting members and history.
 
-import { card, fenceButton, shortFence } from "./cards.js";
-import { animates, chip, h, keyed, labelWidth, s, set, setText, shorten, span } from "./draw.js";
+import { card, show } from "./cards.js";
+import { animates, chip, h, keyed, s, set, setText, shorten, span } from "./draw.js";
+import { timeline } from "./history.js";
 import { noLocks } from "./locks.js";
 import { bend, drawMembers } from "./members.js";
 
 /** The duration and size of a token's animation. */
 const TRIP = 450;
 const COIN = 11;
-/** The time span of the history. */
-const WINDOW = 30_000;
-/** In larger groups, only members that held or requested the lock have a line. */
-const LINES_MAX = 12;
-const LINE = 30;
+
+/** The outline of the part of the ring that a tour has cut off. Its members are next to each other. */
+function wallPath(isolated, { names, place, radius }) {
+  if (!isolated?.length || !isolated.every((name) => names.includes(name))) return "";
+  const margin = Math.PI / names.length;
+  const [from, to] = [place(isolated[0]).angle - margin, place(isolated.at(-1)).angle + margin];
+  const [inner, outer] = [0.6 * radius, 1.3 * radius];
+  const point = (angle, far) => `${far * Math.cos(angle)} ${far * Math.sin(angle)}`;
+  return `M${point(from, outer)}L${point(from, inner)}A${inner} ${inner} 0 0 1 ${point(to, inner)}L${point(to, outer)}`;
+}
 
 /** The members on a circle, and the token of one lock. */
 export function ringPicture(group, chosen) {
@@ -20,9 +26,10 @@ export function ringPicture(group, chosen) {
   const token = s("circle", { class: "token", r: 0 });
   const [discs, turns, halos] = [s("g"), s("g"), s("g")];
   const orbit = s("circle", { class: "orbit" });
+  const wall = s("path", { class: "wall" });
   const centre = s("g", { class: "centre", "aria-hidden": "true" },
     s("text", { y: -34, class: "small" }), s("text", { y: 8, class: "large" }), s("text", { y: 36, class: "small" }));
-  const picture = s("svg", { class: "ring", role: "img" }, orbit, waits, token, halos, discs, turns, centre);
+  const picture = s("svg", { class: "ring", role: "img" }, orbit, waits, wall, token, halos, discs, turns, centre);
   let trip = null;
   let flying = false;
   /** The member that has the token, and where the token is drawn. */
@@ -47,6 +54,9 @@ export function ringPicture(group, chosen) {
     const lock = chosenLock(group, chosen());
     const { names, place, disc, radius } = drawMembers(picture, discs, group, lock);
     set(orbit, { r: radius });
+    set(wall, { d: wallPath(group.story()?.isolated, { names, place, radius }) });
+    // A curve would lead through the wall.
+    const via = (from, to) => (wall.getAttribute("d") ? { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 } : bend(from, to));
 
     const holders = [...new Set(lock?.holders.map(({ name }) => name))];
     // While a token travels, it is drawn at its last place.
@@ -63,7 +73,7 @@ export function ringPicture(group, chosen) {
     const waiting = queue.filter((name) => owner && name !== owner);
     keyed(waits, waiting, (name) => name, () => s("path", {}), (path, name) => {
       const [from, to] = [place(name), place(owner)];
-      const by = bend(from, to);
+      const by = via(from, to);
       set(path, { d: `M${from.x} ${from.y}Q${by.x} ${by.y} ${to.x} ${to.y}`, "--hue": group.hue(name) });
     });
 
@@ -75,7 +85,7 @@ export function ringPicture(group, chosen) {
       const to = place(owner);
       // A token that is still moving continues from its current place.
       const from = spot ?? to;
-      trip = { from, to, by: bend(from, to), halo, isRedirected: flying, since: animates() ? performance.now() : -TRIP };
+      trip = { from, to, by: via(from, to), halo, isRedirected: flying, since: animates() ? performance.now() : -TRIP };
       at = owner;
       if (!flying) requestAnimationFrame(fly);
       flying = true;
@@ -89,10 +99,10 @@ export function ringPicture(group, chosen) {
     set(centre, { class: names.length > 1 ? "centre" : "centre off" });
     setText(above, lock ? shorten(lock.name) : "");
     const only = holders.length === 1 ? holders[0] : null;
-    setText(middle, only ? shorten(only) : holders.length ? `${holders.length} holders` : lock?.state === "wanted" ? "…" : (lock?.state ?? "—"));
+    setText(middle, only ? group.label(only) : holders.length ? `${holders.length} holders` : lock?.state === "wanted" ? "…" : (lock?.state ?? "—"));
     const size = middle.textContent.length > 8 ? "large long" : "large";
     set(middle, { "--hue": only ? group.hue(only) : 0, class: only ? `${size} of` : size });
-    setText(below, lock?.mode || (only ? `fence ${shortFence(lock.holders[0].fence)}` : lock?.at ? `token at ${lock.at}` : ""));
+    setText(below, lock?.mode || (only ? `fence ${lock.holders[0].fence}` : lock?.at ? `token at ${group.label(lock.at)}` : ""));
     set(picture, { "aria-label": describe(group, lock) });
   };
   return picture;
@@ -103,74 +113,10 @@ const chosenLock = (group, name) => group.locks().find((lock) => lock.name === n
 /** Describes the lock in words. */
 export const describe = (group, lock) => (lock ? `${lock.sentence}.` : noLocks(group));
 
-/** The history of the lock: a line for each member. */
-function timeline(group, chosen) {
-  const lanes = s("g", { class: "lanes" });
-  const bars = s("g");
-  // Hides grants before the visible time span.
-  const sight = s("svg", {}, bars);
-  const picture = s("svg", { class: "score", preserveAspectRatio: "none", role: "img",
-    "aria-label": "Holders of the lock in the last 30 seconds; the table of grants lists them" }, lanes, sight);
-  const origin = group.now();
-  let left = 0;
-  let drawn = 0;
-
-  function move(frame) {
-    if (!picture.isConnected) return;
-    if (!group.facts.isSilent && (animates() || frame - drawn > 1000)) {
-      drawn = frame;
-      const now = group.now();
-      const width = picture.clientWidth || 600;
-      const scale = (width - left) / WINDOW;
-      bars.style.transform = `translateX(${width - left - (now - origin) * scale}px)`;
-      for (const bar of bars.children) {
-        const { since, until, fence } = bar.grant;
-        const [box, text] = bar.children;
-        const long = Math.max(((until ?? now) - since) * scale, 2);
-        set(box, { x: (since - origin) * scale, width: long });
-        setText(text, shortFence(fence));
-        set(text, { x: (since - origin) * scale + long / 2, class: long > 9 * text.textContent.length ? "" : "off" });
-      }
-    }
-    requestAnimationFrame(move);
-  }
-
-  picture.update = () => {
-    const now = group.now();
-    const lock = chosenLock(group, chosen());
-    const shown = group.grants.filter((grant) => grant.lock === lock?.name && (grant.until ?? now) > now - WINDOW);
-    const queue = lock?.waiters.map(({ name }) => name) ?? [];
-    const all = [...new Set([...group.names(), ...shown.map((grant) => grant.node)])];
-    const names = all.length <= LINES_MAX ? all
-      : all.filter((name) => queue.includes(name) || shown.some((grant) => grant.node === name));
-    left = labelWidth(names);
-    const y = (name) => names.indexOf(name) * LINE + LINE / 2;
-    set(picture, { height: names.length * LINE });
-    set(sight, { x: left });
-    keyed(lanes, names, (name) => name, (name) => s("g", { "--hue": group.hue(name) },
-      s("line", { x2: "100%" }), s("text", { x: 0, y: 4 }, shorten(name))), (lane, name) => {
-      lane.style.transform = `translateY(${y(name)}px)`;
-      set(lane.firstChild, { x1: left });
-    });
-    // A new bar needs a position even if nothing else moves.
-    if (bars.children.length !== shown.length) drawn = -Infinity;
-    keyed(bars, shown, (grant) => `${grant.node} ${grant.fence}`, (grant) => {
-      const bar = s("g", { "--hue": group.hue(grant.node) }, s("rect", { y: -10, height: 20, rx: 5 }), s("text", { y: 4 }, grant.fence));
-      bar.grant = grant;
-      return bar;
-    }, (bar, grant) => {
-      bar.style.transform = `translateY(${y(grant.node)}px)`;
-    });
-  };
-  requestAnimationFrame(move);
-  return picture;
-}
-
 function open(root, group, redraw) {
   let chosen = null;
-  const lockNow = () => chosen;
-  const picture = ringPicture(group, lockNow);
-  const history = timeline(group, lockNow);
+  const picture = ringPicture(group, () => chosen);
+  const history = timeline(group);
   const sentence = h("p", { class: "lead" });
   const choice = h("select", { "aria-label": "Lock", onchange: () => {
     chosen = choice.value;
@@ -182,17 +128,17 @@ function open(root, group, redraw) {
     card(group, { part: "locks", kind: "picture", head: [h("h1", {}, "Ring"), choice] }, picture, sentence),
     card(group, { part: "locks", head: [h("h2", {}, "Waiting")] }, queue),
     card(group, { part: "locks", head: [h("h2", {}, "Grants")] }, h("table", {},
-      h("thead", {}, h("tr", {}, h("th", {}, "Fence"), h("th", {}, "Machine"), h("th", { class: "right" }, "Held"))), grants)),
+      h("thead", {}, h("tr", {}, h("th", {}, "Fence"), h("th", {}, "Machine"), h("th", { class: "right" }, "Seen for"))), grants)),
     card(group, { part: "locks", kind: "wide", head: [h("h2", {}, "The last 30 seconds")] }, history,
-      h("p", { class: "note lead" }, "Each bar is a grant of the lock with its fencing token. Storage that the lock protects should reject writes with a smaller token than the largest it has seen.")),
+      h("p", { class: "note lead" }, "Each bar is a grant with its fencing token. Brief grants may be missing, and so may those in a shaded time.")),
   ];
   root.append(cards[0], h("div", { class: "side" }, cards[1], cards[2]), cards[3]);
   return () => {
     picture.update();
-    history.update();
     const locks = group.locks();
     const lock = chosenLock(group, chosen);
     const name = lock?.name;
+    history.update(lock);
     keyed(choice, locks, (lock) => lock.name, (lock) => h("option", { value: lock.name }, lock.name));
     set(choice, { hidden: locks.length < 2 ? "" : null });
     if (name !== undefined && choice.value !== name) choice.value = name;
@@ -203,10 +149,9 @@ function open(root, group, redraw) {
       const here = lock?.waiters.find((waiter) => waiter.name === name)?.count ?? 0;
       if (name !== null) setText(item.lastChild, here > 1 ? `${here} requests` : "");
     });
-    const last = group.grants.filter((grant) => grant.lock === name).slice(-8).reverse();
-    keyed(grants, last, (grant) => `${grant.node} ${grant.fence}`, (grant) =>
-      h("tr", {}, h("td", {}, fenceButton(grant.fence)), h("td", {}, chip(group, grant.node)), h("td", { class: "right number" })),
-    (row, grant) => setText(row.lastChild, grant.until === null ? "now" : span(grant.until - grant.since)));
+    show(grants, lock?.grants.slice(-8).reverse() ?? [], (grant) =>
+      h("tr", {}, h("td", { class: "number" }, grant.fence), h("td", {}, chip(group, grant.name)),
+        h("td", { class: "right number" }, grant.until_ms === null ? "now" : span(grant.until_ms - grant.since_ms))));
     for (const one of cards) one.update();
   };
 }

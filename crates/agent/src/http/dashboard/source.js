@@ -2,9 +2,12 @@
 
 import { watchdog } from "./facts.js";
 
+/** Sends a value to the agent. */
+export const post = (path, value) => fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(value) });
+
 /** Sends a text through the agent and returns its position. */
 export async function send(path, text) {
-  const answer = await fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ text }) });
+  const answer = await post(path, { text });
   if (!answer.ok) throw new Error((await answer.text()).trim());
   return (await answer.json()).number;
 }

@@ -1,6 +1,6 @@
 // The path of each message: a tree per origin.
 
-import { chip, h, keyed, list, s, set, setText, shorten } from "./draw.js";
+import { chip, h, keyed, list, s, set, setText } from "./draw.js";
 
 /** In larger groups, only the most recent origins have a tree. */
 const TREES_MAX = 12;
@@ -50,8 +50,9 @@ function describe(places) {
 function drawTree(picture, rumor, group) {
   const { places, rows, depth } = layout(rumor);
   const fine = places.length > NAMED_MAX;
-  const [row, half] = fine ? [FINE_ROW, 4] : [ROW, 21];
-  const x = (place) => half + 2 + (place.depth / depth) * (WIDTH - 2 * half - 4);
+  const [row, half] = fine ? [FINE_ROW, 4] : [ROW, Math.max(21, ...places.map(({ name }) => 3.6 * group.label(name).length + 6))];
+  const width = Math.max(WIDTH, (depth + 1) * (2 * half + 12));
+  const x = (place) => half + 2 + (place.depth / depth) * (width - 2 * half - 4);
   const y = (place) => (place.row + 0.5) * row;
   const byName = new Map(places.map((place) => [place.name, place]));
   const ways = places.slice(1).map((place) => {
@@ -63,10 +64,10 @@ function drawTree(picture, rumor, group) {
   const nodes = places.map((place) => {
     const node = s("g", { "--hue": group.hue(place.name), transform: `translate(${x(place)} ${y(place)})` }, s("title", {}, place.name));
     if (fine) node.append(s("circle", { r: 3 }));
-    else node.append(s("rect", { x: -half, y: -10, width: 2 * half, height: 20, rx: 10 }), s("text", { y: 4 }, shorten(place.name, 6)));
+    else node.append(s("rect", { x: -half, y: -10, width: 2 * half, height: 20, rx: 10 }), s("text", { y: 4 }, group.label(place.name)));
     return node;
   });
-  set(picture, { viewBox: `0 0 ${WIDTH} ${rows * row}`, "aria-label": describe(places) || `${rumor.origin} has not sent it to anybody yet` });
+  set(picture, { viewBox: `0 0 ${width} ${rows * row}`, "aria-label": describe(places) || `${rumor.origin} has not sent it to anybody yet` });
   picture.replaceChildren(...ways, ...nodes);
 }
 

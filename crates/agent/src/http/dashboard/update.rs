@@ -8,7 +8,7 @@ use roundelay::{
     core::{multicast, node::Status, tokenring},
     holds::Hold,
 };
-use roundelay_program::output::PeerState;
+use roundelay_program::output::{PeerState, counted};
 use serde::{Deserialize, Serialize};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -77,9 +77,14 @@ pub struct Story {
     pub of: usize,
     pub title: String,
     pub text: String,
+    /// The page that shows what the chapter tells.
+    pub page: String,
+    /// The nodes that the tour has killed, and those that it has cut off.
+    pub killed: Vec<String>,
+    pub isolated: Vec<String>,
     /// The checks that have passed in this chapter.
     pub seen: Vec<String>,
-    /// The instruction for continuing, if the tour waits for the user.
+    /// The note beside the Next button, while the tour waits for the user.
     pub next: Option<String>,
 }
 
@@ -336,10 +341,38 @@ impl Happened {
 
 /// The beginning of a payload as text.
 pub fn text(payload: &Bytes) -> String {
-    let shown = &payload[..payload.len().min(TEXT_BYTES_MAX)];
-    let text = String::from_utf8_lossy(shown);
-    if payload.len() > shown.len() {
-        return format!("{text}… ({} bytes)", payload.len());
+    preview(payload, TEXT_BYTES_MAX)
+}
+
+/// At most `limit` bytes of a text, or the size of a payload that is not text.
+pub(crate) fn preview(payload: &[u8], limit: usize) -> String {
+    let size = || counted(payload.len(), "byte");
+    let is_cut = payload.len() > limit;
+    let beginning = &payload[..payload.len().min(limit)];
+
+    let text = match str::from_utf8(beginning) {
+        // The cut may divide a character.
+        Err(error) if is_cut && error.error_len().is_none() => {
+            str::from_utf8(&beginning[..error.valid_up_to()])
+        }
+        text => text,
+    };
+    match text.ok().filter(|text| !text.contains('\0')) {
+        Some(text) if is_cut => format!("{text}… ({})", size()),
+        Some(text) => text.into(),
+        None => format!("(binary, {})", size()),
     }
-    text.into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preview_shows_only_text() {
+        assert_eq!(preview("größe".as_bytes(), 7), "größe");
+        assert_eq!(preview("größe".as_bytes(), 3), "gr… (7 bytes)");
+        assert_eq!(preview(b"gr\xc3", 3), "(binary, 3 bytes)");
+        assert_eq!(preview(b"\0", 3), "(binary, 1 byte)");
+    }
 }
