@@ -178,7 +178,7 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
                 input::Command::Line(line) => Some(line),
                 _ => None,
             };
-            demo::node::run(args, context, next).await
+            demo::node::run(args, context, level, next).await
         }
     };
     let ended = ended.or_else(|error| error.downcast().map(|Cancelled| ()));

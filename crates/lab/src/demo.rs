@@ -1,4 +1,4 @@
-//! `roundelay demo`: starts real processes on loopback that use a contended lock, rumors and
+//! `roundelay demo`: starts real agents on loopback that use a contended lock, rumors and
 //! ordered messages, and checks all guarantees while they run.
 
 mod check;
@@ -65,7 +65,7 @@ pub async fn run(
         return Ok(ExitCode::SUCCESS);
     };
     // Every node serves the dashboard.
-    let page = format!("http://{}/", children.addresses[0]);
+    let page = format!("http://{}/#ring", children.addresses[0]);
     output.note(format!("open in a browser: {page}")).await;
     if args.open
         && let Err(why) = web::open(&page)
@@ -82,8 +82,7 @@ pub async fn run(
         order: Order::new(count),
         grants: Grants::default(),
         nodes: vec![NodeState { view, lost_quorum: false, totals: None }; count],
-        question_position: 0,
-        question_receivers: BTreeSet::new(),
+        notes: tour::Notes::default(),
         violations: 0,
         ledger,
         children,
@@ -145,9 +144,7 @@ struct Supervisor {
     rumors: Rumors,
     order: Order,
     nodes: Vec<NodeState>,
-    /// The position of [`tour::QUESTION`], and the nodes that have delivered it.
-    question_position: u64,
-    question_receivers: BTreeSet<usize>,
+    notes: tour::Notes,
     violations: u64,
     since: Instant,
 }
@@ -183,7 +180,7 @@ impl Supervisor {
         let end = limit.and_then(|limit| self.since.checked_add(limit));
         if args.tour {
             let interactive = at_terminal && limit.is_none();
-            if tour::run(self, end, shutdown, interactive).await? {
+            if tour::run(self, end, shutdown, interactive, args.open).await? {
                 return Ok(true);
             }
             if !at_terminal && limit.is_none() {
@@ -236,6 +233,11 @@ impl Supervisor {
 
     /// Stops the workload and waits for the last rumors and messages.
     async fn settle(&mut self, early: bool) {
+        // A node that the tour has cut off could not leave its group.
+        if let Some(network) = &self.children.network {
+            network.isolate(BTreeSet::new());
+        }
+
         self.children.command_all("rest").await;
         let timeout = if early { EARLY_SETTLE_TIMEOUT } else { SETTLE_TIMEOUT };
         // No signal ends this wait. After an error, the final check reports what is missing.
@@ -296,7 +298,11 @@ impl Supervisor {
         let words: Vec<&str> = text.split(' ').collect();
         let number = |at: usize| words.get(at).and_then(|word| word.parse::<u64>().ok());
         let check = match (words.get(1), number(2), number(3)) {
-            (Some(&"acquired"), Some(fence), None) => self.grants.acquired(words[0], fence),
+            (Some(&"acquired"), Some(fence), None) => {
+                let check = self.grants.acquired(words[0], fence);
+                self.show_checked(DemoReport::Granted { node: words[0].into(), fence }).await;
+                check
+            }
             (Some(&"keeps"), Some(fence), None) => self.grants.keeps(words[0], fence),
             (Some(&"lost"), Some(fence), None) => self.grants.lost(words[0], fence),
             (Some(&"released"), Some(fence), Some(value)) => {
@@ -314,16 +320,21 @@ impl Supervisor {
         match event {
             Event::Rumor { origin, sequence, hops, text } => {
                 check = self.rumors.received(node, &origin, sequence, hops, &text);
+                self.notes.on_rumor(node, &text, hops);
+                self.show_checked(DemoReport::Heard { node: node_name(node), text, hops }).await;
             }
             Event::Delivered { position, sender, sequence, text } => {
-                if text == tour::QUESTION {
-                    self.question_position = position;
-                    self.question_receivers.insert(node);
-                }
                 check = self.order.delivered(node, position, &sender, sequence, &text);
+                self.notes.on_delivery(position, &sender, &text);
+                let node = node_name(node);
+                self.show_checked(DemoReport::Ordered { node, position, sender, text }).await;
             }
+            Event::Next { chapter } => self.notes.chapter_read = chapter,
             Event::Violation { what } => check = Err(anyhow!(what)),
-            Event::Error { message } => check = Err(anyhow!("{}: {message}", node_name(node))),
+            // A node that fails also exits, which is a violation.
+            Event::Error { message } => {
+                self.output.stderr_line(format!("{}: {message}", node_name(node))).await;
+            }
             Event::Rested { rumors, messages } => {
                 self.nodes[node].totals = Some((rumors, messages));
             }
@@ -337,6 +348,13 @@ impl Supervisor {
         }
         if let Err(what) = check {
             self.violation(what).await;
+        }
+    }
+
+    /// Lets programs compare the pictures of a tour with the facts that it has checked.
+    async fn show_checked(&self, fact: DemoReport) {
+        if self.children.network.is_some() && !self.output.is_human() {
+            self.output.report(fact).await;
         }
     }
 

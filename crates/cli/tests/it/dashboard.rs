@@ -6,10 +6,11 @@ mod conversation;
 mod cost;
 mod health;
 mod pictures;
+mod tour;
 mod truth;
 
 use crate::harness::{
-    Group, Process, assert_contains, secs, wait_until,
+    Group, Process, assert_contains, ms, secs, wait_until,
     web::{Browser, JSON, get, request},
 };
 use serde_json::{Value, json};
@@ -98,6 +99,7 @@ fn cross_site_requests_are_refused() {
     assert_eq!(post(&["Content-Type: text/plain"]), 415);
     assert_eq!(request(port, "GET /", &["Host: evil.example"], "").status, 403);
     assert_eq!(get(port, "/no-such-page").status, 404);
+    assert_eq!(request(port, "POST /api/next", &[JSON], "1").status, 409);
     // Browsers must not make gRPC calls.
     let leave = "POST /roundelay.client.v1.Agent/Leave";
     assert_eq!(request(port, leave, &["Content-Type: application/grpc"], "").status, 405);
@@ -108,7 +110,7 @@ fn cross_site_requests_are_refused() {
 
 #[test]
 fn one_feed_covers_the_group() {
-    let mut group = Group::listed(3, "");
+    let mut group = Group::listed(3, "--data-dir $NAME");
     let mut feed = get(group.ports[0], "/api/group");
     assert_eq!(feed.next_event()["self"], "web1");
     let mut holder = request_lock(&group, 1);
@@ -132,7 +134,8 @@ fn one_feed_covers_the_group() {
         }
         let locks = update["state"]["locks"].as_array().into_iter().flatten();
         for lock in locks.filter(|lock| lock["lock"] == "nightly" && lock["fence"] == "1") {
-            assert_eq!((&*node, &lock["token"]), ("web2", &true.into()), "{update}");
+            // Every member reports a hold, and names its machine.
+            assert_eq!(lock["machine"].as_str().unwrap_or(&node), "web2", "{update}");
             is_held = true;
         }
     }
@@ -154,7 +157,7 @@ fn one_feed_covers_the_group() {
 #[test]
 fn browser_shows_events() {
     let Some(browser) = Browser::start() else { return };
-    let mut group = Group::listed(3, "");
+    let mut group = Group::listed(3, "--data-dir $NAME");
     browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 3 members are online");
     let see = |view: &str, text: &str| {
@@ -247,7 +250,7 @@ fn page_is_smooth_for_large_groups() {
     // The last round scrolls back through all ten thousand messages.
     for (view, goes_back) in views.into_iter().chain([("order", true)]) {
         browser.show(view);
-        thread::sleep(secs(1));
+        thread::sleep(ms(500));
         browser.run(&format!(
             "const seen = window.seen = [];
              const frame = {goes_back} && document.querySelector('main.order .frame');

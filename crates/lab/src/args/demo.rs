@@ -12,13 +12,13 @@ use std::{path::PathBuf, time::Duration};
 Examples:
   roundelay demo --tour --open
       kill the lock holder, split the network, and explain each step in the
-      terminal and in a browser (half a minute)
+      terminal and in a browser (about a minute)
   roundelay demo
       run until Ctrl-C; without a terminal, for 10 seconds
   roundelay demo --nodes 3 --for 5s --output json
   roundelay demo --for 10s --record runs && roundelay sim replay runs/*.rec
 
-Press Enter to continue the tour. Without a terminal, or with --for, it continues by itself.
+Press Enter, or Next in the browser, to continue the tour. Without a terminal, or with --for, it continues by itself.
 
 Exit code 0 means that every guarantee held.")]
 pub struct Demo {
@@ -64,7 +64,7 @@ pub struct DemoNode {
     #[arg(long, default_value = "5s", value_parser = lease)]
     pub lease: Duration,
 
-    /// Directory of the counter and the ledger
+    /// Directory of the counter, the ledger and the data of all nodes
     #[arg(long)]
     pub dir: PathBuf,
 

@@ -6,7 +6,13 @@ use anyhow::{Context, bail};
 use roundelay_program::output::QuorumState;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
-use std::{path::Path, pin::pin, process::Stdio, time::Duration};
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+    pin::pin,
+    process::Stdio,
+    time::Duration,
+};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdout, Command},
@@ -17,9 +23,12 @@ use tokio::{
 /// The capacity of the event queue. When it is full, the processes have to wait.
 const QUEUE_LEN: usize = 1024;
 /// The time limit for a process to leave the group.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time limit after SIGTERM.
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The report of a failed process has this many of the last lines of its log.
+const LOG_LINES: usize = 5;
 
 /// The JSON lines of a node that the demo uses. See [`Report`](roundelay_program::output::Report).
 #[derive(Deserialize)]
@@ -37,9 +46,11 @@ pub(super) enum Event {
     Peer { name: String, state: String },
     /// The node has stopped working, after sending this many rumors and messages.
     Rested { rumors: u64, messages: u64 },
-    /// The node found a violated guarantee.
+    /// The user has pressed Next on the page of the node.
+    Next { chapter: usize },
+    /// The node found a violated guarantee, or printed a line that is not JSON.
     Violation { what: String },
-    /// The node failed, or printed a line that is not JSON.
+    /// The node has a problem.
     Error { message: String },
     #[serde(other)]
     Other,
@@ -60,6 +71,8 @@ pub(super) struct Children {
 struct Node {
     process: Child,
     killed: bool,
+    /// The file with its error output. An agent writes advice for operators there, which matters only after a failure.
+    log: PathBuf,
 }
 
 impl Children {
@@ -78,7 +91,12 @@ impl Children {
         let mut nodes = Vec::new();
         for index in 0..addresses.len() {
             let name = node_name(index);
+            // An earlier attempt may have left a group with other addresses.
+            drop(fs::remove_dir_all(dir.join(&name)));
+            let log = dir.join(format!("{name}.log"));
+
             let mut command = Command::new(&program);
+            command.stderr(File::create(&log).context("cannot create a log file")?);
             command.args(["demo-node", "--name", &name, "--group", &group, "--dir"]).arg(dir);
             if let Some(network) = &network {
                 let lease = format!("{}s", tour::LEASE.as_secs());
@@ -94,19 +112,23 @@ impl Children {
             let mut process = command.spawn().context("cannot start a process")?;
             let stdout = process.stdout.take().expect("the output is a pipe");
             tokio::spawn(forward_events(index, stdout, sender.clone()));
-            nodes.push(Node { process, killed: false });
+            nodes.push(Node { process, killed: false, log });
         }
         Ok(Self { nodes, addresses, events, network })
     }
 
     /// Waits until every node is in the group.
     pub(super) async fn wait_for_group(&mut self) -> anyhow::Result<()> {
-        let mut missing = self.nodes.len();
-        while missing > 0 {
+        let mut joined = vec![false; self.nodes.len()];
+        while joined.contains(&false) {
             match self.next().await {
-                (_, Some(Event::View { .. })) => missing -= 1,
+                (node, Some(Event::View { .. })) => joined[node] = true,
                 (node, Some(Event::Error { message })) => bail!("{}: {message}", node_name(node)),
-                (node, None) => bail!("{} ended by itself", node_name(node)),
+                (node, None) => bail!(
+                    "{} ended by itself{}",
+                    node_name(node),
+                    last_lines(&self.nodes[node].log)
+                ),
                 _ => {}
             }
         }
@@ -152,6 +174,7 @@ impl Children {
         let mut failures = Vec::new();
         for (index, node) in self.nodes.iter_mut().enumerate() {
             node.process.stdin = None;
+            let log = node.log.clone();
             let mut exit = pin!(node.end());
             let exited = loop {
                 tokio::select! {
@@ -161,7 +184,11 @@ impl Children {
                 }
             };
             if let Err(how) = exited {
-                failures.push(format!("the process of {} {how}", node_name(index)));
+                failures.push(format!(
+                    "the process of {} {how}{}",
+                    node_name(index),
+                    last_lines(&log)
+                ));
             }
         }
         failures
@@ -190,11 +217,19 @@ impl Node {
     }
 }
 
+/// The end of a log, as the continuation of a sentence.
+fn last_lines(log: &Path) -> String {
+    let text = fs::read_to_string(log).unwrap_or_default();
+    let earlier = text.lines().count().saturating_sub(LOG_LINES);
+    text.lines().skip(earlier).flat_map(|line| ["; ", line]).collect()
+}
+
 async fn forward_events(node: usize, stdout: ChildStdout, sender: mpsc::Sender<NodeEvent>) {
     let mut lines = BufReader::new(stdout).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let event = serde_json::from_str(&line)
-            .unwrap_or_else(|_| Event::Error { message: format!("printed {line:?}") });
+        let event = serde_json::from_str(&line).unwrap_or_else(|_| Event::Violation {
+            what: format!("{} printed {line:?}", node_name(node)),
+        });
         if sender.send((node, Some(event))).await.is_err() {
             return;
         }

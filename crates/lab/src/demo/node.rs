@@ -1,21 +1,22 @@
-//! One process of the demo: a node that runs all three protocols. It reads commands from standard
-//! input: `work`, `rest` and `quit`, and during a tour `keep` (hold the lock from the next grant
-//! on), `send TEXT` and the `story` for its dashboard. It exits when its input ends.
+//! One process of the demo: an agent, and a client that uses its lock, rumors and ordered messages.
+//!
+//! It reads commands from standard input: `work`, `rest` and `quit`. A tour adds `keep` (hold the lock from the next grant
+//! on), `hush` (send no more random messages), `send TEXT`, `publish TEXT` and the `story` for the dashboard. The process
+//! exits when its input ends.
 
 use super::report::DemoReport;
 use crate::{STOPPED, args::demo::DemoNode};
 use anyhow::Context as _;
-use roundelay::{
-    Builder, Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName,
-    Node, Rumors, core::bootstrap, file::Staged,
-};
-use roundelay_agent::{AgentState, GUESTS, Options};
+use futures_util::FutureExt as _;
+use roundelay::{LockName, Node, file::Staged};
+use roundelay_agent::{AgentState, hosted};
+use roundelay_client::{Client, Guard, api::v1, connection::Agent};
 use roundelay_program::{
-    Shutdown, Usage,
-    args::Security,
+    Shutdown,
     generator::{Generator, Texts},
-    node::{Context, launch, member_names, with_record},
-    output::{Message, QuorumState, Report},
+    log::Level,
+    node::Context,
+    output::{Message, Report},
 };
 use std::{
     path::{Path, PathBuf},
@@ -27,7 +28,7 @@ use std::{
 };
 use tokio::{
     net::UnixDatagram,
-    sync::{mpsc, watch},
+    sync::{oneshot, watch},
     task::JoinSet,
     time::sleep,
 };
@@ -43,10 +44,10 @@ struct Pace {
 }
 
 const BUSY: Pace =
-    Pace { hold: Duration::from_millis(1), think: Duration::from_millis(5), rate: 20.0 };
+    Pace { hold: Duration::from_millis(1), think: Duration::from_millis(5), rate: 10.0 };
 /// Slow enough for people to follow.
 const GENTLE: Pace =
-    Pace { hold: Duration::from_millis(800), think: Duration::from_secs(4), rate: 0.2 };
+    Pace { hold: Duration::from_millis(1200), think: Duration::from_secs(2), rate: 0.2 };
 
 /// The socket that reports grants and releases to the demo. All nodes share it, so it receives
 /// them in their real order.
@@ -69,43 +70,40 @@ pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
 pub async fn run(
     args: DemoNode,
     context: Context,
+    level: Level,
     commands: impl AsyncFnMut() -> Option<String>,
 ) -> anyhow::Result<()> {
     let DemoNode { name, group, reach, lease, dir, record, gently } = args;
-    let names: Vec<&str> = group.list.iter().map(|peer| peer.name.as_str()).collect();
-    let own = names.iter().position(|other| *other == name);
-    let own = own.ok_or_else(|| Usage(format!("{name} is not in its group")))?;
-    // The next two nodes on a ring: rumors take several hops, and survive one lost link.
-    let neighbors = [1, 2].map(|distance| names[(own + distance) % names.len()]);
-    let gossip = Gossip::with_neighbors(neighbors.into_iter().filter(|other| *other != name));
-    let (guests, incoming) = mpsc::channel(GUESTS);
-    let configure = |builder: Builder| {
-        let builder = builder.group(Group::of(names).lease(lease)).gossip(gossip).guests(guests);
-        with_record(builder, record.as_deref())
+    let routes = reach.unwrap_or_else(|| group.clone());
+    let data_dir = dir.join(&name);
+    let settings = hosted::Settings { name, members: group, routes, lease, data_dir, record };
+    let (started, running) = oneshot::channel();
+
+    let work = async {
+        // The agent reports why it has not started.
+        let Ok((node, state)) = running.await else { return Ok(()) };
+        let ledger = UnixDatagram::unbound().context("cannot create a socket")?;
+        ledger.connect(self::ledger(&dir)).context("cannot reach the demo")?;
+
+        let worker = Worker {
+            node,
+            context: context.clone(),
+            dir,
+            ledger,
+            pace: if gently { GENTLE } else { BUSY },
+            state,
+            resting: Shutdown::new(),
+            hushed: Shutdown::new(),
+            keep: watch::Sender::default(),
+            grants: AtomicU64::default(),
+        };
+        Arc::new(worker).run(commands).await
     };
-    let routes = reach.as_ref().unwrap_or(&group);
-    let security = Security::default();
-    let (node, events, rumors) = launch(routes, &name, None, &security, configure).await?;
-    let streams = (events, rumors, node.deliveries());
-    context.ready(&node, routes, &security).await;
-    let options = Options { listed: group.list, ..Options::default() };
-    let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
-    let pace = if gently { GENTLE } else { BUSY };
-    let (resting, keep, grants) = Default::default();
-    let socket = UnixDatagram::unbound().context("cannot create a socket")?;
-    socket.connect(ledger(&dir)).context("cannot reach the demo")?;
-    let worker =
-        Arc::new(Worker { node, context, dir, ledger: socket, pace, state, resting, keep, grants });
-    let mut tasks = JoinSet::new();
-    tasks.spawn(Arc::clone(&worker).serve(incoming));
-    worker.run(&mut tasks, streams, commands).await?;
-    worker.resting.request();
-    tasks.shutdown().await;
-    // Leaving earlier would release a lock that a client still relies on.
-    let released = worker.state.end_locks().await;
-    anyhow::ensure!(released, "a command does not give its lock back");
-    worker.context.output.hurry();
-    worker.context.leave(&worker.node).await
+
+    let agent = hosted::run(settings, context.clone(), level, started);
+    let stop = |_: &anyhow::Result<()>| context.shutdown.request();
+    let (served, worked) = tokio::join!(agent.inspect(stop), Box::pin(work).inspect(stop));
+    served.and(worked)
 }
 
 /// The tasks of a node. They end when the node rests.
@@ -121,6 +119,8 @@ struct Worker {
     state: Arc<AgentState>,
     /// Requested when all tasks should stop working.
     resting: Shutdown,
+    /// Requested when the node should send no more random ordered messages.
+    hushed: Shutdown,
     /// Whether the next holder at this node keeps the lock instead of releasing it.
     keep: watch::Sender<bool>,
     grants: AtomicU64,
@@ -129,23 +129,29 @@ struct Worker {
 impl Worker {
     async fn run(
         self: &Arc<Self>,
-        tasks: &mut Tasks,
-        (mut events, mut rumors, mut deliveries): (Events, Rumors, Deliveries),
         mut commands: impl AsyncFnMut() -> Option<String>,
     ) -> anyhow::Result<()> {
+        let mut tasks = Tasks::new();
+        let mut rumors = self.node.subscribe_all();
+        let mut chapters = self.state.chapters_read();
+        let mut deliveries = Box::pin(self.report_deliveries());
+
         loop {
             tokio::select! {
                 () = self.context.shutdown.requested() => return Ok(()),
                 command = commands() => match command {
-                    Some(line) => self.on_command(&line, tasks).await?,
+                    Some(line) => self.on_command(&line, &mut tasks).await?,
                     None => return Ok(()),
                 },
-                event = events.next() => self.on_event(event.context(STOPPED)?).await,
+                Ok(()) = chapters.changed() => {
+                    let chapter = *chapters.borrow();
+                    self.context.output.report(DemoReport::Next { chapter }).await;
+                }
                 rumor = rumors.next() => {
                     let rumor = rumor.context(STOPPED)?.context("too slow to receive rumors")?;
                     self.context.output.report(Report::Rumor(rumor.into())).await;
                 }
-                delivered = deliveries.next() => self.on_delivered(delivered.context(STOPPED)?).await?,
+                ended = &mut deliveries => return ended,
                 Some(task) = tasks.join_next() => {
                     task.context("a task of the node failed")??;
                     if tasks.is_empty() {
@@ -169,7 +175,12 @@ impl Worker {
             ("rest", "") => {
                 self.keep.send_replace(false);
                 self.resting.request();
+                self.hushed.request();
+                // Messages from the dashboard count as the work of this node, too.
+                self.state.close_messages();
             }
+            ("hush", "") => self.hushed.request(),
+            ("publish", text) => self.state.publish(text.to_owned().into()).await?,
             ("send", text) => self.state.submit(text.to_owned().into()).await?,
             ("story", story) => self.state.show_story(serde_json::from_str(story)?),
             _ => anyhow::bail!("unknown command {line:?}"),
@@ -177,65 +188,47 @@ impl Worker {
         Ok(())
     }
 
-    async fn on_delivered(&self, delivered: Delivered) -> anyhow::Result<()> {
-        match &delivered {
-            Delivered::Message(delivery) => {
-                let &Delivery { position, time, sequence, .. } = delivery;
-                let sender = self.node.name_of(delivery.sender);
-                let text = String::from_utf8_lossy(&delivery.payload).into_owned();
-                let message = Message { position, time, sender, sequence, text };
-                self.context.output.report(Report::Delivered(message)).await;
-            }
-            Delivered::View(_) => {}
-            // The demo uses no snapshots.
-            Delivered::Restored { .. } | Delivered::Snapshot(_) => return Ok(()),
-            Delivered::Missed { from, to } => anyhow::bail!("messages {from} to {to} were missed"),
-        }
-        self.state.note_delivered(delivered, None, None);
-        Ok(())
-    }
+    /// Reports the ordered messages that the agent delivers, until it exits.
+    async fn report_deliveries(&self) -> anyhow::Result<()> {
+        let mut agent = Agent::reach(&self.node.listen_addr().to_string(), None).await?;
+        let request = v1::DeliveriesRequest { from: 1 };
+        let mut deliveries = agent.calls.deliveries(request).await?.into_inner();
 
-    async fn on_event(&self, event: Event) {
-        let output = &self.context.output;
-        let report = match event {
-            Event::Peer { name, state, .. } => Report::Peer { name, state: state.into() },
-            Event::Quorum { regained } => {
-                let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
-                Report::Quorum { state, unheard: Vec::new(), force: "" }
-            }
-            Event::View(installed) => {
-                self.state.note_view(&installed.view);
-                let number = installed.view.number;
-                let members = member_names(&installed.view);
-                Report::View { number, members, shown: String::new() }
-            }
-            Event::Founding(bootstrap::Event::Refused(error)) => {
-                return output.error(format!("cannot start the group: {error:?}")).await;
-            }
-            Event::RecordingEnded(why) => return output.stderr_line(why).await,
-            _ => return,
-        };
-        output.report(report).await;
+        while let Some(delivery) = deliveries.message().await? {
+            // The checker finds any gap in the positions.
+            let Some(v1::delivery::Kind::Message(message)) = delivery.kind else { continue };
+            let v1::Message { position, time, sender, sequence, payload, .. } = message;
+
+            let text = String::from_utf8_lossy(&payload).into_owned();
+            let message = Message { position, time, sender, sequence, text };
+            self.context.output.report(Report::Delivered(message)).await;
+        }
+        Ok(())
     }
 
     /// Increments the counter under the lock, again and again.
     async fn use_lock(self: Arc<Self>) -> anyhow::Result<()> {
+        let client = Client::connect_to(&self.node.listen_addr().to_string()).await?;
         // Only the times of the generator are used.
         let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()), Texts::Plain);
-        while !self.resting.is_requested() {
+        loop {
+            // Even a short demo on a slow machine checks a grant of each node.
+            let may_rest = self.grants.load(Ordering::Relaxed) > 0;
             let guard = tokio::select! {
-                guard = self.node.lock(LockName::default_lock()) => guard?,
-                () = self.resting.requested() => break,
+                guard = client.lock(LockName::default_lock().as_str()) => guard?,
+                () = self.resting.requested(), if may_rest => break,
             };
             let fence = guard.fence();
             self.log(format!("acquired {fence}")).await?;
             match self.increment(&guard).await? {
                 Some(value) => {
                     self.log(format!("released {fence} {value}")).await?;
-                    guard.release().await;
                 }
                 None => self.log(format!("lost {fence}")).await?,
             }
+            // This fails if the lock is lost, which matters only before the write.
+            drop(guard.release().await);
+
             self.grants.fetch_add(1, Ordering::Relaxed);
             tokio::select! {
                 _ = pace.next() => {}
@@ -257,6 +250,7 @@ impl Worker {
         let mut keep = self.keep.subscribe();
         tokio::select! {
             () = sleep(self.pace.hold) => {}
+            () = self.resting.requested() => {}
             _ = guard.lost() => {}
         }
         if *keep.borrow_and_update() {
@@ -266,7 +260,7 @@ impl Worker {
                 _ = guard.lost() => {}
             }
         }
-        if !guard.is_valid() {
+        if guard.check().is_err() {
             self.keep.send_replace(false);
             return Ok(None);
         }
@@ -287,7 +281,7 @@ impl Worker {
         let content = format!("{} {fence}", value + 1);
         let staged = Staged::shared(temporary, &path, content.as_bytes()).context(UNWRITABLE)?;
         // A slow disk may have taken longer than the lease.
-        if !guard.is_valid() {
+        if guard.check().is_err() {
             return Ok(None);
         }
         staged.commit().context(UNWRITABLE)?;
@@ -304,27 +298,21 @@ impl Worker {
     /// Publishes rumors or sends ordered messages at random times.
     async fn generate(self: Arc<Self>, kind: Kind) -> anyhow::Result<()> {
         let mut generator = Generator::new(Some(self.pace.rate), Texts::Plain);
+        let end = match kind {
+            Kind::Rumor => &self.resting,
+            Kind::Message => &self.hushed,
+        };
+
         loop {
             let text = tokio::select! {
                 text = generator.next() => text,
-                () = self.resting.requested() => return Ok(()),
+                () = end.requested() => return Ok(()),
             };
             match kind {
                 Kind::Rumor => self.state.publish(text.into()).await?,
                 Kind::Message => self.state.submit(text.into()).await?,
             }
         }
-    }
-
-    /// Serves the dashboard and commands. Their messages count as the work of this node.
-    async fn serve(self: Arc<Self>, incoming: mpsc::Receiver<Guest>) -> anyhow::Result<()> {
-        let end = async {
-            self.resting.requested().await;
-            self.state.end_locks().await;
-            self.state.close();
-        };
-        tokio::join!(Arc::clone(&self.state).serve(incoming), end);
-        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! The reports of the demo. Scripts rely on the JSON events and fields.
 
-use roundelay_program::output::{Printable, escape};
+use roundelay_program::output::{Printable, escape, fence_fields};
 use serde::Serialize;
 
 /// The line width of paragraphs.
@@ -18,6 +18,18 @@ pub(crate) enum DemoReport {
     Chapter { number: usize, of: usize, title: String, text: String },
     /// A check of the tour has passed.
     Seen { what: String },
+    /// The tour has checked a grant of the lock.
+    Granted {
+        node: String,
+        #[serde(flatten, serialize_with = "fence_fields")]
+        fence: u64,
+    },
+    /// The tour has checked the arrival of a rumor at a node.
+    Heard { node: String, text: String, hops: u32 },
+    /// The tour has checked the position of a message at a node.
+    Ordered { node: String, position: u64, sender: String, text: String },
+    /// The user has pressed Next on the page of a node.
+    Next { chapter: usize },
     /// The end of the demo.
     Summary { nodes: usize, grants: u64, rumors: u64, messages: u64, violations: u64 },
     /// A node of the demo stopped working, with the totals of its work.
@@ -34,6 +46,10 @@ impl Printable for DemoReport {
             Self::Violation { what } => format!("VIOLATION: {}", escape(what)),
             Self::Chapter { number, of, title, text } => chapter([*number, *of], title, text),
             Self::Seen { what } => seen(what),
+            Self::Granted { node, fence } => format!("{node} got the lock (fence {fence})"),
+            Self::Heard { node, text, .. } => format!("{node} heard {}", escape(text)),
+            Self::Ordered { node, position, .. } => format!("{node} delivered message {position}"),
+            Self::Next { chapter } => format!("chapter {chapter} was read"),
             Self::Summary { nodes, grants, rumors, messages, violations } => format!(
                 "{nodes} processes: {grants} lock grants, {rumors} rumors delivered to all, {messages} \
                  ordered messages, {violations} violations"

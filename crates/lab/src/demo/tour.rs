@@ -1,12 +1,16 @@
-//! The guided tour: the holder of the lock is killed, then another holder is disconnected. The tour
-//! explains what the group does and checks each statement.
+//! The guided tour: the token passes, a holder is killed, another one is cut off, a rumor spreads, and messages are
+//! ordered. The tour explains what the group does, and checks each statement.
 
 use super::{Ended, Supervisor, report::DemoReport};
 use crate::node_name;
+use futures_util::future::OptionFuture;
 use roundelay_agent::dashboard::update::Story;
-use roundelay_program::{Shutdown, output::join_with_and};
+use roundelay_program::{
+    Shutdown,
+    output::{counted, join_with_and},
+};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::{self, BufRead as _},
     thread,
     time::Duration,
@@ -16,12 +20,49 @@ use tokio::{sync::mpsc, time::Instant};
 /// The lease during a tour. It is short, because the user waits twice for it to expire.
 pub(super) const LEASE: Duration = Duration::from_secs(3);
 /// The message that the isolated node sends. It is delivered after the partition heals.
-pub(super) const QUESTION: &str = "is anybody there?";
+const QUESTION: &str = "is anybody there?";
+/// The rumor that the tour follows.
+const NEWS: &str = "I am back!";
+/// The message that all nodes send at the same time.
+const CLAIM: &str = "me first!";
 /// The tour kills one node and isolates another, and a majority of the view must remain.
 pub(super) const NODES_MIN: u16 = 4;
 /// The time limit for each event that the tour waits for.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-const CHAPTERS: usize = 4;
+/// How long a finished chapter stays in the browser if the tour continues by itself.
+const READING_TIME: Duration = Duration::from_secs(4);
+/// How long the browser gets to open a page before something happens there.
+const PAGE_TIME: Duration = Duration::from_millis(700);
+const CHAPTERS: usize = 6;
+
+/// The events that only the tour waits for.
+#[derive(Default)]
+pub(super) struct Notes {
+    /// The last chapter in which the user has pressed Next.
+    pub(super) chapter_read: usize,
+    /// The position of [`QUESTION`].
+    question: Option<u64>,
+    /// The hops that [`NEWS`] took to each node.
+    news: BTreeMap<usize, u32>,
+    /// The position of each node's [`CLAIM`].
+    claims: BTreeMap<String, u64>,
+}
+
+impl Notes {
+    pub(super) fn on_rumor(&mut self, node: usize, text: &str, hops: u32) {
+        if text == NEWS {
+            self.news.insert(node, hops);
+        }
+    }
+
+    pub(super) fn on_delivery(&mut self, position: u64, sender: &str, text: &str) {
+        match text {
+            QUESTION => self.question = Some(position),
+            CLAIM => _ = self.claims.insert(sender.into(), position),
+            _ => {}
+        }
+    }
+}
 
 /// The reason to end the tour.
 enum Stop {
@@ -44,6 +85,7 @@ struct Tour<'a> {
     story: Story,
     /// Receives a value each time the user presses Enter.
     enter: Option<mpsc::Receiver<()>>,
+    has_browser: bool,
 }
 
 /// Takes a running group through the tour. Returns whether the tour ended early.
@@ -52,10 +94,11 @@ pub(super) async fn run(
     end: Option<Instant>,
     shutdown: &Shutdown,
     interactive: bool,
+    has_browser: bool,
 ) -> anyhow::Result<bool> {
     let enter = interactive.then(read_enter);
     let story = Story::default();
-    match (Tour { demo, shutdown, end, story, enter }).play().await {
+    match (Tour { demo, shutdown, end, story, enter, has_browser }).play().await {
         Ok(()) => Ok(false),
         Err(Stop::Early) => Ok(true),
         Err(Stop::Error(error)) => Err(error),
@@ -85,31 +128,29 @@ impl Tour<'_> {
         self.pause().await?;
         let minority = self.cut_off_holder().await?;
         self.pause().await?;
-        self.heal(&minority).await
+        self.heal(&minority).await?;
+        self.pause().await?;
+        self.spread_rumor().await?;
+        self.pause().await?;
+        self.order_messages().await
     }
 
     async fn introduce(&mut self) -> Result<(), Stop> {
         let count = self.demo.nodes.len();
         let text = format!(
-            "{count} processes run as a group, without a server. They take turns holding one lock, which protects \
-             a counter in a file. They spread rumors, and they deliver all messages in the same order."
+            "{count} agents run as a group, without a server. They take turns with one lock, which protects a \
+             counter in a file. The lock is a token that each holder passes to the next agent that waits."
         );
-        self.chapter("The group", text).await;
-        self.until("three processes have held the lock", |demo| demo.grants.by_node.len() >= 3)
+        self.chapter("The token passes", "ring", text).await;
+
+        self.until("three agents have held the lock", |demo| demo.grants.by_node.len() >= 3)
             .await?;
         let grants = self.demo.grants.count;
-        let fence = self.demo.grants.last_fence;
-        self.confirm(format!(
-            "the lock was granted {grants} times, never to two processes at once; its last fencing token is {fence}"
-        ))
+        self.confirm(format!("the first {grants} grants never overlapped")).await;
+        self.confirm(
+            "each grant had a larger number than the one before: its fencing token".into(),
+        )
         .await;
-        self.until("a rumor reaches every process", |demo| demo.rumors.count() > 0).await?;
-        self.confirm(format!("a rumor reaches each of the {count} processes exactly once")).await;
-        self.until("every process delivers the same messages", |demo| demo.order.count() >= 3)
-            .await?;
-        let delivered = self.demo.order.count();
-        let text = format!("{delivered} messages have the same positions at all {count} processes");
-        self.confirm(text).await;
         Ok(())
     }
 
@@ -119,12 +160,13 @@ impl Tour<'_> {
         let name = self.keep_lock(victim).await?;
         let fence = self.demo.grants.last_fence;
         self.demo.children.kill(victim)?;
+        self.story.killed.push(name.clone());
         let since = Instant::now();
         let text = format!(
-            "{name} was killed while it held the lock, with fencing token {fence}. The others cannot know whether \
-             it is dead or only slow, so nobody gets the lock until its lease has expired."
+            "{name} was killed while it held the lock. The others cannot know whether it is dead or only slow, so \
+             nobody gets the lock until it has expired."
         );
-        self.chapter("The holder dies", text).await;
+        self.chapter("The holder dies", "ring", text).await;
         let majority = self.alive();
         self.until("the others form a group without it", |demo| demo.have_view(&majority)).await?;
         self.confirm(format!("{} now form the group, without {name}", list(&majority))).await;
@@ -137,10 +179,9 @@ impl Tour<'_> {
             self.demo.violation(what).await;
         }
         self.confirm(format!(
-            "after {:.1} s another process got the lock, with fencing token {}: storage that compares tokens now \
-             rejects any write that {name} may still have sent with {fence}",
-            waited.as_secs_f64(),
-            self.demo.grants.last_fence
+            "after {:.1} s another agent got the lock, with a larger fencing token: storage can reject a late write \
+             of {name}",
+            waited.as_secs_f64()
         ))
         .await;
         Ok(())
@@ -163,13 +204,16 @@ impl Tour<'_> {
         self.demo.children.command(holder, &format!("send {QUESTION}")).await;
         let isolated = list(&minority);
         let text = format!(
-            "No packet gets through between {isolated} and the others, and no connection is closed, so \
-             nobody is notified. {name} holds the lock, with fencing token {fence}, and sends: “{QUESTION}”"
+            "The network between {isolated} and the others is cut, and nobody is notified. {name} held the lock at \
+             that moment, and sends: “{QUESTION}”"
         );
-        self.chapter("The network is cut", text).await;
+        self.chapter("The network is cut", "ring", text).await;
         self.until("the holder that is cut off loses the lock", |demo| !demo.grants.is_stale())
             .await?;
-        self.confirm(format!("{name} has not reached a majority for the length of its lease: it gives up the lock and stops writing")).await;
+        self.confirm(format!(
+            "{name} cannot renew the lock without a majority, so it stops writing"
+        ))
+        .await;
         self.until("the others form a group", |demo| demo.have_view(&majority)).await?;
         self.until("the others get the lock", |demo| demo.grants.last_fence > fence).await?;
         self.until("the processes that are cut off notice it", |demo| {
@@ -177,9 +221,7 @@ impl Tour<'_> {
         })
         .await?;
         let others = list(&majority);
-        let fence = self.demo.grants.last_fence;
-        self.confirm(format!("{others} continue, with the lock and its fencing token {fence}"))
-            .await;
+        self.confirm(format!("{others} are a majority, and pass the token again")).await;
 
         let progress = |demo: &Supervisor| -> Vec<_> {
             let grants = |node| demo.grants.by_node.get(&node_name(node)).copied();
@@ -203,21 +245,76 @@ impl Tour<'_> {
         self.isolate(BTreeSet::new());
         let names = list(minority);
         let text = format!("Packets get through again, and {names} can fetch what was missed.");
-        self.chapter("The network is whole again", text).await;
+        self.chapter("The network is whole again", "ring", text).await;
         let alive = self.alive();
         self.until("all processes are one group again", |demo| demo.have_view(&alive)).await?;
         self.confirm(format!("{} are one group again", list(&alive))).await;
         let caught_up = |demo: &Supervisor| demo.have_delivered(minority, end);
         self.until("the processes that were cut off deliver what they missed", caught_up).await?;
-        let has_question = |demo: &Supervisor| alive.is_subset(&demo.question_receivers);
+        self.confirm(format!("all messages from the time of the cut have reached {names}")).await;
+
+        let has_question = |demo: &Supervisor| {
+            demo.notes.question.is_some_and(|at| demo.have_delivered(&alive, at))
+        };
         self.until("every process delivers the question", has_question).await?;
-        self.confirm(format!(
-            "everything that was missed, up to message {end}, is now delivered at {names}, and the question is \
-             message {} everywhere: nothing was lost, and the order is the same at every process",
-            self.demo.question_position
-        ))
-        .await;
+        self.confirm(format!("“{QUESTION}” was not lost: every agent has delivered it")).await;
         Ok(())
+    }
+
+    async fn spread_rumor(&mut self) -> Result<(), Stop> {
+        let alive = self.alive();
+        let origin = *alive.last().expect("a node is alive");
+        let text = format!(
+            "{} publishes “{NEWS}” Each agent passes a rumor on to its neighbors. That takes one hop in a small \
+             group, and a few in a large one. Rumors need no majority, and have no common order.",
+            node_name(origin)
+        );
+        self.chapter("A rumor spreads", "gossip", text).await;
+        self.wait_for_page().await?;
+
+        self.demo.notes.news.clear();
+        self.demo.children.command(origin, &format!("publish {NEWS}")).await;
+        self.until("the rumor reaches every process", |demo| demo.notes.news.len() == alive.len())
+            .await?;
+
+        let hops = self.demo.notes.news.values().max().map_or(0, |hops| *hops as usize);
+        let hops = counted(hops, "hop");
+        self.confirm(format!("{} each got it exactly once, within {hops}", list(&alive))).await;
+        Ok(())
+    }
+
+    async fn order_messages(&mut self) -> Result<(), Stop> {
+        let alive = self.alive();
+        let text = format!(
+            "All agents send “{CLAIM}” at the same moment. Each message carries the time of a Lamport clock, and \
+             every agent sorts the messages by that time, and breaks ties in the same way."
+        );
+        self.demo.children.command_all("hush").await;
+        self.chapter("The order is the same everywhere", "order", text).await;
+        self.wait_for_page().await?;
+
+        self.demo.notes.claims.clear();
+        self.demo.children.command_all(&format!("send {CLAIM}")).await;
+        self.until("every process delivers these messages", |demo| {
+            let claims = &demo.notes.claims;
+            claims.len() >= alive.len()
+                && claims.values().all(|at| demo.have_delivered(&alive, *at))
+        })
+        .await?;
+
+        let mut claims: Vec<_> = self.demo.notes.claims.iter().collect();
+        claims.sort_by_key(|(_, position)| **position);
+        let senders = join_with_and(claims.into_iter().map(|(sender, _)| sender));
+        self.confirm(format!("every agent delivered them in the order {senders}")).await;
+        Ok(())
+    }
+
+    async fn wait_for_page(&mut self) -> Result<(), Stop> {
+        let end = Instant::now() + PAGE_TIME;
+        match self.demo.watch(|_| false, Some(end), self.shutdown).await? {
+            Ended::Early => Err(Stop::Early),
+            Ended::Reached | Ended::TimeOver => Ok(()),
+        }
     }
 
     /// Waits until this node has the lock, which it then keeps.
@@ -229,7 +326,8 @@ impl Tour<'_> {
     }
 
     /// Partitions the network between `nodes` and the others. An empty set heals it.
-    fn isolate(&self, nodes: BTreeSet<usize>) {
+    fn isolate(&mut self, nodes: BTreeSet<usize>) {
+        self.story.isolated = nodes.iter().copied().map(node_name).collect();
         self.demo.children.network.as_ref().expect("a tour has a network").isolate(nodes);
     }
 
@@ -252,7 +350,7 @@ impl Tour<'_> {
             Ended::Early => {}
             Ended::TimeOver if end < timeout => {
                 let why = format!("--for: the time ran out at “{title}”");
-                return Err(anyhow::anyhow!("{why}; allow a minute, or omit --for").into());
+                return Err(anyhow::anyhow!("{why}; allow two minutes, or omit --for").into());
             }
             Ended::TimeOver => {
                 let what = format!("the tour stopped at “{title}”: timed out waiting until {what}");
@@ -264,25 +362,53 @@ impl Tour<'_> {
 
     /// Waits until the user has read the text.
     async fn pause(&mut self) -> Result<(), Stop> {
-        let Some(mut enter) = self.enter.take() else { return Ok(()) };
-        self.demo.output.note("\nPress Enter to continue.").await;
-        self.story.next = Some("Press Enter in the terminal to continue.".into());
-        self.update_dashboards().await;
-        let pressed = tokio::select! {
-            pressed = enter.recv() => pressed,
-            ended = self.demo.watch(|_| false, None, self.shutdown) => {
-                ended?;
-                return Err(Stop::Early);
+        // The pauses must not use up the time that `--for` allows.
+        let has_time = self.end.is_none_or(|end| Instant::now() + 2 * STEP_TIMEOUT < end);
+        let (hint, end) = match self.enter {
+            Some(_) => {
+                self.demo.output.note("\nPress Enter to continue.").await;
+                ("or Enter in the terminal", None)
             }
+            None if self.has_browser && has_time => {
+                ("or wait a moment", Some(Instant::now() + READING_TIME))
+            }
+            None => return Ok(()),
         };
-        // After the end of the input, the tour continues by itself.
-        self.enter = pressed.map(|()| enter);
+        self.story.next = Some(hint.into());
+        self.update_dashboards().await;
+
+        let chapter = self.story.number;
+        let is_read = |demo: &Supervisor| demo.notes.chapter_read == chapter;
+        tokio::select! {
+            Some(pressed) = OptionFuture::from(self.enter.as_mut().map(mpsc::Receiver::recv)) => {
+                // After the end of the input, the tour continues by itself.
+                self.enter.take_if(|_| pressed.is_none());
+            }
+            ended = self.demo.watch(is_read, end, self.shutdown) => {
+                if matches!(ended?, Ended::Early) {
+                    return Err(Stop::Early);
+                }
+            }
+        }
+
+        self.story.next = None;
+        self.update_dashboards().await;
         Ok(())
     }
 
-    async fn chapter(&mut self, title: &str, text: String) {
+    /// Begins a chapter, and opens this page of the dashboard.
+    async fn chapter(&mut self, title: &str, page: &str, text: String) {
         let number = self.story.number + 1;
-        self.story = Story { number, of: CHAPTERS, title: title.into(), text, ..Story::default() };
+        self.story = Story {
+            number,
+            of: CHAPTERS,
+            title: title.into(),
+            text,
+            page: page.into(),
+            seen: Vec::new(),
+            ..self.story.clone()
+        };
+
         let Story { title, text, .. } = self.story.clone();
         self.demo.output.report(DemoReport::Chapter { number, of: CHAPTERS, title, text }).await;
         self.update_dashboards().await;

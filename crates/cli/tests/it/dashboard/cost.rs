@@ -1,6 +1,6 @@
 //! The cost of the dashboard for its users and for the agent.
 
-use crate::harness::{Group, Process, secs, web::Browser};
+use crate::harness::{Dir, Group, Process, free_ports, secs, web::Browser};
 use std::{
     fs, thread,
     time::{Duration, Instant},
@@ -14,8 +14,6 @@ const USABLE_MS: f64 = 300.0;
 const USABLE_MS_MAX: f64 = 1500.0;
 /// The page is opened at most this often. The best time counts, because other load only adds to it.
 const LOADS: usize = 10;
-/// The share of a core. A release build takes a tenth of that, see `docs/dashboard.md`.
-const SHARE_MAX: f64 = 0.1;
 
 #[test]
 fn first_page_loads_quickly() {
@@ -49,21 +47,41 @@ fn first_page_loads_quickly() {
 }
 
 #[test]
-fn dashboard_costs_agent_little() {
-    let Some(browser) = Browser::start() else { return };
-    let mut group = Group::listed(3, "");
-    let share = |agent: &Process| {
-        let (since, before) = (Instant::now(), cpu_time(agent));
-        thread::sleep(secs(3));
-        (cpu_time(agent) - before) / since.elapsed().as_secs_f64()
+#[ignore = "measures for a minute; see docs/dashboard.md"]
+fn dashboard_costs_a_fleet_little() {
+    let browser = Browser::start().expect("a browser");
+    let keys = Dir::new();
+    keys.run("key generate").ok();
+    let key = format!("--group-key {}", keys.join("group.key").display());
+
+    let mut group = Group::in_cloud(7, &key);
+    for index in 7..100 {
+        group.ports.extend(free_ports::<1>());
+        group.start(index, &format!("{key} --join {}", group.address(0))).wait_for("ready");
+    }
+    let _holder = group.hold(50, "backup");
+    thread::sleep(secs(10));
+
+    let percent = |agent: &Process| {
+        let since = Instant::now();
+        let before = cpu_time(agent);
+        thread::sleep(secs(12));
+        100.0 * (cpu_time(agent) - before) / since.elapsed().as_secs_f64()
     };
-    let alone = share(&group[0]);
-    browser.open(&format!("http://{}/", group.address(0)));
-    browser.wait_health("All 3 members are online");
-    let watched = share(&group[0]);
-    println!("{:.1} % of a core, and {:.1} % while watched", 100.0 * alone, 100.0 * watched);
-    assert!(watched - alone < SHARE_MAX, "{alone} of a core alone, {watched} while watched");
-    group.stop();
+    let costs = [("member", 1), ("observer", 99)].map(|(role, index)| {
+        browser.open("about:blank");
+        let alone = percent(&group[index]);
+        browser.open(&format!("http://{}/", group.address(index)));
+        browser.wait_text("main", "7 members, 93 observers");
+
+        let watched = percent(&group[index]);
+        println!("{role}: {alone:.2} % of a core, and {watched:.2} % while watched");
+        watched - alone
+    });
+
+    // Unoptimized code takes several times as long.
+    let limit = if cfg!(debug_assertions) { 10.0 } else { 2.0 };
+    assert!(costs.iter().all(|cost| *cost <= limit), "{costs:?}");
 }
 
 /// The processor time of all threads of this process, in seconds.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 #[test]
 fn dead_member_is_shown() {
     let browser = Browser::start();
-    let mut group = Group::listed(3, "");
+    let mut group = Group::listed(3, "--data-dir $NAME");
     if let Some(browser) = &browser {
         browser.open(&format!("http://{}/", group.address(0)));
     }
@@ -34,24 +34,13 @@ fn dead_member_is_shown() {
 }
 
 #[test]
-fn observer_shows_the_group() {
-    let Some(browser) = Browser::start() else { return };
-    let mut group = Group::joined(2, "");
-    group.observe(2);
-
-    browser.open(&format!("http://{}/", group.address(2)));
-    browser.wait_health("All 2 members are online");
-    browser.wait_text("ul.members", "observer");
-    browser.expect_no_errors();
-    group.stop();
-}
-
-#[test]
 fn hold_of_an_observer_is_shown_once() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::joined(2, "");
     group.observe(2);
-    browser.open(&format!("http://{}/", group.address(1)));
+    browser.open(&format!("http://{}/", group.address(2)));
+    browser.wait_health("All 2 members are online");
+    browser.wait_text("ul.members", "observer");
     browser.show("ring");
 
     let mut holder = group.hold(2, "nightly");
@@ -60,7 +49,14 @@ fn hold_of_an_observer_is_shown_once() {
     browser.wait(&format!("return {grants}.join() === 'web3,now'"));
 
     holder.release();
-    browser.wait(&format!("return /^web3,[0-9.]+ m?s$/.test({grants}.join())"));
+    let has_ended = format!("return /^web3,[0-9.]+ m?s$/.test({grants}.join())");
+    browser.wait(&has_ended);
+
+    // The history comes from the agent, so a new page has it.
+    browser.open("about:blank");
+    browser.open(&format!("http://{}/#ring", group.address(2)));
+    browser.wait(&has_ended);
+    browser.expect_no_errors();
 }
 
 /// To a member, the end of an observer looks like a link that gossip has closed.

@@ -1,11 +1,23 @@
-//! The screenshots of the documentation. With `UPDATE_DOCS=1`, the test writes them. Otherwise it checks that they
-//! can still be made.
+//! The screenshots of the documentation. `make pictures` writes them. Other runs check that those of the guide can still be made.
 
 use crate::{
-    harness::{Dir, Group, ms, web::Browser},
+    harness::{Dir, Group, PROGRAM, Process, secs, web::Browser},
     lecture::{Reader, serve_by_program},
 };
-use std::{collections::VecDeque, env, fs, path::Path, thread};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+};
+
+/// The time of a frame of the film, and the most frames.
+const FRAME_MS: u32 = 50;
+const FRAMES_MAX: usize = 200;
+
+fn image(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/images").join(file)
+}
 
 /// Takes a screenshot, or compares its size with the existing one.
 fn picture(browser: &Browser, name: &str, size: (u32, u32)) {
@@ -21,8 +33,7 @@ fn picture(browser: &Browser, name: &str, size: (u32, u32)) {
     );
     browser.wait("return window.still");
     let fresh = browser.screenshot();
-    let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/images");
-    let path = images.join(format!("{name}.png"));
+    let path = image(&format!("{name}.png"));
     if env::var_os("UPDATE_DOCS").is_some() {
         fs::write(&path, fresh).unwrap();
         return;
@@ -30,38 +41,77 @@ fn picture(browser: &Browser, name: &str, size: (u32, u32)) {
     // The size follows the signature of the format and the name of the first chunk.
     let size = |png: &[u8]| png[16..24].to_vec();
     let kept = fs::read(&path).unwrap();
-    assert!(
-        size(&kept) == size(&fresh),
-        "{name}.png has another size: UPDATE_DOCS=1 cargo test --workspace --test it dashboard::pictures"
-    );
+    assert!(size(&kept) == size(&fresh), "{name}.png has another size: run `make pictures`");
+}
+
+/// Films the ring in both color schemes, until the token is back at its first holder.
+fn film(browser: &Browser) {
+    let dir = Dir::new();
+    let advance = || {
+        browser.wait(&format!("return advance({FRAME_MS})"));
+        browser.run("return document.querySelector('.centre .of')?.textContent === 'web1'") == true
+    };
+    assert!((0..FRAMES_MAX).any(|_| !advance()), "web1 keeps the lock");
+    assert!((0..FRAMES_MAX).any(|_| advance()), "web1 does not get the lock");
+
+    let mut has_left = false;
+    for frame in 0..FRAMES_MAX {
+        for scheme in ["light", "dark"] {
+            browser.prefer("prefers-color-scheme", scheme);
+            browser.run("document.getAnimations().forEach((one) => one.cancel())");
+            dir.write(&format!("{scheme}-{frame:03}.png"), browser.screenshot());
+        }
+
+        let is_at_first = advance();
+        if is_at_first && has_left {
+            break;
+        }
+        has_left = !is_at_first;
+    }
+
+    for scheme in ["light", "dark"] {
+        dir.shell(&format!("img2webp -kmax 0 -d {FRAME_MS} {scheme}-*.png -o film.webp"));
+        fs::copy(dir.join("film.webp"), image(&format!("ring-{scheme}.webp"))).unwrap();
+    }
 }
 
 #[test]
-fn picture_of_the_dashboard() {
-    let Some(browser) = Browser::start() else { return };
-    let mut group = Group::joined(5, "");
-    browser.open(&format!("http://{}/#ring", group.address(0)));
+#[ignore = "writes the pictures of the README; run `make pictures`"]
+fn pictures_of_the_readme() {
+    let browser = Browser::start().expect("a browser");
+    let group = Group::joined(5, "");
+    let page = format!("http://{}/#ring", group.address(0));
+    browser.open(&page);
     browser.wait_health("All 5 members are online");
 
-    // Three members at a time want the lock. The chart of the holders covers 30 seconds.
-    let turns = if env::var_os("UPDATE_DOCS").is_some() { 32 } else { 3 };
-    let mut queue = VecDeque::from([group.hold(0, "backup")]);
-    for turn in 1..=turns {
-        queue.push_back(group.spawn(turn % 5, "lock backup -- sh -c read line"));
-        thread::sleep(ms(600 + 150 * (turn as u64 % 4)));
-        if queue.len() > 3 {
-            queue.pop_front().unwrap().release();
-        }
-    }
-    browser.wait_text("main", "has the lock backup;");
-    thread::sleep(ms(600));
+    let take_turns = |index: usize| {
+        thread::sleep(secs(1));
+        let turn = format!("{PROGRAM} lock backup --agent {} -- sleep 1", group.address(index));
+        Process::spawn(
+            Command::new("sh").args(["-c", &format!("while {turn}; do sleep 1.6; done")]),
+        )
+    };
+    let _users = [0, 1, 2, 3, 4].map(take_turns);
+    // The chart of the holders covers 30 seconds.
+    thread::sleep(secs(28));
 
     for scheme in ["light", "dark"] {
         browser.prefer("prefers-color-scheme", scheme);
-        picture(&browser, &format!("dashboard-{scheme}"), (1180, 905));
+        picture(&browser, &format!("dashboard-{scheme}"), (1180, 935));
     }
-    drop(queue);
-    group.stop();
+
+    browser.prepare(include_str!("film.js"));
+    browser.open("about:blank");
+    browser.open(&page);
+    browser.wait_text("main", "has the lock backup");
+    browser.resize((540, 500));
+    browser.run(
+        "for (const one of document.querySelectorAll('header, .head, .side, .wide')) one.hidden = true;
+         document.documentElement.style.scrollbarGutter = 'auto';
+         document.querySelector('main').style.padding = '8px';
+         document.querySelector('svg.ring').style.maxHeight = '410px'",
+    );
+    film(&browser);
 }
 
 #[test]

@@ -2,11 +2,19 @@
 //!
 //! With `SCREENSHOTS=1`, the tests save each page in `target/tmp`: light, dark and narrow.
 
-use crate::harness::{Group, Process, assert_contains, free_ports, ms, wait_until, web::Browser};
+use crate::harness::{
+    Group, Process, assert_contains, free_ports, ms,
+    terminal::{Terminal, has_terminal},
+    wait_until,
+    web::Browser,
+};
 use serde_json::{Value, json};
 use std::{env, thread, time::Instant};
 
-const PAGES: [&str; 7] = ["overview", "machines", "locks", "jobs", "messages", "events", "ring"];
+const PAGES: [&str; 10] = [
+    "overview", "machines", "locks", "jobs", "messages", "events", "ring", "order", "gossip",
+    "chat",
+];
 
 /// The page of one agent, and the commands at the same agent.
 struct Page {
@@ -58,7 +66,7 @@ impl Page {
             items.map(|item| item[key].as_str().unwrap().to_owned()).collect()
         };
         let shown = "const row = document.querySelector('.grid tbody tr');
-            const names = (list) => [...row.querySelectorAll(`${list} .chip`)].map((chip) => chip.textContent);
+            const names = (list) => [...row.querySelectorAll(`${list} .chip`)].map((chip) => chip.title);
             return row && [row.firstChild.textContent, names('.holders'), names('.waiters')]";
 
         self.browser.show("locks");
@@ -86,9 +94,9 @@ impl Page {
     fn inspect(&self, situation: &str) {
         let browser = &self.browser;
         let saves = env::var_os("SCREENSHOTS").is_some();
-        let looks = [("light", 1280), ("dark", 1280), ("light", 390)];
+        let looks = [("light", 1280), ("dark", 1280), ("light", 390), ("dark", 390)];
 
-        for (scheme, width) in looks.into_iter().filter(|(_, width)| saves || *width == 390) {
+        for (scheme, width) in looks.into_iter().filter(|look| saves || *look == ("light", 390)) {
             let size =
                 json!({ "width": width, "height": 1000, "deviceScaleFactor": 1, "mobile": false });
             browser.devtools("Emulation.setDeviceMetricsOverride", &size);
@@ -208,21 +216,31 @@ fn lease_and_lost_majority(page: &mut Page) {
     page.see("locks", "web1");
 
     group.kill(&[3]);
-    page.see("locks", "a lost member may hold it until its lease ends, in at most");
+    page.see("locks", "any earlier lease has to end first, in at most");
     next.expect_exit(0);
+
+    group.ok(0, "holds on");
+    let mut stopped = group.hold(0, "own");
+    group.wait_output(0, "locks --output json", "expires_ms");
 
     group.kill(&[1, 2]);
     page.browser.wait_health("No majority: locks and messages are waiting");
     let waiter = group.spawn(0, "lock other -- true");
     page.see("locks", "nobody gets it until the group has a majority again");
     assert_eq!(page.matches_locks(&group, "other"), [vec![], vec!["web1"]]);
-    page.browser.wait_text(".old .doubt", "cannot reach a majority of the group; start web2");
+    page.browser
+        .wait_text(".old .doubt", "cannot reach a majority of the group (no answer from web2");
     assert_eq!(
         page.browser.run("return document.querySelector('main').innerText.includes('free')"),
         false
     );
 
-    waiter.wait_stderr("start web2, web3, or check the network");
+    stopped.say_until_exit("");
+    page.see("locks", "its command on web1 has ended");
+    page.browser.wait_count(".holders", 0);
+    assert_contains(&group.run(0, "locks").stdout, "own: blocked");
+
+    waiter.wait_stderr("no answer from web2, web3");
     page.matches_doctor(&group);
     page.inspect("cut-off");
 }
@@ -245,27 +263,58 @@ fn frozen_agent(page: &mut Page) {
 }
 
 fn fleet_of_observers(page: &mut Page) {
-    let mut group = Group::joined(3, "");
-    for index in 3..35 {
+    let mut group = Group::in_cloud(3, "");
+    for index in 3..100 {
         group.ports.extend(free_ports::<1>());
         group.observe(index);
     }
-    page.open(&group, 34);
-    page.see("machines", "3 members, 32 observers");
-    page.browser.wait_count(".badge.good", 35);
+    page.open(&group, 99);
+    page.see("machines", "3 members, 97 observers");
+    page.browser.wait_count(".badge.good", 100);
+    let labels =
+        "return new Set([...document.querySelectorAll('.chip')].map((it) => it.innerText)).size";
+    assert_eq!(page.browser.run(labels), 100);
     page.matches_doctor(&group);
 
     group.kill(&[20]);
-    page.see("machines", "3 members, 31 observers, 1 machine offline");
-    page.browser.wait_text(".grid tbody tr:nth-child(4)", "web21\toffline");
+    page.see("machines", "3 members, 96 observers, 1 machine offline");
+    let row = "ip-10-9-0-21 ip-10-9-0-21.eu-west-1.compute.internal\toffline";
+    page.browser.wait_text(".grid tbody tr:nth-child(4)", row);
     page.browser.run("document.querySelector('.search').focus()");
-    page.browser.type_keys("web3");
-    page.browser.wait_count(".grid tbody tr", 7);
+    page.browser.type_keys("0-3");
+    page.browser.wait_count(".grid tbody tr", 11);
     page.matches_doctor(&group);
 
     // The events come from the agent, so a new page has them.
     page.open(&group, 0);
-    page.see("events", "web21 is offline");
+    page.see("events", "ip-10-9-0-21 is offline");
+    long_texts_are_readable(page, &group);
+}
+
+fn long_texts_are_readable(page: &Page, group: &Group) {
+    let note = "0123456789".repeat(20);
+    let _holder = hold_with(group, 16, &format!("migrate --note {note}"));
+    let _waiter = group.spawn(1, "lock migrate -- true");
+    group.ok(2, "lock backup --schedule @yearly -- true");
+    group.dir.write("logo", b"\x89PNG\0\xff".repeat(100));
+    for line in ["set logo", "publish logos", "send"] {
+        group.ok(2, &format!("{line} --file logo"));
+    }
+
+    page.see("ring", "ip-10-9-0-17 has the lock migrate; ip-10-9-0-2 is waiting.");
+    page.see("locks", &note);
+    page.see("messages", "logo\t(binary, 600 bytes)\tip-10-9-0-3");
+    page.see("order", "ip-10-9-0-3\t(binary, 600 bytes)");
+    page.inspect("fleet");
+
+    if has_terminal() {
+        let mut top = Terminal::open(&group.dir, &format!("top --agent {}", group.address(0)));
+        for text in ["ip-10-9-0-1 at ", "migrate  ip-10-9-0-17 ", "ip-10-9-0-21  down"] {
+            top.wait_text(text);
+        }
+        top.press("q");
+        top.expect_restored();
+    }
 }
 
 fn subscribers_and_values(page: &mut Page) {

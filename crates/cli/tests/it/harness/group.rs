@@ -21,20 +21,37 @@ pub(crate) struct Group {
     /// The program of the agents and commands that are started from now on.
     pub(crate) program: PathBuf,
     pub(crate) dir: Dir,
+    /// Names the agent at an index.
+    pub(crate) naming: fn(usize) -> String,
 }
 
 impl Group {
     /// Reserves ports for `size` agents and a spare one, and starts nothing.
     pub(crate) fn new(size: usize) -> Self {
         let ports = (0..=size).flat_map(|_| free_ports::<1>()).collect();
-        Self { nodes: BTreeMap::new(), ports, program: PROGRAM.into(), dir: Dir::new() }
+        Self {
+            nodes: BTreeMap::new(),
+            ports,
+            program: PROGRAM.into(),
+            dir: Dir::new(),
+            naming: Self::name,
+        }
     }
 
     /// Starts agents with data directories. The first creates the group, and the others join it.
     pub(crate) fn joined(size: usize, flags: &str) -> Self {
-        let mut group = Self::new(size);
-        (0..size).for_each(|index| group.join(index, &format!("--data-dir $NAME {flags}")));
-        group
+        Self::new(size).join_all(size, flags)
+    }
+
+    /// Like [`Self::joined`], with the host names of a cloud. The agent at index 0 has the label `ip-10-9-0-1`.
+    pub(crate) fn in_cloud(size: usize, flags: &str) -> Self {
+        let naming = |index| format!("ip-10-9-0-{}.eu-west-1.compute.internal", index + 1);
+        Self { naming, ..Self::new(size) }.join_all(size, flags)
+    }
+
+    fn join_all(mut self, size: usize, flags: &str) -> Self {
+        (0..size).for_each(|index| self.join(index, &format!("--data-dir $NAME {flags}")));
+        self
     }
 
     /// Starts agents that create their group together, from a file that lists them.
@@ -56,19 +73,19 @@ impl Group {
 
     /// Writes the node files for the first `size` agents.
     pub(crate) fn list(&self, size: usize) {
-        let names: Vec<String> = (0..size).map(Self::name).collect();
+        let names: Vec<String> = (0..size).map(self.naming).collect();
         self.dir.list(&names.iter().map(String::as_str).collect::<Vec<_>>(), &self.ports);
     }
 
     /// The command line of an agent with text output.
     pub(crate) fn agent_line(&self, index: usize, flags: &str) -> String {
         let line = format!("agent --name $NAME --listen {} {flags}", self.address(index));
-        line.replace("$NAME", &Self::name(index))
+        line.replace("$NAME", &(self.naming)(index))
     }
 
     /// Starts a node from its whole command line. It replaces the former process at this index.
     pub(crate) fn start_line(&mut self, index: usize, line: &str) -> &mut Process {
-        let line = format!("{line} --output json").replace("$NAME", &Self::name(index));
+        let line = format!("{line} --output json").replace("$NAME", &(self.naming)(index));
         self.nodes.insert(index, self.dir.start_other(&self.program, &line));
         &mut self[index]
     }
@@ -226,9 +243,10 @@ impl Group {
 
     /// Returns all metrics of an agent that has a peer. Round-trip times need some heartbeats.
     pub(crate) fn all_metrics(&self, index: usize) -> String {
-        retry("the metric roundelay_link_round_trip_seconds", || {
+        retry("round trips and findings in the metrics", || {
             let metrics = self.get(index, "/metrics");
-            metrics.contains("\nroundelay_link_round_trip_seconds{").then_some(metrics)
+            let late = ["\nroundelay_link_round_trip_seconds{", "\nroundelay_findings{"];
+            late.iter().all(|name| metrics.contains(name)).then_some(metrics)
         })
     }
 }

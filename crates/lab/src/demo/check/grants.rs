@@ -42,7 +42,8 @@ impl Grants {
 
     /// Records that `node` released the lock after it had set the counter to `value`.
     pub(crate) fn released(&mut self, node: &str, fence: u64, value: u64) -> Result<()> {
-        let held = self.held.take();
+        // A disconnected holder may still finish, unless it has a successor.
+        let held = self.held.take().or_else(|| self.stale.take_if(|_| fence == self.last_fence));
         let before = std::mem::replace(&mut self.counter, value);
         let was_held = held == Some((node.to_owned(), fence));
         ensure!(was_held, "{node} released the fence {fence}, which it did not hold");
@@ -188,6 +189,19 @@ mod tests {
         assert_eq!(grants.keeper(), None);
         grants.acquired("n2", 2).unwrap();
         assert_eq!(grants.keeper(), None);
+    }
+
+    #[test]
+    fn isolated_holder_may_finish_before_the_next_grant() {
+        for has_successor in [false, true] {
+            let mut grants = Grants::default();
+            grants.acquired("n1", 1).unwrap();
+            grants.cut_off();
+            if has_successor {
+                grants.acquired("n2", 2).and(grants.lost("n2", 2)).unwrap();
+            }
+            assert_eq!(grants.released("n1", 1, 1).is_err(), has_successor);
+        }
     }
 
     #[test]
