@@ -53,7 +53,9 @@ fn describe(node: &Node, event: Event) -> Option<(Level, String)> {
         }
         Event::Lock(tokenring::Event::Regenerated { lock }) => (
             Level::Wait,
-            format!("{me} replaced the token of the lock {lock}, which was lost with its member"),
+            format!(
+                "{me} replaced the token of the lock {lock}, which was lost in a change of the members"
+            ),
         ),
         Event::Missed(count) => {
             (Level::Plain, format!("{count} events came too fast to be recorded"))

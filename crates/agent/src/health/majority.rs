@@ -3,6 +3,7 @@
 use super::{
     evidence::Evidence,
     finding::Verdict,
+    probe::Failure,
     summary::{stray_problem, unanswered},
 };
 use roundelay_client::api::spare_members;
@@ -139,7 +140,10 @@ impl Evidence<'_> {
                 self.recovery(&dead)
             )
         } else {
-            format!("{NO_MAJORITY}. Start {}. {}", dead.join(", "), self.recovery(&dead))
+            let is_frozen =
+                |name: &&str| matches!(self.probes.get(*name), Some(Err(Failure::Frozen(_))));
+            let start = if dead.iter().any(is_frozen) { "Resume or restart" } else { "Start" };
+            format!("{NO_MAJORITY}. {start} {}. {}", dead.join(", "), self.recovery(&dead))
         }
     }
 

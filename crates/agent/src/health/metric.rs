@@ -31,6 +31,11 @@ impl Counts {
         counts
     }
 
+    /// The checks take seconds while members are silent, but this problem is certain without them.
+    pub(crate) fn note_no_majority(&self) {
+        self.0.get_or_create(&[("check", Check::Group.name()), ("severity", "problem")]).set(1);
+    }
+
     pub(crate) fn register(self, registry: &mut Registry, age: Duration) {
         registry.register(
             "findings",

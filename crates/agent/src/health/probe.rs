@@ -35,8 +35,10 @@ pub(super) struct Probe {
 pub(super) enum Failure {
     /// Its machine shows no sign of life.
     Silent(String),
-    /// Nothing points to the network: its port is closed, it is frozen, or its address is unknown.
+    /// Nothing points to the network: its port is closed, or its address is unknown.
     Absent(String),
+    /// Its port accepts connections, but nothing answers.
+    Frozen(String),
     /// Another agent answers.
     Stranger(String),
 }
@@ -49,7 +51,8 @@ impl Probe {
 
 impl Failure {
     pub(super) fn text(&self) -> &str {
-        let (Self::Silent(text) | Self::Absent(text) | Self::Stranger(text)) = self;
+        let (Self::Silent(text) | Self::Absent(text) | Self::Frozen(text) | Self::Stranger(text)) =
+            self;
         text
     }
 }
@@ -100,7 +103,7 @@ async fn explain_timeout(address: &str) -> Failure {
     let text = format!("no answer within {PROBE_TIMEOUT:?}");
 
     match timeout(ACCEPT_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Ok(_)) => Failure::Absent(format!("{text}, although its port is open")),
+        Ok(Ok(_)) => Failure::Frozen(format!("{text}, although its port is open")),
         _ => Failure::Silent(text),
     }
 }

@@ -90,8 +90,12 @@ impl Metrics {
             Some(if is_member { service.facts().await } else { service.local_facts().await })
         });
 
-        self.doctor.recent(&self.status.known_here().await, facts).await;
+        let status = self.status.known_here().await;
+        self.doctor.recent(&status, facts).await;
         if let Some((counts, age)) = self.doctor.counts() {
+            if !status.quorum {
+                counts.note_no_majority();
+            }
             counts.register(registry, age);
         }
     }

@@ -21,6 +21,7 @@ use roundelay_client::{
         v1::{self, lock_event::Kind},
     },
     boot,
+    locking::Deadline,
 };
 use roundelay_program::node::maybe;
 use std::{pin::pin, sync::Arc, time::Duration};
@@ -51,6 +52,8 @@ pub(super) struct Driver<'a> {
     orders: mpsc::Receiver<Order>,
     /// The events that let the client start, until it has got them.
     greeting: Option<(Option<v1::Due>, v1::Granted)>,
+    /// The deadline as the client sees it, once it has started.
+    deadline: Option<Deadline>,
 
     grant: Option<Grant>,
     is_grant_lost: bool,
@@ -152,6 +155,7 @@ impl<'a> Driver<'a> {
             ticket,
             orders,
             greeting: Some(greeting),
+            deadline: None,
             grant: None,
             is_grant_lost: false,
             hold: None,
@@ -241,6 +245,12 @@ impl Driver<'_> {
 impl Driver<'_> {
     /// Passes an input to the session, and performs its effects. Returns false if the session has ended.
     async fn handle(&mut self, input: Input) -> bool {
+        // A client without renewals stops by itself, before the session gives up its lock.
+        let is_overdue = |deadline: &Deadline| deadline.term_at() <= boot::now();
+        if matches!(input, Input::Stopped) && self.deadline.as_ref().is_some_and(is_overdue) {
+            self.record_loss(&Loss::Expired);
+        }
+
         // The clock is read first, so that a delay between the two readings makes the deadline earlier.
         let now = now();
         let guard_until = now + self.grant.as_ref().map_or(Duration::ZERO, Grant::valid_for);
@@ -257,6 +267,9 @@ impl Driver<'_> {
                 Effect::Refuse(loss) => self.refusal = Some(self.explain(loss)),
                 // A client that does not read misses these events, and only stops earlier.
                 Effect::Extend(time) => {
+                    if let Some(deadline) = &mut self.deadline {
+                        deadline.renew(time.since(Time::ZERO));
+                    }
                     _ = call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: time.as_nanos() }));
                 }
                 Effect::Announce(id) => self.announce(id),
@@ -288,12 +301,22 @@ impl Driver<'_> {
     fn start(&mut self, deadline: Time) {
         // If the client is gone, the next input says so.
         let (due, granted) = self.greeting.take().expect("a client starts once");
+        // The client of a resumed hold still uses the lease of its first grant.
+        let lease = match (granted.lease_ms, &self.hold) {
+            (0, Some(hold)) => self.parts.acquirer.group.lease().min(hold.ttl),
+            (ms, _) => Duration::from_millis(ms),
+        };
+
         if let Some(due) = due {
             self.call.try_send(Kind::Due(due));
         }
         let granted =
             v1::Granted { ticket: self.ticket, deadline_ns: deadline.as_nanos(), ..granted };
         self.call.try_send(Kind::Granted(granted));
+
+        let grace =
+            Some(self.call.request.grace_ms).filter(|ms| *ms > 0).map(Duration::from_millis);
+        self.deadline = Some(Deadline::new(deadline.since(Time::ZERO), lease, grace));
     }
 
     fn announce(&self, id: Option<HoldId>) {
@@ -319,6 +342,17 @@ impl Driver<'_> {
     fn stop(&mut self, loss: &Loss, end: Time) {
         self.returning = None;
 
+        self.record_loss(loss);
+
+        let broken = Some(matches!(loss, Loss::Broken(_)));
+        let lost =
+            Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos(), broken });
+        if !self.call.try_send(lost.clone()) {
+            self.stopping = Some(Box::pin(self.call.send(Ok(lost))));
+        }
+    }
+
+    fn record_loss(&self, loss: &Loss) {
         // An observer may keep the lock of its client as a hold, so only its own session knows of a loss.
         let Self { call, parts, first, .. } = *self;
         if !call.request.relayed {
@@ -329,13 +363,6 @@ impl Driver<'_> {
                 first.fence,
                 &loss.to_string(),
             );
-        }
-
-        let broken = Some(matches!(loss, Loss::Broken(_)));
-        let lost =
-            Kind::Lost(v1::Lost { reason: loss.to_string(), deadline_ns: end.as_nanos(), broken });
-        if !self.call.try_send(lost.clone()) {
-            self.stopping = Some(Box::pin(self.call.send(Ok(lost))));
         }
     }
 

@@ -55,6 +55,7 @@ fn grace_period_ends_before_the_lease_without_a_majority() {
     let holder = slow_to_end(&group, 1, "--grace 4s", 2.0);
     group.kill(&[0]);
     expect_cleanup(&group, holder);
+    group[1].wait_stderr("web2 lost the lock nightly");
 }
 
 #[test]
