@@ -77,7 +77,10 @@ impl<A: Agent> Picture<A> {
         F: Future<Output = Result<Reading, Status>>,
     {
         loop {
-            let reading = read().await;
+            let mut reading = read().await;
+            if let Ok(Reading { doubt: Some(doubt), .. }) = &mut reading {
+                *doubt = self.labels.borrow().in_text(doubt);
+            }
             let pause = reading.as_ref().map_or(PAUSE_MIN, |reading| pause(reading.items));
 
             self.parts.set(name, reading.map_err(|error| error.message().into()), pause);
@@ -127,7 +130,7 @@ impl<A: Agent> Picture<A> {
         // A table that may be out of date does not show that its holders still work.
         let doubt = crate::health::doubt(&status);
         match doubt {
-            Some(_) => history.interrupt(),
+            Some(_) => history.add_doubtful(&status.node, &answer.locks),
             None => history.add(status.group, &answer.locks, &during),
         }
         history.watched_ms.take_if(|_| !answer.silent.is_empty());

@@ -192,7 +192,13 @@ fn take_queue(lock: &mut v1::LockInfo, member: &str) -> Vec<v1::LockWaiter> {
 
 /// Joins the queues in the order of the token. Its member comes first, unless it has just had its turn.
 fn in_turn(mut queues: Queues, lock: &v1::LockInfo) -> Vec<v1::LockWaiter> {
-    let first = Some(&lock.at).filter(|_| lock.fence.is_none());
+    // During a hold, the token already waits at the next member.
+    let has_moved_on = |holder: &v1::LockHolder| {
+        Some(holder.fence) == lock.fence && holder.expires_ms.is_some() && holder.member != lock.at
+    };
+    let is_next = lock.fence.is_none() || lock.holders.iter().any(has_moved_on);
+
+    let first = is_next.then_some(&lock.at);
     let order = first.into_iter().chain(&lock.wanted_by);
 
     let ordered: Vec<_> = order.filter_map(|member| queues.remove(member)).collect();
@@ -291,6 +297,15 @@ mod tests {
                 .map(|(name, count)| v1::LockWaiter { machine: name.into(), count });
             assert_eq!(all, [v1::LockInfo { waiting: 3, waiters: waiters.into(), ..here.clone() }]);
         }
+    }
+
+    #[test]
+    fn member_with_the_token_follows_a_hold() {
+        let holders = vec![v1::LockHolder { expires_ms: Some(1), ..holder("c", 7) }];
+        let lock = v1::LockInfo { holders, wanted_by: vec!["a".into()], ..info("b", Some(7), 1) };
+
+        let all = merge_locks(vec![answer_of("a", info("b", None, 1)), answer_of("b", lock)]);
+        assert!(all[0].waiters.iter().map(|waiter| &waiter.machine).eq(["b", "a"]));
     }
 
     #[test]

@@ -39,6 +39,9 @@ pub(super) struct Grant {
     seen_ms: u64,
     #[serde(skip)]
     is_shared: bool,
+    /// Whether its command has ended, although the group may still list it.
+    #[serde(skip)]
+    is_over: bool,
 }
 
 impl History {
@@ -63,6 +66,18 @@ impl History {
     pub(super) fn interrupt(&mut self) {
         self.watched_ms = None;
         self.end_all();
+    }
+
+    /// Adds a reading that may be out of date. It only shows which commands of the machine `own` have ended.
+    pub(super) fn add_doubtful(&mut self, own: &str, locks: &[v1::LockInfo]) {
+        self.interrupt();
+
+        for lock in locks {
+            let grants = self.locks.get_mut(&lock.lock).into_iter().flatten();
+            for grant in grants.filter(|grant| grant.name == own) {
+                grant.is_over |= !lock.holders.iter().any(|holder| grant.is_of(holder));
+            }
+        }
     }
 
     pub(super) fn of(&self, lock: &str) -> &[Grant] {
@@ -117,10 +132,12 @@ fn note(grants: &mut Vec<Grant>, holder: &v1::LockHolder, is_shared: bool, durin
         until_ms: None,
         seen_ms: during.start,
         is_shared,
+        is_over: false,
     };
 
     // A slow member may still list a holder that has a successor.
-    if grants.iter().any(|grant| grant.fence > new.fence && grant.excludes(&new)) {
+    let has_successor = grants.iter().any(|grant| grant.fence > new.fence && grant.excludes(&new));
+    if has_successor || grants.iter().any(|grant| grant.is_of(holder) && grant.is_over) {
         return;
     }
     if let Some(known) = grants.iter_mut().find(|grant| grant.is_of(holder)) {
@@ -196,6 +213,15 @@ mod tests {
 
         history.add(2, &[lock("a", &[(1, 0)])], &(9500..9500));
         assert_eq!(spans(&history, "a"), [(9500, None)]);
+    }
+
+    #[test]
+    fn stopped_command_does_not_hold_again() {
+        let mut history = History::default();
+        history.add(1, &[lock("a", &[(5, 400)])], &(1000..1000));
+        history.add_doubtful("", &[lock("a", &[])]);
+        history.add(1, &[lock("a", &[(5, 8400)])], &(9000..9000));
+        assert_eq!(spans(&history, "a"), [(600, Some(1000))]);
     }
 
     #[test]

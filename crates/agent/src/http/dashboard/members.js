@@ -55,7 +55,7 @@ export function drawMembers(picture, discs, group, lock) {
   const { killed = [], isolated = [] } = group.story() ?? {};
   const fault = (name) => (killed.includes(name) ? "killed" : isolated.includes(name) ? "cut off" : "");
   const edge = Math.round(RADIUS + disc + 14 + LETTER * longest);
-  const viewBox = around ? `${-edge} ${-edge} ${2 * edge} ${2 * edge}` : isLong ? "-240 -226 480 448" : "-232 -212 464 408";
+  const viewBox = around ? `${-edge} ${-edge} ${2 * edge} ${2 * edge}` : isLong || group.story() ? "-240 -226 480 448" : "-232 -212 464 408";
   set(picture, { viewBox });
   // Usually nothing has changed.
   const drawn = names.map((name) => `${name} ${group.label(name)} ${group.isOnline(name)} ${fault(name)}`).join(" ");
