@@ -66,7 +66,7 @@ THREADS ?= 6
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
 .PHONY: build-tests python-env test-units test-docs test-simulator test-processes test-dashboard test-lecture test-python
 .PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
-.PHONY: python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
+.PHONY: pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
@@ -206,6 +206,10 @@ deny:                                ## licences, duplicates, sources (needs car
 
 proto:                               ## regenerates the protobuf code
 	UPDATE_PROTO=1 $(CARGO) test --workspace --test it --test generated -- generated
+
+pictures:                            ## the pictures of the README and the guide (needs chromium-driver and webp)
+	@command -v img2webp >/dev/null || { echo 'img2webp is missing; install the package webp'; exit 1; }
+	UPDATE_DOCS=1 $(CARGO) test --workspace --locked --test it -- --include-ignored dashboard::pictures
 
 demo:                                ## runs and checks all three protocols in five real processes
 	$(ROUNDELAY) demo --for 10s --output json

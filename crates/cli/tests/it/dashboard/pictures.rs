@@ -13,7 +13,9 @@ use std::{
 
 /// The time of a frame of the film, and the most frames.
 const FRAME_MS: u32 = 50;
-const FRAMES_MAX: usize = 200;
+const FRAMES_MAX: usize = 300;
+/// The token takes this many frames to its next holder.
+const TRIP_FRAMES: usize = 11;
 
 fn image(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/images").join(file)
@@ -44,30 +46,36 @@ fn picture(browser: &Browser, name: &str, size: (u32, u32)) {
     assert!(size(&kept) == size(&fresh), "{name}.png has another size: run `make pictures`");
 }
 
-/// Films the ring in both color schemes, until the token is back at its first holder.
+/// Plays frames until the token has come to web1 from another holder.
+fn play_lap(browser: &Browser, on_frame: impl Fn(usize)) {
+    let mut last_away = None;
+    for frame in 0..FRAMES_MAX {
+        on_frame(frame);
+        browser.wait(&format!("return advance({FRAME_MS})"));
+
+        if browser.run("return document.querySelector('.centre .of')?.textContent") != "web1" {
+            last_away = Some(frame);
+        } else if last_away.is_some_and(|away| frame == away + TRIP_FRAMES) {
+            return;
+        }
+    }
+    panic!("the token has not come to web1");
+}
+
+/// Saves the current frame in both color schemes.
+fn save_frame(browser: &Browser, path: impl Fn(&str) -> PathBuf) {
+    for scheme in ["light", "dark"] {
+        browser.prefer("prefers-color-scheme", scheme);
+        browser.run("document.getAnimations().forEach((one) => one.cancel())");
+        fs::write(path(scheme), browser.screenshot()).unwrap();
+    }
+}
+
 fn film(browser: &Browser) {
     let dir = Dir::new();
-    let advance = || {
-        browser.wait(&format!("return advance({FRAME_MS})"));
-        browser.run("return document.querySelector('.centre .of')?.textContent === 'web1'") == true
-    };
-    assert!((0..FRAMES_MAX).any(|_| !advance()), "web1 keeps the lock");
-    assert!((0..FRAMES_MAX).any(|_| advance()), "web1 does not get the lock");
-
-    let mut has_left = false;
-    for frame in 0..FRAMES_MAX {
-        for scheme in ["light", "dark"] {
-            browser.prefer("prefers-color-scheme", scheme);
-            browser.run("document.getAnimations().forEach((one) => one.cancel())");
-            dir.write(&format!("{scheme}-{frame:03}.png"), browser.screenshot());
-        }
-
-        let is_at_first = advance();
-        if is_at_first && has_left {
-            break;
-        }
-        has_left = !is_at_first;
-    }
+    play_lap(browser, |frame| {
+        save_frame(browser, |scheme| dir.join(&format!("{scheme}-{frame:03}.png")));
+    });
 
     for scheme in ["light", "dark"] {
         dir.shell(&format!("img2webp -kmax 0 -d {FRAME_MS} {scheme}-*.png -o film.webp"));
@@ -80,9 +88,11 @@ fn film(browser: &Browser) {
 fn pictures_of_the_readme() {
     let browser = Browser::start().expect("a browser");
     let group = Group::joined(5, "");
-    let page = format!("http://{}/#ring", group.address(0));
-    browser.open(&page);
+    browser.resize((1180, 935));
+    browser.prepare(include_str!("film.js"));
+    browser.open(&format!("http://{}/#ring", group.address(0)));
     browser.wait_health("All 5 members are online");
+    browser.run("document.documentElement.style.scrollbarGutter = 'auto'; advance(0)");
 
     let take_turns = |index: usize| {
         thread::sleep(secs(1));
@@ -92,22 +102,15 @@ fn pictures_of_the_readme() {
         )
     };
     let _users = [0, 1, 2, 3, 4].map(take_turns);
-    // The chart of the holders covers 30 seconds.
-    thread::sleep(secs(28));
+    // The chart covers 30 seconds, and the film follows. The page stands still meanwhile, and leaves the cores to the agents.
+    thread::sleep(secs(42));
+    browser.run("advance(33_000)");
+    play_lap(&browser, |_| {});
+    save_frame(&browser, |scheme| image(&format!("dashboard-{scheme}.png")));
 
-    for scheme in ["light", "dark"] {
-        browser.prefer("prefers-color-scheme", scheme);
-        picture(&browser, &format!("dashboard-{scheme}"), (1180, 935));
-    }
-
-    browser.prepare(include_str!("film.js"));
-    browser.open("about:blank");
-    browser.open(&page);
-    browser.wait_text("main", "has the lock backup");
     browser.resize((540, 500));
     browser.run(
         "for (const one of document.querySelectorAll('header, .head, .side, .wide')) one.hidden = true;
-         document.documentElement.style.scrollbarGutter = 'auto';
          document.querySelector('main').style.padding = '8px';
          document.querySelector('svg.ring').style.maxHeight = '410px'",
     );
