@@ -24,7 +24,6 @@ use roundelay_program::{
     node::{Context, launch, with_data_dir, with_record},
 };
 use std::{
-    collections::BTreeMap,
     net::TcpListener,
     path::{Path, PathBuf},
 };
@@ -60,8 +59,8 @@ pub(super) struct Plan {
     listener: Option<TcpListener>,
     /// Whether the agent stays a member even if it could observe.
     is_fixed: bool,
-    /// See [`Options::relays`].
-    relays: BTreeMap<String, String>,
+    /// The `peers` with the addresses of the relays that lead to them, if there are any.
+    routes: Option<Peers>,
     record: Option<PathBuf>,
 }
 
@@ -169,11 +168,8 @@ impl Plan {
         let hosted::Settings { name, members, routes, record, .. } = settings;
         let own = members.named(&name)?.clone();
 
-        let address = |peer: &Peer| peer.address.to_string();
-        let relays =
-            members.list.iter().map(address).zip(routes.list.iter().map(address)).collect();
-        let plan = Self::together(own.name, routes, Some(own.address));
-        Ok(Self { is_fixed: true, relays, record, ..plan })
+        let plan = Self::together(own.name, members, Some(own.address));
+        Ok(Self { is_fixed: true, routes: Some(routes), record, ..plan })
     }
 
     /// Starts the node. It hands the connections of clients over to `guests`.
@@ -206,8 +202,8 @@ impl Plan {
             with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
         };
 
-        launch(&self.peers, self.name.as_str(), args.listen.as_deref(), &args.security, configure)
-            .await
+        let routes = self.routes.as_ref().unwrap_or(&self.peers);
+        launch(routes, self.name.as_str(), args.listen.as_deref(), &args.security, configure).await
     }
 
     /// Whether this agent has yet to find its first group. Call this before the node opens the data directory.
@@ -221,6 +217,9 @@ impl Plan {
         let is_sampled = !self.is_listed && args.join.iter().any(|target| is_file(target));
         let checked = if is_sampled { CHECKED_BY_OBSERVER } else { usize::MAX };
 
+        let address = |peer: &Peer| peer.address.to_string();
+        let relays = self.routes.iter().flat_map(|routes| &routes.list).map(address);
+
         Options {
             listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
             joins: self.joins.iter().take(checked).cloned().collect(),
@@ -230,7 +229,7 @@ impl Plan {
             creates_alone: self.creates_alone,
             is_stateless: args.data_dir.is_none(),
             lease_ms: args.lease.chosen_ms(),
-            relays: self.relays.clone(),
+            relays: self.peers.list.iter().map(address).zip(relays).collect(),
         }
     }
 
@@ -398,7 +397,7 @@ impl Plan {
             advertise: None,
             listener: None,
             is_fixed: false,
-            relays: BTreeMap::new(),
+            routes: None,
             record: None,
         }
     }
