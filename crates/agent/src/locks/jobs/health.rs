@@ -158,7 +158,7 @@ impl<'a> Health<'a> {
             format!("A call {cause}. {MAKE_UP}")
         } else {
             format!(
-                "Check that some machine calls it, or retire it with {}",
+                "The output of its callers may say why. If it has none any longer, retire it with {}",
                 self.command("--forget")
             )
         };
