@@ -21,7 +21,7 @@ use std::{
 use tokio::sync::mpsc;
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
-const KEPT: &str = "the subscriber keeps values that the agent lacks: the agent has no data directory and may have forgotten them, or version 0.1.2 has saved them without their topics; compare with `roundelay get`";
+const KEPT: &str = "the subscriber keeps values that the agent lacks: the agent has no data directory and may have forgotten them, or version 0.1.2 has saved them without their topics; compare with `roundelay get`, and choose a new name if they are gone for good";
 
 /// The messages that a subscriber wants.
 #[derive(Clone, Debug, Default)]

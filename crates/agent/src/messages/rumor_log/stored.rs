@@ -215,13 +215,12 @@ impl Stored {
         self.losses += lost.len() as u64;
     }
 
-    /// Drops the oldest entries beyond the limits.
     /// Whether an entry may have waited for a frozen agent.
     pub(crate) fn is_late(&self, entry: &Entry) -> bool {
         self.after_freeze.contains(&entry.arrived.boot_ms)
     }
 
-    /// Drops old entries. The agent calls this at least once per second.
+    /// Drops the oldest entries beyond the limits. The agent calls this at least once per second.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         if self.running_ms.replace(now_ms).is_some_and(|last| now_ms >= last + FREEZE_MS) {
             self.after_freeze = now_ms..now_ms + FREEZE_MS;
