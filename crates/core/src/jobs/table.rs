@@ -72,8 +72,9 @@ impl<E: Entry> Table<E> {
             return None;
         }
 
-        self.0.insert(name.clone(), merged);
-        if self.0.len() > JOBS_MAX
+        let is_new = self.0.insert(name.clone(), merged).is_none();
+        if is_new
+            && self.0.len() > JOBS_MAX
             && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
             && (self.0[&name].displaces(first) || self.0.len() > RECORDS_MAX)
         {

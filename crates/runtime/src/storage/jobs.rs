@@ -151,37 +151,48 @@ impl Writer {
     fn append(&mut self, mut journal: File) -> Result<File> {
         let Save { changed, jobs, .. } = &self.last;
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
-        self.write_entries(&mut journal, &changed.cloned().collect::<Vec<_>>())?;
+        let entries = journal_entries(&changed.cloned().collect::<Vec<_>>());
+
+        let written = journal.write_all(&entries).and_then(|()| journal.sync_data());
+        written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
 
         self.snapshot_due.get_or_insert_with(|| Instant::now() + SNAPSHOT_DELAY);
         Ok(journal)
     }
 
-    fn write_entries(&self, journal: &mut File, jobs: &[Arc<Job>]) -> Result<()> {
-        for jobs in jobs.chunks(JOBS_MAX) {
-            let body = encode(&message(jobs.to_vec()));
-            let entry = [&(body.len() as u32).to_be_bytes()[..], &body].concat();
-
-            let written = journal.write_all(&entry).and_then(|()| journal.sync_data());
-            written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
-        }
-        Ok(())
-    }
-
-    /// Returns the new journal. That has the records beyond the limit, because earlier versions reject a larger snapshot.
+    /// Returns the new journal.
     fn write_snapshot(&mut self) -> Result<File> {
-        let (jobs, excess) = self.last.jobs.split_at(self.last.jobs.len().min(JOBS_MAX));
-        let path = self.dir.join(FILE);
-        file::replace(&path, &encode(&message(jobs.to_vec()))).map_err(failed("write", &path))?;
-
+        let jobs = &self.last.jobs;
         let path = self.dir.join(JOURNAL);
-        let mut journal = file::create(&path).map_err(failed("create", &path))?;
-        self.write_entries(&mut journal, excess)?;
+
+        // Earlier versions reject a larger snapshot. The journal then has all records, before any leaves the snapshot.
+        let fits = jobs.len() <= JOBS_MAX;
+        if !fits {
+            file::replace(&path, &journal_entries(jobs)).map_err(failed("write", &path))?;
+        }
+
+        let snapshot = self.dir.join(FILE);
+        let first = jobs.iter().take(JOBS_MAX).cloned().collect();
+        file::replace(&snapshot, &encode(&message(first))).map_err(failed("write", &snapshot))?;
+
+        let opened =
+            if fits { file::create(&path) } else { file::options().append(true).open(&path) };
+        let journal = opened.map_err(failed("create", &path))?;
         file::sync_name(&path).map_err(failed("create", &path))?;
 
         self.snapshot_due = None;
         Ok(journal)
     }
+}
+
+fn journal_entries(jobs: &[Arc<Job>]) -> Vec<u8> {
+    let mut entries = Vec::new();
+    for jobs in jobs.chunks(JOBS_MAX) {
+        let body = encode(&message(jobs.to_vec()));
+        entries.extend((body.len() as u32).to_be_bytes());
+        entries.extend(body);
+    }
+    entries
 }
 
 fn load(dir: &Path) -> Result<Vec<Arc<Job>>> {
@@ -288,6 +299,19 @@ mod tests {
 
         drop(file);
         assert_eq!(load(dir.path()).unwrap(), [job("a", 2), job("b", 1)]);
+    }
+
+    #[test]
+    fn records_beyond_the_limit_stay_in_the_journal() {
+        let dir = tempfile::tempdir().unwrap();
+        let jobs: Vec<_> = (0..=JOBS_MAX).map(|number| job(&format!("{number:04}"), 1)).collect();
+
+        let mut file = opened(dir.path());
+        file.note_changed(vec![jobs[0].name.clone()]);
+        file.flush(1, jobs.iter());
+        drop(file);
+
+        assert_eq!(load(dir.path()).unwrap(), [&jobs[..JOBS_MAX], &jobs].concat());
     }
 
     #[test]

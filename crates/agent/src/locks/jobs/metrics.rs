@@ -19,8 +19,8 @@ const METRICS: [(&str, &str, Value); 8] = [
         "Period of the job, or the distance to the next time of its schedule",
         |job| {
             // Alerts take a period without a success for a job that keeps failing.
-            let has_run = job.success.is_some() || !job.last.as_ref()?.out_of_turn;
-            has_run.then(|| seconds(job.period_ms))
+            let is_made_up = job.success.is_none() && job.last.as_ref()?.exit_code == Some(0);
+            (job.period_ms > 0 && !is_made_up).then(|| seconds(job.period_ms))
         },
     ),
     ("job_duration_seconds", "Duration of the last run, once it has ended", |job| {

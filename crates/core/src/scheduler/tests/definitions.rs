@@ -117,6 +117,11 @@ fn only_an_idle_job_makes_room() {
     assert_eq!(cron.announce(&called, None), Answer::Recorded);
     assert_eq!(cron.announced_call(daily(95 * DAY), 0), "ran");
     assert!(cron.group.machines[&0].job(&called.job).exists());
+
+    let forgotten = Job { forgotten: 1 << 60, ..Job::new(called.job.clone()) };
+    cron.group.command(0, Command::Restore(vec![Arc::new(forgotten)]));
+    let kept = cron.group.machines[&0].job(&called.job);
+    assert_eq!(kept.forgotten, 1 << 60, "without this mark, the others would bring the job back");
 }
 
 #[cfg(feature = "recording")]
