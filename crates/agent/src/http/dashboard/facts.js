@@ -51,7 +51,7 @@ export class Facts {
    */
   doubt(name) {
     const fresh = this.freshness[name];
-    const reason = this.isSilent ? "the agent does not answer" : fresh?.doubt;
+    const reason = this.isSilent ? "the agent does not answer" : fresh?.doubt?.replaceAll("`", "");
 
     if (!reason) return fresh ? "" : "Asking the agent…";
     return fresh?.read_ms ? `May be out of date: ${reason}. Read at ${this.clock(fresh.read_ms)}.` : `Unknown: ${reason}.`;
