@@ -82,7 +82,7 @@ fn failures_of_clients_reach_the_log_and_the_metrics() {
         group[index].wait_stderr("web3 ran the job report, which failed with exit code 1");
     }
 
-    group.ok(0, "lock sync --every 1s -- true");
+    group.wait_ok(0, "lock sync --every 1s -- true");
     group.ok(1, "lock sync --ttl 1h --detach");
     group.wait_output(0, "jobs", "Its lock is held on web2");
 }
