@@ -119,7 +119,7 @@ fn only_an_idle_job_makes_room() {
     assert!(cron.group.machines[&0].job(&called.job).exists());
 
     let forgotten = Job { forgotten: 1 << 60, ..Job::new(called.job.clone()) };
-    cron.group.command(0, Command::Restore(vec![Arc::new(forgotten)]));
+    cron.group.command(0, Command::Restore([Arc::new(forgotten)].into()));
     let kept = cron.group.machines[&0].job(&called.job);
     assert_eq!(kept.forgotten, 1 << 60, "without this mark, the others would bring the job back");
 }
