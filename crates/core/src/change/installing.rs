@@ -2,7 +2,7 @@
 
 use super::{
     connectivity::Links,
-    state::{Cx, LINGER, Local, MemberState, Outside, Role, ViewChange},
+    state::{Cx, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
@@ -14,7 +14,6 @@ use crate::{
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
 };
-use core::time::Duration;
 
 impl ViewChange {
     pub(super) fn on_decided(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
@@ -168,18 +167,17 @@ impl ViewChange {
             node.evictions.add(evicted.map(|slow| slow.life), wait, now);
         }
 
-        let is_out = |p: usize| next.view.position(listed[p].id).is_none();
-        let linger = if each(member.all() & !leavers).any(is_out) {
-            node.config.patience * LINGER
-        } else if node.evictions.waiting(now).next().is_some() {
-            node.config.patience
-        } else {
-            Duration::ZERO
-        };
-        // The members that an earlier view has removed may still be on their way back.
-        let is_kept = rules::known_to(node.config.life) >= rules::DEPARTURES;
-        let earlier = if is_kept { node.linger_until } else { Time::ZERO };
-        node.linger_until = earlier.max(now + linger);
+        // A peer that an earlier view has removed may still be on its way back.
+        let keeps_earlier = rules::known_to(node.config.life) >= rules::DEPARTURES;
+        let is_out = |id: &NodeId| next.view.position(*id).is_none();
+        node.awaited
+            .retain(|id, _| keeps_earlier && is_out(id) && member.view().position(*id).is_none());
+        for id in each(member.all() & !leavers).map(|p| listed[p].id).filter(is_out) {
+            node.await_return(id, now);
+        }
+
+        let has_slow = node.evictions.waiting(now).next().is_some();
+        node.slow_until = if has_slow { now + node.config.patience } else { now };
 
         node.last_leavers = each(leavers).map(|p| listed[p].id).collect();
     }

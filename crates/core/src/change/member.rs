@@ -7,7 +7,7 @@ use super::{
     next_view::NextView,
     pace::Paces,
     paxos::{Paxos, Proposer},
-    state::{Cx, Ending, LINGER, Local, MemberState},
+    state::{Cx, Ending, Local, MemberState},
     types::{Body, Event, Message},
 };
 use crate::{
@@ -220,7 +220,7 @@ impl MemberState {
             cx.send(from, node.decided(&self.installed));
             // The peer will want to rejoin, unless it is leaving itself.
             if !node.last_leavers.contains(&from) {
-                node.linger_until = cx.now() + node.config.patience * LINGER;
+                node.await_return(from, cx.now());
             }
         } else if is_member && view > self.view().number {
             cx.send(from, self.message(Body::Ask));

@@ -18,7 +18,12 @@ use crate::{
     time::Time,
     view::{Record, Value, instances_of},
 };
-use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    vec::Vec,
+};
 use core::time::Duration;
 
 pub(super) type Cx<'a> = Context<'a, ViewChange>;
@@ -73,9 +78,11 @@ pub(super) struct Local {
     /// Whether this node last had a quorum, in this view or an earlier one.
     pub(super) quorum: bool,
     pub(super) leaving: Leaving,
-    /// The last member does not leave before this time, because others will want to rejoin.
-    pub(super) linger_until: Time,
-    /// Nor does it leave before this time, because observers can take over the group (R8).
+    /// The peers that will want to rejoin. The last member does not leave before their times.
+    pub(super) awaited: BTreeMap<NodeId, Time>,
+    /// It waits until this time for members that were removed as slow (V11).
+    pub(super) slow_until: Time,
+    /// It waits until this time for observers that can take over the group (R8).
     pub(super) successors_until: Time,
     pub(super) places: Places,
     /// The members that wanted to leave the previous view.
@@ -209,7 +216,8 @@ impl ViewChange {
             replaced: false,
             quorum: true,
             leaving: Leaving::No,
-            linger_until: Time::ZERO,
+            awaited: BTreeMap::new(),
+            slow_until: Time::ZERO,
             successors_until: Time::ZERO,
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
@@ -245,6 +253,17 @@ impl Local {
     /// Whether this node is leaving or has left.
     pub(super) fn leaves(&self) -> bool {
         self.leaving != Leaving::No
+    }
+
+    /// Notes that a peer will want to rejoin.
+    pub(super) fn await_return(&mut self, peer: NodeId, now: Time) {
+        self.awaited.retain(|_, until| now < *until);
+        self.awaited.insert(peer, now + self.config.patience * LINGER);
+    }
+
+    /// Returns the time before which the last member does not leave.
+    pub(super) fn lingers_until(&self) -> Time {
+        self.awaited.values().copied().fold(self.slow_until.max(self.successors_until), Time::max)
     }
 
     /// Reports that the group no longer needs this node.

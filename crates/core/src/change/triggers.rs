@@ -343,9 +343,7 @@ impl MemberState {
             cx.send_many(&self.peers, self.message(Body::Leave));
             node.repeat_later(cx);
             self.on_leave(self.me, node, cx);
-        } else if !self.joiners.asking.is_empty()
-            || cx.now() < node.linger_until.max(node.successors_until)
-        {
+        } else if !self.joiners.asking.is_empty() || cx.now() < node.lingers_until() {
             cx.set_timer(Timer::Patience, node.config.patience);
         } else {
             self.stop(node, cx);

@@ -1,6 +1,7 @@
 //! Members that leave.
 
 use super::*;
+use crate::time::Time;
 
 /// Runs the group, and then ends the processes that have left.
 fn run_and_exit(group: &mut Group<Idle>, seconds: u64) {
@@ -41,6 +42,18 @@ fn last_member_waits_for_removed_ones() {
     group.run_secs(2);
 
     assert_eq!((group.machines.len(), group.common_view().unwrap().len()), (2, 2));
+}
+
+#[test]
+fn last_member_does_not_wait_for_one_that_has_left() {
+    let mut group = group(2);
+    group.machines.get_mut(&0).unwrap().change.node.await_return(id(1), Time::ZERO);
+
+    for member in [1, 0] {
+        group.command(member, Command::Leave);
+        run_and_exit(&mut group, 1);
+    }
+    assert!(group.machines.is_empty());
 }
 
 /// One of two members leaves. The other one has promised, and then hears nothing for a while.
