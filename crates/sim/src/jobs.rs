@@ -1,6 +1,6 @@
 //! Calls one job for weeks, while operators change its schedule, pause it, run it by hand and restart its callers.
 //!
-//! The members run only the [scheduler](roundelay_core::scheduler), so that weeks take a millisecond. Their view is fixed, and
+//! The members run only the [`scheduler`], so that weeks take a millisecond. Their view is fixed, and
 //! the lock is a variable: [`run`](crate::run) has the faults of both. `ledger` checks each answer.
 
 mod caller;
