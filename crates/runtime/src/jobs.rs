@@ -20,7 +20,7 @@
 //! ```
 //!
 //! For a schedule, a name or a limit of attempts, pass a [`Request`] to [`Guard::begin_request`]. A
-//! [`Calendar`](crate::calendar::Calendar) creates the request for a cron expression.
+//! [`Calendar`] creates the request for a cron expression.
 
 use crate::{
     calendar::{Calendar, Zone},
