@@ -24,7 +24,7 @@ mod owner;
 mod pages;
 mod relayed;
 mod releaser;
-mod renewer;
+pub(crate) mod renewer;
 pub(crate) mod sessions;
 pub(crate) mod stuck;
 pub(crate) mod table;

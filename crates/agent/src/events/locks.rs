@@ -2,7 +2,7 @@
 //! also watches the holds, because a dead machine reports nothing.
 
 use super::{EventLog, Kind};
-use crate::locks::holds::lacks_renewals;
+use crate::locks::{holds::lacks_renewals, renewer::broken_by};
 use roundelay::{
     Node,
     holds::{Listed, State},
@@ -23,7 +23,7 @@ impl EventLog {
     }
 
     pub(crate) fn lock_broken(&self, lock: &str, machine: &str, fence: u64, by: &str) {
-        self.lock_lost(lock, machine, fence, &format!("it was broken by {by}"));
+        self.lock_lost(lock, machine, fence, &broken_by(by).to_string());
     }
 }
 

@@ -163,6 +163,6 @@ impl Drop for RenewedHold {
 }
 
 /// The reason that the holder of a broken lock gets.
-pub(super) fn broken_by(by: &str) -> Loss {
+pub(crate) fn broken_by(by: &str) -> Loss {
     Loss::Broken(format!("it was broken by {by}"))
 }
