@@ -116,9 +116,12 @@ pub(super) fn report_dropped(
         return;
     };
 
+    reporter.announce(&dropped(scheduled_ms, schedule.zone.as_str(), args));
+}
+
+pub(super) fn dropped(scheduled_ms: u64, timezone: &str, args: &Lock) -> LockReport {
     let lock = args.name.to_string();
-    let timezone = schedule.zone.to_string();
-    reporter.announce(&LockReport::Dropped { lock, job: job_name(args), scheduled_ms, timezone });
+    LockReport::Dropped { lock, job: job_name(args), scheduled_ms, timezone: timezone.into() }
 }
 
 /// Reports what a caller should know about the run before its own.

@@ -2,7 +2,7 @@
 
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
-    job_call::{job_name, unknown_zone},
+    job_call::{dropped, job_name, unknown_zone},
     reporter::Reporter,
 };
 use crate::{
@@ -81,14 +81,7 @@ fn report_passed(calendar: &Calendar, calls: Range<u64>, args: &Lock, reporter: 
     let times = iter::successors(calendar.next_after(calls.start), |it| calendar.next_after(*it));
 
     for scheduled_ms in times.take_while(|time_ms| *time_ms < latest_ms).take(HISTORY_MAX) {
-        let lock = args.name.to_string();
-        let timezone = calendar.zone().name().to_string();
-        reporter.announce(&LockReport::Dropped {
-            lock,
-            job: job_name(args),
-            scheduled_ms,
-            timezone,
-        });
+        reporter.announce(&dropped(scheduled_ms, calendar.zone().name().as_str(), args));
     }
 }
 

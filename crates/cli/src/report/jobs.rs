@@ -29,7 +29,7 @@ pub(crate) struct JobLine {
     /// The times without a run that belong to the history.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     dropped: Vec<DroppedLine>,
-    /// The time from which the schedule or the period holds.
+    /// The schedule or the period has applied since this time.
     since_ms: Option<u64>,
 }
 
