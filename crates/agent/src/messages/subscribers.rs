@@ -184,6 +184,16 @@ mod tests {
 
         let all = subscribers.list();
         assert!(all.len() <= SUBSCRIBERS_MAX && !all.contains_key("0"));
+
+        let log = MessageLog::default();
+        for position in 1..=10 {
+            log.add_relayed(v1::delivery::Kind::Message(v1::Message {
+                position,
+                ..<_>::default()
+            }));
+        }
+        let lag = all["200"].place.lag(&Stored::default(), &log);
+        assert_eq!((lag.count, lag.since_ms.is_some()), (8, true));
         assert!(subscribers.note(v1::Progress::default(), 0).is_err());
     }
 }

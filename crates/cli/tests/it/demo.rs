@@ -37,11 +37,11 @@ fn expect_gone(ids: &[String]) {
 #[test]
 fn demo_finds_no_violations() {
     let (dir, since) = (Dir::new(), Instant::now());
-    let summary = summary(&mut dir.start("demo --for 3s --output json"), 0);
-    assert!(since.elapsed() > secs(3));
+    let summary = summary(&mut dir.start("demo --for 10s --output json"), 0);
+    assert!(since.elapsed() > secs(10));
     assert_eq!(summary["nodes"], 5);
     for what in ["grants", "rumors", "messages"] {
-        assert!(summary[what].as_u64() >= Some(5), "{summary}");
+        assert!(summary[what].as_u64() > Some(5), "{summary}");
     }
 }
 

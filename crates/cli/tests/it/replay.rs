@@ -63,8 +63,8 @@ fn check_export(dir: &Dir) {
 fn recorded_run_replays() {
     let dir = Dir::new();
     let summary =
-        json_lines(&dir.run("demo --for 2s --record runs --output json").ok()).pop().unwrap();
-    assert!(summary["grants"].as_u64() >= Some(5), "{summary}");
+        json_lines(&dir.run("demo --for 8s --record runs --output json").ok()).pop().unwrap();
+    assert!(summary["grants"].as_u64() > Some(5), "{summary}");
 
     let (nodes, history) = replays(&dir, FIVE);
     assert!(nodes.iter().all(|node| node["torn"] == false), "{nodes:?}");

@@ -50,6 +50,10 @@ fn pictures_agree_with_the_checker() {
     tour.shows_the_order();
     tour.inspect();
 
+    // The group keeps running after the tour.
+    tour.demo.wait_for("progress");
+    assert!(tour.demo.all("seen").len() >= 10, "{:?}", tour.demo.all("seen"));
+
     let recorded = tour.browser.run("return recorded()");
     tour.demo.say("\u{3}");
     tour.demo.expect_exit(0);
