@@ -179,8 +179,8 @@ clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	$(CARGO) check -p roundelay --no-default-features --locked
 
-# The dashboard's files that begin with `// @ts-check`, those of the lecture, and the settings of the linter.
-TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js) \
+# The dashboard's files and tests that begin with `// @ts-check`, those of the lecture, and the settings of the linter.
+TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js crates/cli/tests/it/dashboard/*.js) \
   $(wildcard crates/lecture/*/*.js) browser/eslint.config.js
 
 lint-browser:                        ## the linter and the type checker for the dashboard and the lecture (needs Node.js)
