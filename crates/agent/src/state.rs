@@ -274,7 +274,7 @@ impl AgentState {
         self.feed.story.send_replace(Some(story));
     }
 
-    /// Reports the number of each chapter in which the user presses Next.
+    /// Reports the current chapter whenever the user presses Next.
     pub fn chapters_read(&self) -> watch::Receiver<usize> {
         self.feed.chapter_read.subscribe()
     }

@@ -63,7 +63,7 @@ def lock(
         attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
             they do while the job is paused.
         max_delay: Seconds after a time of `schedule` from which no run starts. Later calls get `JobWithheld`.
-        now: Runs the job out of turn and records that, without an effect on its schedule.
+        now: Runs the job out of turn and records that. A success makes up for missed times.
         grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """

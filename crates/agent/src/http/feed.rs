@@ -43,7 +43,7 @@ pub(crate) struct Source {
     pub(crate) listed: Vec<Peer>,
     /// A story that the page shows beside the group. The demo has one.
     pub(crate) story: watch::Sender<Option<Story>>,
-    /// The last chapter of the story in which the user has pressed Next.
+    /// The last chapter that the user has finished by pressing Next.
     pub(crate) chapter_read: watch::Sender<usize>,
     watchers: Arc<Semaphore>,
 }

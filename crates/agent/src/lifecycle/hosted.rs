@@ -19,7 +19,7 @@ pub struct Settings {
     pub routes: Peers,
     pub lease: Duration,
     pub data_dir: PathBuf,
-    /// The file to which the node records its inputs.
+    /// If set, the node records its inputs in this file.
     pub record: Option<PathBuf>,
 }
 

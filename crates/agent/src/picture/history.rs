@@ -19,7 +19,7 @@ const ENDED_MAX: usize = 1000;
 pub(crate) struct History {
     /// A new group may repeat fencing tokens.
     group: u64,
-    /// The grants of each lock, in the order in which they were seen.
+    /// The grants of each lock, oldest first.
     locks: BTreeMap<String, Vec<Grant>>,
     /// The time since which the readings have had no interruption, and the answers of all members.
     pub(super) watched_ms: Option<u64>,

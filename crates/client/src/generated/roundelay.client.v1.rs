@@ -388,7 +388,7 @@ pub struct JobInfo {
     /// The first time of the schedule that is not settled, or when the period ends. Version 0.1.2 sets none of the following.
     #[prost(uint64, optional, tag = "14")]
     pub due_ms: ::core::option::Option<u64>,
-    /// The time from which the schedule or the period holds.
+    /// The schedule or the period has applied since this time.
     #[prost(uint64, optional, tag = "15")]
     pub since_ms: ::core::option::Option<u64>,
     /// With the history: the times that had no run, oldest first.
@@ -1144,7 +1144,7 @@ pub struct MessageId {
     /// nothing, and fails with OUT_OF_RANGE.
     #[prost(message, optional, tag = "4")]
     pub repetition: ::core::option::Option<Repetition>,
-    /// For streams: the sender numbers its messages in order. If the agent has forgotten an id, but knows a later one of the
+    /// The sender numbers its messages in order. If the agent has forgotten an id, but knows a later one of the
     /// series, the call fails with OUT_OF_RANGE instead of sending the message again. Version 0.1.2 ignores this.
     #[prost(bool, tag = "5")]
     pub is_sequential: bool,
@@ -1418,7 +1418,7 @@ pub struct ListenEvent {
     #[prost(bool, tag = "5")]
     pub is_last: bool,
     /// Only with "tracks_values": the subscriber keeps this many values that the agent lacks. An agent without a data directory
-    /// and without any value may only have forgotten them.
+    /// and without any value may only have forgotten them. Cursors of version 0.1.2 lack the topics that a removal needs.
     #[prost(uint64, tag = "6")]
     pub kept_values: u64,
 }

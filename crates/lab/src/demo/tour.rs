@@ -38,7 +38,7 @@ const CHAPTERS: usize = 6;
 /// The events that only the tour waits for.
 #[derive(Default)]
 pub(super) struct Notes {
-    /// The last chapter in which the user has pressed Next.
+    /// The last chapter that the user has finished by pressing Next.
     pub(super) chapter_read: usize,
     /// The position of [`QUESTION`].
     question: Option<u64>,

@@ -205,7 +205,7 @@ impl Flight {
 pub struct Loss {
     /// Until this time, the message flies like any other.
     pub since: f64,
-    /// The time at which it stops.
+    /// The message stops at this time.
     pub at: f64,
     /// Whether a line of the script drops just this message.
     pub is_dropped: bool,
