@@ -242,7 +242,7 @@ upgrade: before                      ## agents from the newest release (or BEFOR
 	@$(require_before)
 	$(CARGO) test --workspace --locked --test it -- --nocapture operations::release
 
-released:                            ## samples and interfaces of the new release COMMIT: see docs/releasing.md
+released:                            ## samples and interfaces of the new release COMMIT: see docs/internals/releasing.md
 	@[ -n '$(COMMIT)' ] || { echo 'the release is not named; run `make released COMMIT=...`'; exit 1; }
 	@[ ! -e crates/cli/tests/released/$(COMMIT) ] || \
 	  { echo 'crates/cli/tests/released/$(COMMIT) exists; remove it only if it was never committed'; exit 1; }

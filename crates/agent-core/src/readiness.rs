@@ -1,6 +1,6 @@
 //! Decides what an agent can vouch for. Every call, probe and page asks [`Readiness::check`].
 //!
-//! `docs/protocols/readiness.md` has the rules and their reasons.
+//! `docs/internals/readiness.md` has the rules and their reasons.
 
 mod catch_up;
 mod types;

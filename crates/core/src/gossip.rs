@@ -1,7 +1,7 @@
 //! Gossip: every connected node receives every rumor, and delivers it once.
 //!
 //! Nodes gossip with fixed neighbours, or join a network that chooses its own links. There are
-//! several strategies to forward rumors, and one way to repair losses. `docs/protocols/gossip.md`
+//! several strategies to forward rumors, and one way to repair losses. `docs/internals/gossip.md`
 //! has the rules and their reasons.
 //!
 //! Start reading at `state.rs`, which defines [`Gossip`], then `machine.rs`, which passes each

@@ -5,7 +5,7 @@
 //! client releases it, or stops renewing it.
 //!
 //! Each change and each renewal is an *exchange*: it goes to all members of the view, and is complete when all have
-//! replied. One member is therefore enough to carry the holds into the next view. `docs/protocols/holds.md` has the
+//! replied. One member is therefore enough to carry the holds into the next view. `docs/internals/holds.md` has the
 //! rules L1 to L17.
 //!
 //! | module | job |

@@ -2,7 +2,7 @@
 //!
 //! A job is a lock with a *record* of its last run, which every member stores. Only the holder of the lock changes the
 //! record. It reads the record from all members before it decides whether the job is due, and writes the result to all
-//! members before it releases the lock. `docs/protocols/jobs.md` has the rules.
+//! members before it releases the lock. `docs/internals/jobs.md` has the rules.
 //!
 //! [`Jobs`] is the protocol of a [`Node`](crate::node::Node). A [`Stack`](crate::stack::Stack) runs its successor, the
 //! [`scheduler`](crate::scheduler), and both work in one group.

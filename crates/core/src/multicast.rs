@@ -2,7 +2,7 @@
 //!
 //! Within a view, messages are ordered by Lamport time and sender. A message is delivered when no
 //! smaller one can follow and a majority has received it. A view ends with an agreed cut, and the
-//! next one begins there. `docs/protocols/multicast.md` specifies the rules (T1, T2, …), their
+//! next one begins there. `docs/internals/multicast.md` specifies the rules (T1, T2, …), their
 //! guarantees and assumptions.
 //!
 //! Start reading at `state.rs`, then `machine.rs`, which routes each input to its handler:

@@ -4,7 +4,7 @@
 //! and the few winners ask to join. A member that the plan no longer needs retires, and keeps running as an observer.
 //!
 //! Safety does not depend on this module. To the protocols of the group, an observer is a node without links, a
-//! promotion is a join, and a retirement is a leave. `docs/protocols/roles.md` specifies the rules.
+//! promotion is a join, and a retirement is a leave. `docs/internals/roles.md` specifies the rules.
 //!
 //! | part | job |
 //! | --- | --- |

@@ -5,7 +5,7 @@
 //! all members. The scheduler knows no calendar: each [`Request`] says which time it belongs to.
 //!
 //! Each caller first announces its [`Definition`], which needs no lock. [`Job::settled_ms`] says which times need no run.
-//! `docs/protocols/jobs.md` has the rules J1 to J20.
+//! `docs/internals/jobs.md` has the rules J1 to J20.
 
 mod definition;
 mod due;

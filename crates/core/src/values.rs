@@ -1,7 +1,7 @@
 //! Values: every node keeps the newest retained message of each topic, without a time limit.
 //!
 //! A change travels as a rumor whose stamp has a [`Version`]. Neighbours also compare their tables, so that a node gets
-//! the values that it has missed. `docs/protocols/values.md` has the rules and their reasons.
+//! the values that it has missed. `docs/internals/values.md` has the rules and their reasons.
 //!
 //! | part | job |
 //! | --- | --- |

@@ -245,7 +245,7 @@ fn guide_has_current_lessons() {
     const BEGIN: &str = "<!-- The lessons are copied from crates/lecture/lessons. -->\n";
     const END: &str = "<!-- End of the lessons. -->\n";
 
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guide");
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/lecture");
     for (name, first) in
         [("token-ring.md", "ring"), ("gossip.md", "gossip"), ("total-order.md", "clocks")]
     {
@@ -261,7 +261,7 @@ fn guide_has_current_lessons() {
         if env::var_os("UPDATE_GOLDEN").is_some() {
             fs::write(guide.join(name), current).unwrap();
         } else {
-            assert!(text == current, "docs/guide/{name} is outdated; UPDATE_GOLDEN=1 updates it");
+            assert!(text == current, "docs/lecture/{name} is outdated; UPDATE_GOLDEN=1 updates it");
         }
     }
 }

@@ -367,8 +367,8 @@ impl<'a> Clients<'a> {
 impl Fault {
     fn at(self, time: Time, node: NodeId, name: String) -> Failure {
         let (invariant, source, what) = match self {
-            Self::Exclusion(what) => ("hold_exclusion", "docs/protocols/holds.md: exclusion", what),
-            Self::Stopped(what) => ("holder_goes_on", "docs/protocols/holds.md: timing", what),
+            Self::Exclusion(what) => ("hold_exclusion", "docs/internals/holds.md: exclusion", what),
+            Self::Stopped(what) => ("holder_goes_on", "docs/internals/holds.md: timing", what),
         };
         Failure::Violation { violation: Violation { invariant, source, time, node, what }, name }
     }

@@ -50,40 +50,40 @@ const fn goal(name: &'static str, source: &'static str) -> Goal {
 
 /// After all work, buffers must be empty.
 pub(crate) const EMPTIED: Goal = goal("buffers_emptied", "crates/core/src/protocol.rs, 6: bounded");
-const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.md, bootstrap");
-const BOOTSTRAPPED: Goal = goal("group_founded", "docs/protocols/token-ring.md, bootstrap");
+const ANSWERED_START: Goal = goal("start_answered", "docs/internals/token-ring.md, bootstrap");
+const BOOTSTRAPPED: Goal = goal("group_founded", "docs/internals/token-ring.md, bootstrap");
 pub(crate) const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
-const LEFT: Goal = goal("leave_done", "docs/protocols/token-ring.md, leaving");
-pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/protocols/views.md: branches");
+const LEFT: Goal = goal("leave_done", "docs/internals/token-ring.md, leaving");
+pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/internals/views.md: branches");
 pub(crate) const GRANTED: Goal =
-    goal("lock_granted", "docs/protocols/token-ring.md: bounded waiting");
-const RELEASED: Goal = goal("lock_released", "docs/protocols/token-ring.md: bounded waiting");
-pub(crate) const HOLD_ANSWERED: Goal = goal("hold_answered", "docs/protocols/holds.md: progress");
-pub(crate) const HOLDS_END: Goal = goal("holds_end", "docs/protocols/holds.md: progress");
-pub(crate) const HOLD_EXPIRES: Goal = goal("hold_expires", "docs/protocols/holds.md: L10");
-pub(crate) const HOLDS_RETURN: Goal = goal("holds_return", "docs/protocols/holds.md: L14");
-const SENT: Goal = goal("send_answered", "docs/protocols/multicast.md: validity");
-const DELIVERED: Goal = goal("all_delivered", "docs/protocols/multicast.md: uniform agreement");
-const PUBLISHED: Goal = goal("publish_answered", "docs/protocols/gossip.md: everybody");
-const FOLLOWED: Goal = goal("followed_to_all", "docs/protocols/gossip.md: followed rumors");
-const IN_ORDER: Goal = goal("rumors_told_in_order", "docs/protocols/gossip.md: in order");
-const SPREAD: Goal = goal("rumors_spread", "docs/protocols/gossip.md: everybody");
+    goal("lock_granted", "docs/internals/token-ring.md: bounded waiting");
+const RELEASED: Goal = goal("lock_released", "docs/internals/token-ring.md: bounded waiting");
+pub(crate) const HOLD_ANSWERED: Goal = goal("hold_answered", "docs/internals/holds.md: progress");
+pub(crate) const HOLDS_END: Goal = goal("holds_end", "docs/internals/holds.md: progress");
+pub(crate) const HOLD_EXPIRES: Goal = goal("hold_expires", "docs/internals/holds.md: L10");
+pub(crate) const HOLDS_RETURN: Goal = goal("holds_return", "docs/internals/holds.md: L14");
+const SENT: Goal = goal("send_answered", "docs/internals/multicast.md: validity");
+const DELIVERED: Goal = goal("all_delivered", "docs/internals/multicast.md: uniform agreement");
+const PUBLISHED: Goal = goal("publish_answered", "docs/internals/gossip.md: everybody");
+const FOLLOWED: Goal = goal("followed_to_all", "docs/internals/gossip.md: followed rumors");
+const IN_ORDER: Goal = goal("rumors_told_in_order", "docs/internals/gossip.md: in order");
+const SPREAD: Goal = goal("rumors_spread", "docs/internals/gossip.md: everybody");
 /// All nodes must agree on the member list.
-pub(crate) const JOINED: Goal = goal("members_agree", "docs/protocols/gossip.md: members");
+pub(crate) const JOINED: Goal = goal("members_agree", "docs/internals/gossip.md: members");
 /// In a stable network, prefix delegation must send one copy to each node.
-pub(crate) const ONE_COPY: Goal = goal("one_copy", "docs/protocols/gossip.md: prefix delegation");
+pub(crate) const ONE_COPY: Goal = goal("one_copy", "docs/internals/gossip.md: prefix delegation");
 
-pub(crate) const FILLED: Goal = goal("view_filled", "docs/protocols/roles.md: promotion");
-pub(crate) const RETIRED: Goal = goal("surplus_retired", "docs/protocols/roles.md: retirement");
-pub(crate) const BALANCED: Goal = goal("zones_balanced", "docs/protocols/roles.md: replacement");
-pub(crate) const PLAN_KNOWN: Goal = goal("plan_known", "docs/protocols/roles.md: plans");
-pub(crate) const RESIZED: Goal = goal("resized", "docs/protocols/roles.md: size");
-pub(crate) const STABLE: Goal = goal("views_stable", "docs/protocols/roles.md: promotion");
-pub(crate) const CONTINUES: Goal = goal("majority_continues", "docs/protocols/views.md: V5");
-pub(crate) const REDUNDANT: Goal = goal("place_handed_over", "docs/protocols/roles.md: R10");
+pub(crate) const FILLED: Goal = goal("view_filled", "docs/internals/roles.md: promotion");
+pub(crate) const RETIRED: Goal = goal("surplus_retired", "docs/internals/roles.md: retirement");
+pub(crate) const BALANCED: Goal = goal("zones_balanced", "docs/internals/roles.md: replacement");
+pub(crate) const PLAN_KNOWN: Goal = goal("plan_known", "docs/internals/roles.md: plans");
+pub(crate) const RESIZED: Goal = goal("resized", "docs/internals/roles.md: size");
+pub(crate) const STABLE: Goal = goal("views_stable", "docs/internals/roles.md: promotion");
+pub(crate) const CONTINUES: Goal = goal("majority_continues", "docs/internals/views.md: V5");
+pub(crate) const REDUNDANT: Goal = goal("place_handed_over", "docs/internals/roles.md: R10");
 pub(crate) const STOPS_TOGETHER: Goal =
-    goal("members_stop_together", "docs/protocols/roles.md: R11");
-pub(crate) const SURVIVES: Goal = goal("records_survive", "docs/protocols/jobs.md: records");
+    goal("members_stop_together", "docs/internals/roles.md: R11");
+pub(crate) const SURVIVES: Goal = goal("records_survive", "docs/internals/jobs.md: records");
 
 /// Tracks what the applications still wait for. It observes a run like an invariant, and
 /// [`unmet`](Self::unmet) lists the goals that are not reached yet.

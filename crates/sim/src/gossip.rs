@@ -4,7 +4,7 @@
 //! The nodes are either the real gossip protocol (`production`) or published strategies for
 //! comparison. All of them use the same simulated network.
 //!
-//! `docs/gossip-strategies.md` has results, and lists what the simulation leaves out.
+//! `docs/internals/gossip-strategies.md` has results, and lists what the simulation leaves out.
 
 mod classic;
 mod flood;

@@ -31,7 +31,7 @@ pub(super) struct ActiveMajority {
 impl Invariant for ActiveMajority {
     const NAME: &str = "active_majority";
     const SOURCE: &str =
-        "docs/protocols/token-ring.md, bootstrap: used once a majority is active (V8)";
+        "docs/internals/token-ring.md, bootstrap: used once a majority is active (V8)";
     const PAPER: &str = "Gifford 1979: quorums intersect";
 
     #[inline]

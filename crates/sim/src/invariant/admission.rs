@@ -32,7 +32,7 @@ pub(super) struct Admission {
 
 impl Invariant for Admission {
     const NAME: &str = "admission";
-    const SOURCE: &str = "docs/protocols/roles.md: promotion (R4 to R6)";
+    const SOURCE: &str = "docs/internals/roles.md: promotion (R4 to R6)";
     const PAPER: &str = "Lamport, Malkhi and Zhou 2010: reconfiguring a state machine";
 
     #[inline]

@@ -45,7 +45,7 @@ impl BoundedTurns {
 
 impl Invariant for BoundedTurns {
     const NAME: &str = "bounded_turns";
-    const SOURCE: &str = "docs/protocols/token-ring.md: bounded waiting; on demand (§5, rule 3)";
+    const SOURCE: &str = "docs/internals/token-ring.md: bounded waiting; on demand (§5, rule 3)";
     const PAPER: &str = "Lamport 1974: bounded bypass";
 
     #[inline]

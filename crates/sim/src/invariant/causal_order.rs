@@ -40,7 +40,7 @@ type Known = BTreeMap<Stream, u64>;
 
 impl Invariant for CausalOrder {
     const NAME: &str = "causal_order";
-    const SOURCE: &str = "docs/protocols/multicast.md: FIFO and causal order";
+    const SOURCE: &str = "docs/internals/multicast.md: FIFO and causal order";
     const PAPER: &str = "Lamport 1978: happened before; Birman, Schiper and Stephenson 1991";
 
     #[inline]

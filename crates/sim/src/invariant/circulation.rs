@@ -20,7 +20,7 @@ pub(super) struct Circulation {
 impl Invariant for Circulation {
     const NAME: &str = "circulation";
     const SOURCE: &str =
-        "docs/protocols/token-ring.md, circulating mode: each hop once, and counted";
+        "docs/internals/token-ring.md, circulating mode: each hop once, and counted";
     const PAPER: &str = "Le Lann 1977: the circulating token";
 
     #[inline]

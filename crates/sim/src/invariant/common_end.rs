@@ -16,7 +16,7 @@ pub(super) struct CommonEnd {
 
 impl Invariant for CommonEnd {
     const NAME: &str = "common_end";
-    const SOURCE: &str = "docs/protocols/roles.md: members that stop together (R11)";
+    const SOURCE: &str = "docs/internals/roles.md: members that stop together (R11)";
     const PAPER: &str = "Chandy and Lamport 1985: a consistent cut with empty channels";
 
     #[inline]

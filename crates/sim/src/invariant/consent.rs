@@ -34,7 +34,7 @@ struct Voter {
 
 impl Invariant for Consent {
     const NAME: &str = "consent";
-    const SOURCE: &str = "docs/protocols/token-ring.md, bootstrap: all members consent (V8, S3)";
+    const SOURCE: &str = "docs/internals/token-ring.md, bootstrap: all members consent (V8, S3)";
     const PAPER: &str = "Chang and Roberts 1979: an election on a ring; Gray 1978: unanimous votes";
 
     #[inline]

@@ -45,7 +45,7 @@ struct Log {
 
 impl Invariant for Durability {
     const NAME: &str = "durability";
-    const SOURCE: &str = "docs/protocols/multicast.md: writing ahead (T9)";
+    const SOURCE: &str = "docs/internals/multicast.md: writing ahead (T9)";
     const PAPER: &str = "Mohan et al. 1992: write-ahead logging";
 
     #[inline]

@@ -51,7 +51,7 @@ pub(crate) fn may_share(one: (Access, u16), other: (Access, u16)) -> bool {
 
 impl Invariant for Exclusion {
     const NAME: &str = "exclusion";
-    const SOURCE: &str = "docs/protocols/token-ring.md: exclusion (H5, H6, H7; the lease rule)";
+    const SOURCE: &str = "docs/internals/token-ring.md: exclusion (H5, H6, H7; the lease rule)";
     const PAPER: &str = "Dijkstra 1965: mutual exclusion; Gray and Cheriton 1989: leases";
 
     #[inline]

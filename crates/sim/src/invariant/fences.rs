@@ -19,7 +19,7 @@ pub(super) struct Fences {
 
 impl Invariant for Fences {
     const NAME: &str = "fences";
-    const SOURCE: &str = "docs/protocols/token-ring.md: fences (H10)";
+    const SOURCE: &str = "docs/internals/token-ring.md: fences (H10)";
     const PAPER: &str = "Burrows 2006 (Chubby), 2.4: sequencers";
 
     #[inline]

@@ -33,7 +33,7 @@ struct Sent {
 
 impl Invariant for Integrity {
     const NAME: &str = "integrity";
-    const SOURCE: &str = "docs/protocols/multicast.md: integrity, FIFO order (T8, T10)";
+    const SOURCE: &str = "docs/internals/multicast.md: integrity, FIFO order (T8, T10)";
     const PAPER: &str = "Hadzilacos and Toueg 1994: integrity, FIFO order";
 
     #[inline]

@@ -25,7 +25,7 @@ struct Promise {
 
 impl Invariant for KeptClocks {
     const NAME: &str = "kept_clocks";
-    const SOURCE: &str = "docs/protocols/multicast.md, T1: clocks are promises with a sequence";
+    const SOURCE: &str = "docs/internals/multicast.md, T1: clocks are promises with a sequence";
     const PAPER: &str = "Lamport 1978, rules IR1 and IR2";
     const ALLOWS_GAPS: bool = true;
 

@@ -24,7 +24,7 @@ pub(super) struct KeptRumors {
 impl Invariant for KeptRumors {
     const NAME: &str = "kept_rumors";
     const SOURCE: &str =
-        "docs/protocols/gossip.md, Retention and back-pressure: three kinds are never dropped";
+        "docs/internals/gossip.md, Retention and back-pressure: three kinds are never dropped";
     const PAPER: &str = "Demers et al. 1987: a rumor is kept until it is known to be known";
 
     #[inline]

@@ -21,7 +21,7 @@ pub(super) struct NoDuplicateRumors {
 
 impl Invariant for NoDuplicateRumors {
     const NAME: &str = "no_duplicate_rumors";
-    const SOURCE: &str = "docs/protocols/gossip.md: once";
+    const SOURCE: &str = "docs/internals/gossip.md: once";
     const PAPER: &str = "Demers et al. 1987; Leitão, Pereira and Rodrigues 2007 (Plumtree)";
 
     #[inline]

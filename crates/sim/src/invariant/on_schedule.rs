@@ -61,7 +61,7 @@ enum Open {
 
 impl Invariant for OnSchedule {
     const NAME: &str = "on_schedule";
-    const SOURCE: &str = "docs/protocols/jobs.md: J8 to J12";
+    const SOURCE: &str = "docs/internals/jobs.md: J8 to J12";
     const PAPER: &str = "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write";
 
     #[inline]

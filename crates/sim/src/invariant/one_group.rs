@@ -40,7 +40,7 @@ impl OneGroup {
 
 impl Invariant for OneGroup {
     const NAME: &str = "one_group";
-    const SOURCE: &str = "docs/protocols/token-ring.md, bootstrap: only one group results (V8, S3)";
+    const SOURCE: &str = "docs/internals/token-ring.md, bootstrap: only one group results (V8, S3)";
     const PAPER: &str = "Birman and Joseph 1987: one sequence of views";
     const ALLOWS_GAPS: bool = true;
 

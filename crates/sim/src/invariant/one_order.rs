@@ -25,7 +25,7 @@ pub(super) struct OneOrder {
 impl Invariant for OneOrder {
     const NAME: &str = "one_order";
     const SOURCE: &str =
-        "docs/protocols/multicast.md: uniform total order, integrity (T6, T8, T10)";
+        "docs/internals/multicast.md: uniform total order, integrity (T6, T8, T10)";
     const PAPER: &str = "Défago, Schiper and Urbán 2004, section 2: uniform total order";
     const ALLOWS_GAPS: bool = true;
 

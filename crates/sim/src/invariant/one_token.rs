@@ -44,7 +44,7 @@ enum Place {
 impl Invariant for OneToken {
     const NAME: &str = "one_token";
     const SOURCE: &str =
-        "docs/protocols/token-ring.md: one token per lock and view; passing (H1, H9, H17)";
+        "docs/internals/token-ring.md: one token per lock and view; passing (H1, H9, H17)";
     const PAPER: &str = "Le Lann 1977; Suzuki and Kasami 1985";
 
     #[inline]

@@ -27,7 +27,7 @@ pub(super) struct Recorded {
 
 impl Invariant for Recorded {
     const NAME: &str = "recorded";
-    const SOURCE: &str = "docs/protocols/token-ring.md, on demand (§5, rules 2 and 3; H12, H13)";
+    const SOURCE: &str = "docs/internals/token-ring.md, on demand (§5, rules 2 and 3; H12, H13)";
     const PAPER: &str =
         "Suzuki and Kasami 1985; Naimi, Trehel and Arnold 1996: requests along the last passes";
 

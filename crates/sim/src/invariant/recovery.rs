@@ -11,7 +11,7 @@ pub(super) struct Recovery {
 
 impl Invariant for Recovery {
     const NAME: &str = "recovery";
-    const SOURCE: &str = "docs/protocols/views.md: recovery without quorum (V9)";
+    const SOURCE: &str = "docs/internals/views.md: recovery without quorum (V9)";
     const PAPER: &str = "Gilbert and Lynch 2002: a node cannot tell a failure from a partition";
 
     #[inline]

@@ -25,7 +25,7 @@ struct Duties {
 
 impl Invariant for Retirement {
     const NAME: &str = "retirement";
-    const SOURCE: &str = "docs/protocols/roles.md: retirement (R7)";
+    const SOURCE: &str = "docs/internals/roles.md: retirement (R7)";
     const PAPER: &str = "Gray and Cheriton 1989: a lease is honoured until it ends";
 
     #[inline]

@@ -26,7 +26,7 @@ pub(super) struct RingOrder {
 
 impl Invariant for RingOrder {
     const NAME: &str = "ring_order";
-    const SOURCE: &str = "docs/protocols/token-ring.md, on demand (§5, rule 3; H16)";
+    const SOURCE: &str = "docs/internals/token-ring.md, on demand (§5, rule 3; H16)";
     const PAPER: &str = "Le Lann 1977; Suzuki and Kasami 1985: the token's two vectors";
 
     #[inline]

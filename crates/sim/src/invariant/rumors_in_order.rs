@@ -17,7 +17,7 @@ pub(super) struct RumorsInOrder {
 
 impl Invariant for RumorsInOrder {
     const NAME: &str = "rumors_in_order";
-    const SOURCE: &str = "docs/protocols/gossip.md: in order";
+    const SOURCE: &str = "docs/internals/gossip.md: in order";
     const PAPER: &str = "Hadzilacos and Toueg 1994: FIFO order";
     const ALLOWS_GAPS: bool = true;
 

@@ -25,7 +25,7 @@ pub(super) struct TrueDigests {
 
 impl Invariant for TrueDigests {
     const NAME: &str = "true_digests";
-    const SOURCE: &str = "docs/protocols/gossip.md, Streams and Repair: the rumors that a node has";
+    const SOURCE: &str = "docs/internals/gossip.md, Streams and Repair: the rumors that a node has";
     const PAPER: &str = "Demers et al. 1987, 1.3: anti-entropy";
     const ALLOWS_GAPS: bool = true;
 

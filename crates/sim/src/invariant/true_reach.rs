@@ -17,7 +17,7 @@ pub(super) struct TrueReach {
 
 impl Invariant for TrueReach {
     const NAME: &str = "true_reach";
-    const SOURCE: &str = "docs/protocols/gossip.md: followed rumors";
+    const SOURCE: &str = "docs/internals/gossip.md: followed rumors";
     const PAPER: &str = "Segall 1983: propagation of information with feedback";
 
     #[inline]

@@ -11,7 +11,7 @@ pub(super) struct TrueReceipts;
 
 impl Invariant for TrueReceipts {
     const NAME: &str = "true_receipts";
-    const SOURCE: &str = "docs/protocols/multicast.md, T2: vectors are absolute within the view";
+    const SOURCE: &str = "docs/internals/multicast.md, T2: vectors are absolute within the view";
     const PAPER: &str = "Amir et al. 1995 (Totem): safe delivery needs true receipts";
 
     #[inline]

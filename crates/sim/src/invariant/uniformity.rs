@@ -22,7 +22,7 @@ pub(super) struct Uniformity {
 
 impl Invariant for Uniformity {
     const NAME: &str = "uniformity";
-    const SOURCE: &str = "docs/protocols/multicast.md: uniform agreement (T3)";
+    const SOURCE: &str = "docs/internals/multicast.md: uniform agreement (T3)";
     const PAPER: &str = "Hadzilacos and Toueg 1994: uniform agreement";
 
     #[inline]

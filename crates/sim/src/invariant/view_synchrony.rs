@@ -24,7 +24,7 @@ pub(super) struct ViewSynchrony {
 
 impl Invariant for ViewSynchrony {
     const NAME: &str = "view_synchrony";
-    const SOURCE: &str = "docs/protocols/multicast.md: the cut (V2, T6)";
+    const SOURCE: &str = "docs/internals/multicast.md: the cut (V2, T6)";
     const PAPER: &str =
         "Birman and Joseph 1987; Chockler, Keidar and Vitenberg 2001: virtual synchrony";
 

@@ -21,7 +21,7 @@ pub(super) struct WholeSnapshots {
 
 impl Invariant for WholeSnapshots {
     const NAME: &str = "whole_snapshots";
-    const SOURCE: &str = "docs/protocols/multicast.md: snapshots (T8)";
+    const SOURCE: &str = "docs/internals/multicast.md: snapshots (T8)";
     const PAPER: &str =
         "Schneider 1990, section 6: a new replica gets a state between two requests";
 

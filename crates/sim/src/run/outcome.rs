@@ -74,7 +74,7 @@ impl Failure {
         match self {
             Self::Violation { violation, .. } => violation.source,
             Self::Unreached(unmet) => unmet[0].goal.source,
-            Self::Restless { .. } => "docs/protocols: an idle group falls silent",
+            Self::Restless { .. } => "docs/internals: an idle group falls silent",
             Self::Busy => "crates/core/src/protocol.rs, 6: bounded",
             Self::Panic { .. } => "crates/core/src/protocol.rs, 5: infallible",
         }

@@ -9,7 +9,7 @@ const COMMAND: &str = "$ roundelay sim story ";
 
 #[test]
 fn guide_has_current_transcripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guide");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/lecture");
     let mut stories = 0;
     for entry in fs::read_dir(&folder).expect("the guide").map_while(Result::ok) {
         let (path, text) = (entry.path(), fs::read_to_string(entry.path()).expect("a page"));

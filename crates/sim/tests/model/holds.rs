@@ -41,7 +41,7 @@ pub(crate) fn violation(state: &State) -> Option<Violation> {
         }
         _ => lacks_hold(member).then_some((member, "lacks the hold")),
     })?;
-    let (invariant, source) = ("hold_exclusion", "docs/protocols/holds.md: exclusion");
+    let (invariant, source) = ("hold_exclusion", "docs/internals/holds.md: exclusion");
     Some(Violation { invariant, source, time: NOW, node: member.machine.id(), what: what.into() })
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Ledger {
 
 impl Ledger {
     pub(super) fn grant(&mut self, node: NodeId, fence: u64, time: Time) -> Result<(), Violation> {
-        let source = "docs/protocols/views.md: branches (V12)";
+        let source = "docs/internals/views.md: branches (V12)";
         let violation =
             |what| Err(Violation { invariant: "branch_fences", source, time, node, what });
         if !self.granted.insert(fence) {
