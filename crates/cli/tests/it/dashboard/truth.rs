@@ -9,7 +9,7 @@ use crate::harness::{
     web::Browser,
 };
 use serde_json::{Value, json};
-use std::{env, thread, time::Instant};
+use std::{env, fs, thread, time::Instant};
 
 const PAGES: [&str; 10] = [
     "overview", "machines", "locks", "jobs", "messages", "events", "ring", "order", "gossip",
@@ -221,7 +221,9 @@ fn lease_and_lost_majority(page: &mut Page) {
 
     group.ok(0, "holds on");
     let mut stopped = group.hold(0, "own");
-    group.wait_output(0, "locks --output json", "expires_ms");
+    // The agent lists a hold before the other members have confirmed it, but records it only after that.
+    let file = group.dir.join("web1/local-holds.json");
+    wait_until("the record", || fs::read_to_string(&file).is_ok_and(|it| it.contains("own")));
 
     group.kill(&[1, 2]);
     page.browser.wait_health("No majority: locks and messages are waiting");
