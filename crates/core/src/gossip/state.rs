@@ -1,8 +1,8 @@
 //! The gossip protocol of one node: its parts, and what drivers can ask it.
 
 use super::{
-    Config, Member, MemberState, Neighbors, Origin, PIECE_BYTES_MIN, Roster, Rumor, SharedTables,
-    Status,
+    Config, Heard, Member, MemberState, Neighbors, Origin, PIECE_BYTES_MIN, Roster, Rumor,
+    SharedTables, Status,
     anti_entropy::AntiEntropy,
     delivery::Delivery,
     effects::Cx,
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{id::NodeId, rules, time::Time};
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::time::Duration;
 
 /// The gossip protocol of one node.
@@ -104,6 +105,14 @@ impl Gossip {
     /// Lets all own rumors expire like those of other nodes.
     pub(crate) fn stop_keeping_own(&mut self) {
         self.shared.store.confirm_all();
+    }
+
+    /// Lets a delivered rumor use the memory of a payload that the node already has, if the two are equal.
+    pub(crate) fn share_payload(&mut self, heard: &mut Heard, known: &Bytes) {
+        if heard.payload == known {
+            heard.payload = known.clone();
+            self.shared.store.share_payload(heard.origin, heard.sequence, known.clone());
+        }
     }
 
     /// For each origin, the number up to which all rumors were delivered or given up.

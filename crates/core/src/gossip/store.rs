@@ -19,6 +19,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
+use bytes::Bytes;
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
 use reserve::Reserve;
@@ -346,15 +347,25 @@ impl Store {
             return None;
         };
 
-        // The chunks become slices of the whole payload, so that it is in memory only once.
-        let mut rest = payload.clone();
-        for (_, retained) in stream.retained.range_mut(first..=last) {
-            if let Content::Piece { payload, .. } = &mut retained.rumor.content {
-                *payload = rest.split_to(payload.len());
+        self.share_payload(origin, last, payload.clone());
+        Some(Rumor { sequence: last, content: Content::User { topic, payload }, ..*chunk })
+    }
+
+    /// Turns a retained rumor, or its chunks up to `last`, into slices of a copy of its payload. That is then in memory
+    /// only once.
+    pub(super) fn share_payload(&mut self, origin: Origin, last: u64, mut copy: Bytes) {
+        let Some(stream) = self.streams.get_mut(&origin) else { return };
+
+        for (_, retained) in stream.retained.range_mut(..=last).rev() {
+            match &mut retained.rumor.content {
+                Content::User { payload, .. } | Content::Piece { payload, .. }
+                    if !copy.is_empty() && copy.ends_with(payload) =>
+                {
+                    *payload = copy.split_off(copy.len() - payload.len());
+                }
+                _ => return,
             }
         }
-
-        Some(Rumor { sequence: last, content: Content::User { topic, payload }, ..*chunk })
     }
 
     /// Makes the chunks of stalled rumors droppable.

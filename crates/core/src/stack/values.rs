@@ -64,9 +64,15 @@ impl Stack {
     pub(super) fn on_value_rumors(&mut self, cx: &mut Cx<'_>) {
         let Some(gossip) = &mut self.gossip else { return };
 
-        for event in gossip.events.drain(..) {
-            if let (gossip::Event::Heard(heard), Some(values)) = (&event, &mut self.values) {
+        for mut event in gossip.events.drain(..) {
+            if let (gossip::Event::Heard(heard), Some(values)) = (&mut event, &mut self.values) {
                 values.step(cx, |values, cx| values.on_rumor(heard, cx));
+
+                // Gossip keeps the rumor for a day, which would double the memory of each new value.
+                let known = values.machine.table().get(&heard.topic);
+                if let Some(payload) = known.and_then(|value| value.payload.as_ref()) {
+                    gossip.machine.share_payload(heard, payload);
+                }
             }
             cx.emit(event.into());
         }

@@ -32,11 +32,19 @@ pub(super) fn write(database: &Database, _: &Path, _: Option<&[u8]>, _: &RowChan
     match *database {}
 }
 
-pub(super) fn read_values(database: &Database, _: &Path) -> Result<Vec<Row>> {
+pub(super) fn read_values<T>(
+    database: &Database,
+    _: &Path,
+    _: impl Fn(&[u8]) -> T,
+) -> Result<Vec<T>> {
     match *database {}
 }
 
-pub(super) fn write_values(database: &Database, _: &Path, _: &RowChanges) -> Result<()> {
+pub(super) fn write_values<'a>(
+    database: &Database,
+    _: &Path,
+    _: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
+) -> Result<()> {
     match *database {}
 }
 

@@ -6,7 +6,9 @@ use super::{
     Result, StorageError,
     holds::{Row, RowChanges},
 };
-use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError};
+use redb::{
+    ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction,
+};
 use roundelay_core::multicast::LogEntry;
 use std::{io, path::Path};
 
@@ -39,7 +41,8 @@ pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> 
 
 /// Returns the rows of the holds, in the order of their keys.
 pub(super) fn read_holds(database: &Database, path: &Path) -> Result<Vec<Row>> {
-    get_rows(database, HOLDS).map_err(|error| explain(error, "read", path))
+    get_rows(database, HOLDS, |key, value| (key.to_vec(), value.to_vec()))
+        .map_err(|error| explain(error, "read", path))
 }
 
 /// Replaces the record, if one is given, and changes the holds. Both reach the disk together.
@@ -49,15 +52,38 @@ pub(super) fn write(
     record: Option<&[u8]>,
     holds: &RowChanges,
 ) -> Result<()> {
-    commit(database, record, HOLDS, holds).map_err(|error| explain(error, "write", path))
+    let change = |transaction: &WriteTransaction| {
+        if let Some(record) = record {
+            transaction.open_table(TABLE)?.insert(KEY, record)?;
+        }
+        if holds.clears {
+            transaction.delete_table(HOLDS)?;
+        }
+
+        let written = holds.written.iter().map(|(key, value)| (&key[..], Some(value)));
+        let removed = holds.removed.iter().map(|key| (&key[..], None));
+        change_rows(transaction, HOLDS, written.chain(removed))
+    };
+    commit(database, change).map_err(|error| explain(error, "write", path))
 }
 
-pub(super) fn read_values(database: &Database, path: &Path) -> Result<Vec<Row>> {
-    get_rows(database, VALUES).map_err(|error| explain(error, "read", path))
+/// Decodes one row at a time, so that the values are never in memory twice.
+pub(super) fn read_values<T>(
+    database: &Database,
+    path: &Path,
+    decode: impl Fn(&[u8]) -> T,
+) -> Result<Vec<T>> {
+    get_rows(database, VALUES, |_, row| decode(row)).map_err(|error| explain(error, "read", path))
 }
 
-pub(super) fn write_values(database: &Database, path: &Path, values: &RowChanges) -> Result<()> {
-    commit(database, None, VALUES, values).map_err(|error| explain(error, "write", path))
+/// Replaces or removes rows. Only one of them has to be in memory at a time.
+pub(super) fn write_values<'a>(
+    database: &Database,
+    path: &Path,
+    rows: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
+) -> Result<()> {
+    commit(database, |transaction| change_rows(transaction, VALUES, rows))
+        .map_err(|error| explain(error, "write", path))
 }
 
 /// Appends an entry to `bytes`.
@@ -76,7 +102,11 @@ fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error>
     Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
 }
 
-fn get_rows(database: &Database, table: Rows) -> std::result::Result<Vec<Row>, redb::Error> {
+fn get_rows<T>(
+    database: &Database,
+    table: Rows,
+    decode: impl Fn(&[u8], &[u8]) -> T,
+) -> std::result::Result<Vec<T>, redb::Error> {
     let table = match database.begin_read()?.open_table(table) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         opened => opened?,
@@ -85,7 +115,7 @@ fn get_rows(database: &Database, table: Rows) -> std::result::Result<Vec<Row>, r
     let mut rows = Vec::new();
     for row in table.iter()? {
         let (key, value) = row?;
-        rows.push((key.value().to_vec(), value.value().to_vec()));
+        rows.push(decode(key.value(), value.value()));
     }
     Ok(rows)
 }
@@ -93,31 +123,34 @@ fn get_rows(database: &Database, table: Rows) -> std::result::Result<Vec<Row>, r
 /// Makes all changes in one transaction, which redb syncs to disk.
 fn commit(
     database: &Database,
-    record: Option<&[u8]>,
-    table: Rows,
-    rows: &RowChanges,
+    change: impl FnOnce(&WriteTransaction) -> std::result::Result<(), redb::Error>,
 ) -> std::result::Result<(), redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
 
-    if let Some(record) = record {
-        transaction.open_table(TABLE)?.insert(KEY, record)?;
-    }
-
-    if rows.clears {
-        transaction.delete_table(table)?;
-    }
-    if !rows.written.is_empty() || !rows.removed.is_empty() {
-        let mut table = transaction.open_table(table)?;
-        for (key, value) in &rows.written {
-            table.insert(key.as_slice(), value.as_slice())?;
-        }
-        for key in &rows.removed {
-            table.remove(key.as_slice())?;
-        }
-    }
-
+    change(&transaction)?;
     Ok(transaction.commit()?)
+}
+
+/// Replaces or removes rows. Without any, this does not create the table.
+fn change_rows<'a>(
+    transaction: &WriteTransaction,
+    table: Rows,
+    rows: impl Iterator<Item = (&'a [u8], Option<impl AsRef<[u8]>>)>,
+) -> std::result::Result<(), redb::Error> {
+    let mut rows = rows.peekable();
+    if rows.peek().is_none() {
+        return Ok(());
+    }
+
+    let mut table = transaction.open_table(table)?;
+    for (key, value) in rows {
+        match value {
+            Some(value) => table.insert(key, value.as_ref())?,
+            None => table.remove(key)?,
+        };
+    }
+    Ok(())
 }
 
 pub(super) fn settings() -> redb::Builder {

@@ -7,9 +7,7 @@ use super::{
     batch_writer::{BatchWriter, Store},
     checksum::{seal, unseal},
     dir_check::DirCheck,
-    failed,
-    holds::RowChanges,
-    set_damaged_aside,
+    failed, set_damaged_aside,
 };
 use crate::{
     file,
@@ -136,17 +134,12 @@ impl Store for Writer {
             return Ok(());
         }
 
-        let mut rows = RowChanges::default();
-        for (topic, value) in &self.unsaved {
-            let key = topic.as_str().into();
-            match value {
-                Some(value) => rows.written.push((key, seal(&from_value(value)))),
-                None => rows.removed.push(key),
-            }
-        }
+        let rows = self.unsaved.iter().map(|(topic, value)| {
+            (topic.as_str().as_bytes(), value.as_ref().map(|value| seal(&from_value(value))))
+        });
 
         let database = self.database.take().map_or_else(|| open(&self.path), Ok)?;
-        backend::write_values(&database, &self.path, &rows)?;
+        backend::write_values(&database, &self.path, rows)?;
         self.database = Some(database);
         self.dir_check.check()?;
         self.unsaved.clear();
@@ -183,8 +176,8 @@ fn load(path: &Path) -> Result<Vec<Arc<Value>>, StorageError> {
     }
 
     let decode = |row: &[u8]| to_value(&v1::TopicValue::decode(unseal(row)?).ok()?).ok();
-    let rows = backend::read_values(&backend::open(path)?, path)?;
-    let values = rows.iter().map(|(_, row)| decode(row)).collect::<Option<_>>();
+    let rows = backend::read_values(&backend::open(path)?, path, decode)?;
+    let values = rows.into_iter().collect::<Option<_>>();
 
     let reason = "a value is not valid".to_owned();
     values.ok_or_else(|| StorageError::Damaged { path: path.to_owned(), reason })

@@ -57,6 +57,21 @@ fn lone_node_completes_large_rumor() {
 }
 
 #[test]
+fn rumor_gives_up_its_memory_for_an_equal_payload() {
+    for bytes in [10, 3 * SIZE + 1] {
+        let mut node = TestNode::new(config(100 * SIZE), &[]);
+        let published = text(bytes);
+        let mut heard = deliveries(&node.publish(published.clone())).next().unwrap().clone();
+
+        node.gossip.share_payload(&mut heard, &text(bytes + 1));
+        assert!(!published.is_unique());
+
+        node.gossip.share_payload(&mut heard, &text(bytes));
+        assert!(published.is_unique() && heard.payload == published);
+    }
+}
+
+#[test]
 fn chunks_may_arrive_in_any_order() {
     for order in [[0, 1, 2], [2, 0, 1], [1, 2, 0]] {
         let mut node = TestNode::with_record(config(1 << 20), &[1, 2]);
