@@ -60,8 +60,10 @@ pub(crate) fn decode(
         return Err(WireError::TooLarge(bytes.len()));
     }
 
-    if let Some(message) = fast_path::decode(&bytes, cache) {
-        return Ok(Decoded::Message(message));
+    match fast_path::decode(&bytes, cache) {
+        Some((message, None)) => return Ok(Decoded::Message(message)),
+        Some((message, Some(label))) => return Ok(Decoded::Labeled(message, vec![label])),
+        None => {}
     }
 
     let message = parse(bytes)?;

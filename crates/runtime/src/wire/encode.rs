@@ -57,13 +57,7 @@ pub(crate) fn encode_labeled(
     buffer: &mut BytesMut,
 ) -> Encoded {
     let start = buffer.len();
-    match message {
-        Message::Order(message) if !labels.is_empty() => {
-            let order = v1::Order { labels: from_labels(labels), ..from_order(message) };
-            append(v1::message::Kind::Order(order), buffer);
-        }
-        _ => encode(message, buffer),
-    }
+    encode(message, labels, buffer);
 
     if buffer.len() - start <= MESSAGE_BYTES_MAX {
         return Encoded::Whole(start..buffer.len());
@@ -75,9 +69,13 @@ pub(crate) fn encode_labeled(
 }
 
 /// Appends a message to a frame, whatever its size.
-pub(super) fn encode(message: &Message, frame: &mut BytesMut) {
-    if !fast_path::encode(message, frame) {
-        append(from_message(message), frame);
+pub(super) fn encode(message: &Message, labels: &[Label], frame: &mut BytesMut) {
+    if !fast_path::encode(message, labels, frame) {
+        let mut kind = from_message(message);
+        if let v1::message::Kind::Order(order) = &mut kind {
+            order.labels = from_labels(labels);
+        }
+        append(kind, frame);
     }
 }
 

@@ -7,9 +7,11 @@
 use super::{
     cache::DecodeCache,
     fields::{from_kind, to_kind, to_position},
+    labels::{from_label, is_known, to_label},
     v1,
     values::{from_stamp, to_stamp},
 };
+use crate::label::Label;
 use bytes::{Buf as _, Bytes, BytesMut};
 use prost::Message as _;
 use roundelay_core::{
@@ -38,14 +40,15 @@ const LOCK_REQUEST: u32 = 4;
 const ORDER_DATA: u32 = 2;
 const ORDER_CLOCK: u32 = 3;
 const ORDER_CLOCKS: u32 = 13;
+const ORDER_LABELS: u32 = 14;
 const GOSSIP_RUMOR: u32 = 2;
 const GOSSIP_DELEGATED: u32 = 10;
 
 /// Appends a message to a frame. Returns false if the fast path does not support the message.
-pub(super) fn encode(message: &Message, frame: &mut BytesMut) -> bool {
+pub(super) fn encode(message: &Message, labels: &[Label], frame: &mut BytesMut) -> bool {
     let mut header = Header { bytes: [0; HEADER_BYTES], len: 0, tail: 0 };
     let payload = match message {
-        Message::Order(message) => header.order(message),
+        Message::Order(message) => header.order(message, labels),
         Message::Lock(message) => header.lock(message),
         Message::Gossip(gossip::Message::Rumor(rumor)) => header.rumor(rumor, None),
         Message::Gossip(gossip::Message::Delegated { level, rumor }) => {
@@ -74,8 +77,8 @@ pub(super) fn first(frame: &mut Bytes) -> Option<Bytes> {
     Some(message)
 }
 
-/// Decodes an entry of a frame. Returns `None` if the fast path does not support it.
-pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<Message> {
+/// Decodes an entry of a frame, and its label. Returns `None` if the fast path does not support it.
+pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<(Message, Option<Label>)> {
     let mut fields = Fields { rest: whole };
     let (number, body) = fields.bytes()?;
     if !fields.rest.is_empty() {
@@ -83,9 +86,9 @@ pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<Message> 
     }
 
     match number {
-        MESSAGE_ORDER => order_message(body, whole, cache).map(Message::Order),
-        MESSAGE_LOCK => lock_message(body, cache).map(Message::Lock),
-        MESSAGE_GOSSIP => gossip_message(body, cache).map(Message::Gossip),
+        MESSAGE_ORDER => order_message(body, whole, cache),
+        MESSAGE_LOCK => Some((Message::Lock(lock_message(body, cache)?), None)),
+        MESSAGE_GOSSIP => Some((Message::Gossip(gossip_message(body, cache)?), None)),
         _ => None,
     }
 }
@@ -94,8 +97,15 @@ fn order_message(
     bytes: &[u8],
     whole: &Bytes,
     cache: &mut DecodeCache,
-) -> Option<multicast::Message> {
-    let (view, kind, body) = in_view(bytes)?;
+) -> Option<(Message, Option<Label>)> {
+    let mut fields = Fields { rest: bytes };
+    let view = fields.number(1)?;
+    let (kind, body) = fields.bytes()?;
+    let label = match fields.last(ORDER_LABELS)? {
+        [] => None,
+        label => Some(to_label(&v1::Label::decode(label).ok().filter(is_known)?).ok()?),
+    };
+
     let body = match kind {
         ORDER_DATA => data(body, whole, cache)?,
         ORDER_CLOCK => clock(body)?,
@@ -103,18 +113,20 @@ fn order_message(
         _ => return None,
     };
 
-    Some(multicast::Message { view, body })
+    Some((Message::Order(multicast::Message { view, body }), label))
 }
 
 fn lock_message(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Message> {
-    let (view, kind, body) = in_view(bytes)?;
+    let mut fields = Fields { rest: bytes };
+    let view = fields.number(1)?;
+    let (kind, body) = fields.bytes()?;
     let body = match kind {
         LOCK_PASS => pass(body, cache)?,
         LOCK_REQUEST => request(body, cache)?,
         _ => return None,
     };
 
-    Some(tokenring::Message { view, body })
+    fields.rest.is_empty().then_some(tokenring::Message { view, body })
 }
 
 fn gossip_message(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Message> {
@@ -127,14 +139,6 @@ fn gossip_message(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Messa
     };
 
     fields.rest.is_empty().then_some(message)
-}
-
-/// Splits a lock or order message into its view, its kind and its body.
-fn in_view(bytes: &[u8]) -> Option<(u64, u32, &[u8])> {
-    let mut fields = Fields { rest: bytes };
-    let view = fields.number(1)?;
-    let (kind, body) = fields.bytes()?;
-    fields.rest.is_empty().then_some((view, kind, body))
 }
 
 fn data(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<multicast::Body> {
@@ -282,18 +286,29 @@ struct Header {
 }
 
 impl Header {
-    fn order<'a>(&mut self, message: &'a multicast::Message) -> Option<&'a [u8]> {
+    fn order<'a>(&mut self, message: &'a multicast::Message, labels: &[Label]) -> Option<&'a [u8]> {
+        let label = match (labels, &message.body) {
+            ([], _) => None,
+            ([label], multicast::Body::Data { .. }) => Some(from_label(label)),
+            _ => return None,
+        };
+
         match &message.body {
             multicast::Body::Data { sequence, time, index, count, payload, collects } => {
                 let fields = [*sequence, *time, u64::from(*index), u64::from(*count)];
                 let collects = u64::from(*collects);
                 let data = numbers_len(&fields) + bytes_len(payload.len()) + number_len(collects);
+                self.tail = label.as_ref().map_or(0, |label| bytes_len(label.encoded_len()));
 
                 self.open(MESSAGE_ORDER, message.view, ORDER_DATA, data);
                 self.numbers(&fields);
                 self.key_len(5, payload.len());
-                self.tail = number_len(collects);
+
+                self.tail += number_len(collects);
                 self.number(6, collects);
+                if let Some(label) = &label {
+                    self.message(ORDER_LABELS, label);
+                }
                 Some(payload)
             }
             multicast::Body::Clock { time, after, received, heeds }
@@ -425,10 +440,10 @@ impl Header {
         Some(payload)
     }
 
-    /// Writes everything before the body of a lock or order message, which has `body` bytes.
+    /// Writes everything before the body of a lock or order message, which has `body` bytes. The tail follows the body.
     fn open(&mut self, protocol: u32, view: u64, kind: u32, body: usize) {
         // The body is present even if it is empty, because it determines the kind of message.
-        let inner = number_len(view) + 1 + varint_len(body as u64) + body;
+        let inner = number_len(view) + 1 + varint_len(body as u64) + body + self.tail;
 
         self.key_len(1, 1 + varint_len(inner as u64) + inner);
         self.key_len(protocol, inner);

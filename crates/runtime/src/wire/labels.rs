@@ -32,20 +32,23 @@ pub(super) fn from_labels(labels: &[Label]) -> Vec<v1::Label> {
     labels.iter().map(from_label).collect()
 }
 
-/// Skips labels without a known fact, which a later version may send.
 pub(super) fn to_labels(labels: &[v1::Label]) -> Checked<Vec<Label>> {
-    let is_known = |label: &&v1::Label| !label.origin.is_empty() || label.id.is_some();
-    labels.iter().filter(is_known).map(to_label).collect()
+    labels.iter().filter(|label| is_known(label)).map(to_label).collect()
 }
 
-fn from_label(label: &Label) -> v1::Label {
+/// A later version may send labels without a known fact. They are skipped.
+pub(super) fn is_known(label: &v1::Label) -> bool {
+    !label.origin.is_empty() || label.id.is_some()
+}
+
+pub(super) fn from_label(label: &Label) -> v1::Label {
     let MessageKey { time, sequence, sender, incarnation } = label.message;
     let origin = label.facts.origin.as_ref().map(Name::to_string).unwrap_or_default();
     let id = label.facts.id.map(from_id);
     v1::Label { time, sender: sender.raw(), incarnation, sequence, origin, id }
 }
 
-fn to_label(label: &v1::Label) -> Checked<Label> {
+pub(super) fn to_label(label: &v1::Label) -> Checked<Label> {
     let v1::Label { time, sender, incarnation, sequence, ref origin, id } = *label;
     let message = MessageKey { time, sequence, sender: NodeId::from_raw(sender), incarnation };
 

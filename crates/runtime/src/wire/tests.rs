@@ -44,7 +44,7 @@ fn decode_kind(kind: v1::message::Kind) -> Result<Option<Message>, WireError> {
 /// Encodes a message as an entry of a frame.
 pub(crate) fn encode(message: &Message) -> Bytes {
     let mut frame = BytesMut::new();
-    encode::encode(message, &mut frame);
+    encode::encode(message, &[], &mut frame);
     first_entry(frame.freeze())
 }
 
@@ -55,7 +55,7 @@ fn first_entry(frame: Bytes) -> Bytes {
 /// Checks that the fast path agrees with the generated code on these bytes, and that anything
 /// they decode to is a valid message.
 fn assert_safe(bytes: Bytes) {
-    if let Some(fast) = fast_path::decode(&bytes, &mut DecodeCache::default()) {
+    if let Some((fast, _)) = fast_path::decode(&bytes, &mut DecodeCache::default()) {
         let slow = v1::Message::decode(bytes.clone()).unwrap();
         assert_eq!(decode::from_generated(slow, &mut DecodeCache::default()), Ok(Some(fast)));
     }
@@ -82,11 +82,11 @@ fn fast_path_matches_generated_code() {
         frame::append(encode::from_message(&message), &mut slow);
 
         let mut frame = BytesMut::new();
-        encode::encode(&message, &mut frame);
+        encode::encode(&message, &[], &mut frame);
         assert_eq!(frame, slow);
 
         let fast = fast_path::decode(&first_entry(frame.freeze()), &mut DecodeCache::default());
-        assert!(fast.is_none_or(|fast| fast == message));
+        assert!(fast.is_none_or(|fast| fast == (message, None)));
     });
 }
 

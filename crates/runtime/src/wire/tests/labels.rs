@@ -46,6 +46,23 @@ fn labels_survive_encoding_whole_and_in_parts() {
 }
 
 #[test]
+fn fast_path_handles_a_label_as_the_generated_code_does() {
+    let v1::message::Kind::Order(mut order) = encode::from_message(&data(5)) else {
+        unreachable!()
+    };
+    order.labels = crate::wire::labels::from_labels(&[label()]);
+    let mut slow = BytesMut::new();
+    frame::append(v1::message::Kind::Order(order), &mut slow);
+
+    let mut fast = BytesMut::new();
+    assert!(fast_path::encode(&data(5), &[label()], &mut fast));
+    assert_eq!(fast, slow);
+
+    let decoded = fast_path::decode(&first_entry(fast.freeze()), &mut DecodeCache::default());
+    assert_eq!(decoded, Some((data(5), Some(label()))));
+}
+
+#[test]
 fn invalid_origin_is_refused_and_a_missing_one_skipped() {
     assert_eq!(with_origin("two words"), Err(WireError::Field("name")));
     assert_eq!(with_origin(""), Ok(Decoded::Message(data(5))));
