@@ -73,20 +73,28 @@ pub(crate) fn bounded_queue<T>(
 }
 
 impl<T> Sender<T> {
-    /// Adds an item that counts as `bytes`, once there is room for it.
-    pub(crate) async fn push(&self, mut item: T, bytes: usize) -> Result<(), Stopped> {
+    /// Adds items that count as `bytes`, once there is room for these bytes and one item. They enter the queue together.
+    pub(crate) async fn push(
+        &self,
+        mut items: impl IntoIterator<Item = T>,
+        bytes: usize,
+    ) -> Result<(), Stopped> {
         loop {
             // Created before the attempt, so that no notification is missed.
             let room = self.shared.room.notified();
-            let Some(refused) = self.try_push(item, bytes)? else { return Ok(()) };
+            let Some(refused) = self.try_push(items, bytes)? else { return Ok(()) };
 
-            item = refused;
+            items = refused;
             room.await;
         }
     }
 
-    /// Adds an item, or gives it back if there is no room.
-    fn try_push(&self, item: T, bytes: usize) -> Result<Option<T>, Stopped> {
+    /// Adds items, or gives them back if there is no room.
+    fn try_push<I: IntoIterator<Item = T>>(
+        &self,
+        items: I,
+        bytes: usize,
+    ) -> Result<Option<I>, Stopped> {
         let mut state = lock(&self.shared.state);
         if state.closed {
             return Err(Stopped);
@@ -94,12 +102,12 @@ impl<T> Sender<T> {
 
         if !self.shared.has_room(&state, bytes) {
             state.has_blocked_sender = true;
-            return Ok(Some(item));
+            return Ok(Some(items));
         }
 
         let is_first = state.items.is_empty();
         state.bytes += bytes;
-        state.items.push_back(item);
+        state.items.extend(items);
         drop(state);
 
         if is_first {
@@ -170,10 +178,10 @@ mod tests {
     #[test]
     fn full_queue_delays_the_sender() {
         let (sender, mut receiver) = bounded_queue(4, 100, &DriverWaker::default());
-        assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
-        assert_eq!(sender.push('b', 1).now_or_never(), Some(Ok(())));
+        assert_eq!(sender.push(['a'], 1).now_or_never(), Some(Ok(())));
+        assert_eq!(sender.push(['b'], 1).now_or_never(), Some(Ok(())));
 
-        let mut waiting = Box::pin(sender.push('c', 1));
+        let mut waiting = Box::pin(sender.push(['c'], 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
 
         assert_eq!(receiver.next(), Some('a'));
@@ -184,19 +192,19 @@ mod tests {
     #[test]
     fn one_item_always_fits() {
         let (sender, mut receiver) = bounded_queue(18, 20, &DriverWaker::default());
-        assert_eq!(sender.push('a', 99).now_or_never(), Some(Ok(())));
-        assert_eq!(sender.push('b', 1).now_or_never(), None);
+        assert_eq!(sender.push(['a'], 99).now_or_never(), Some(Ok(())));
+        assert_eq!(sender.push(['b'], 1).now_or_never(), None);
 
         assert_eq!(receiver.next(), Some('a'));
-        assert_eq!(sender.push('b', 9).now_or_never(), Some(Ok(())));
-        assert_eq!(sender.push('c', 2).now_or_never(), None);
+        assert_eq!(sender.push(['b'], 9).now_or_never(), Some(Ok(())));
+        assert_eq!(sender.push(['c'], 2).now_or_never(), None);
     }
 
     #[test]
     fn closed_queue_releases_waiting_senders() {
         let (sender, mut receiver) = bounded_queue(2, 100, &DriverWaker::default());
-        assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
-        let mut waiting = Box::pin(sender.push('b', 1));
+        assert_eq!(sender.push(['a'], 1).now_or_never(), Some(Ok(())));
+        let mut waiting = Box::pin(sender.push(['b'], 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
 
         receiver.close();

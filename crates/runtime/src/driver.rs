@@ -238,7 +238,7 @@ impl Driver {
             Wakeup::Link(event) => self.peers.on_link_event(event, executor),
             Wakeup::Peer(from_peer) => self.peers.on_received(from_peer, executor),
             Wakeup::Submit(submit) => self.requests.on_sends(submit, executor),
-            Wakeup::Publish(publish) => self.requests.on_publish(publish, executor),
+            Wakeup::Publish(publish) => self.requests.on_publications(publish, executor),
             Wakeup::Read(bytes) => executor.on_read(bytes),
             Wakeup::Appended(Ok(number)) => executor.input(Input::Appended(number)),
             Wakeup::HoldsSaved(Ok(number)) => {

@@ -1,6 +1,7 @@
 //! Gossip: methods of the node, and the streams that they return.
 
 use crate::{
+    batch::{self, Receipt},
     bounded_queue::Stopped,
     error::{PublishError, TopicError},
     mailbox::{Mailbox, Subscribers, Wanted},
@@ -216,25 +217,54 @@ impl Publisher<'_> {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
         let (reply, answer) = oneshot::channel();
-        self.push(Publication::Plain { payload, reply }).await?;
+        self.push(Publication::Plain { payload, reply: Receipt::Single(reply) }).await?;
 
         Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
     }
 
+    /// Like [`Publisher::enqueue`] for each payload, but faster. The future returns all their results.
+    ///
+    /// Each payload is a rumor of its own. The [id](Publisher::with_id) is that of the first, and the others get the
+    /// following ones.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::publish`]. None of the rumors is published then.
+    pub async fn enqueue_all(
+        &self,
+        payloads: Vec<Bytes>,
+    ) -> Result<impl Future<Output = Vec<Result<u64, PublishError>>> + use<>, PublishError> {
+        let publish = |payload, id, reply| Publish {
+            topic: self.topic.clone(),
+            id,
+            content: Publication::Plain { payload, reply },
+        };
+        let (requests, answer) = batch::requests(payloads, self.id, PublishError::Stopped, publish);
+        self.push_all(requests).await?;
+
+        Ok(async { answer.await.expect("a batch answers when it is dropped") })
+    }
+
     pub(crate) async fn push(&self, content: Publication) -> Result<(), PublishError> {
+        self.push_all([Publish { topic: self.topic.clone(), id: self.id, content }]).await
+    }
+
+    async fn push_all(
+        &self,
+        requests: impl AsRef<[Publish]> + IntoIterator<Item = Publish>,
+    ) -> Result<(), PublishError> {
         let shared = self.node.shared();
         if !shared.services.gossip {
             return Err(PublishError::NoGossip);
         }
 
-        let bytes = content.bytes();
         let limit = shared.limits.rumor_bytes_max;
-        if bytes > limit {
+        if requests.as_ref().iter().any(|publish| publish.content.bytes() > limit) {
             return Err(PublishError::TooLarge { limit });
         }
 
-        let publish = Publish { topic: self.topic.clone(), id: self.id, content };
-        let queued = self.node.requests().publications.push(publish, bytes);
+        let bytes = requests.as_ref().iter().map(|publish| publish.content.bytes()).sum();
+        let queued = self.node.requests().publications.push(requests, bytes);
         queued.await.map_err(|Stopped| PublishError::Stopped)
     }
 }

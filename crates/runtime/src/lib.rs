@@ -57,6 +57,7 @@
 pub use roundelay_core as core;
 
 mod backlog;
+mod batch;
 mod bounded_queue;
 mod builder;
 pub mod calendar;

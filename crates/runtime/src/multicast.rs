@@ -1,12 +1,13 @@
 //! The total order: methods of the node, and the stream of deliveries.
 
 use crate::{
+    batch::{self, Receipt},
     bounded_queue::Stopped,
     delivered::{Delivered, Item, Items},
     error::SendError,
     label::Facts,
     node::Node,
-    request::{Reply, Submit},
+    request::Submit,
     shared::Shared,
 };
 use bytes::Bytes;
@@ -109,7 +110,7 @@ impl Multicast {
     /// unread. After [`SendError::Unknown`] and [`SendError::Stopped`], the message may still be delivered.
     pub async fn send(&self, payload: impl Into<Bytes>) -> Result<u64, SendError> {
         let (reply, answer) = oneshot::channel();
-        self.push(payload.into(), Some(reply)).await?;
+        self.push([self.single(payload.into(), Some(Receipt::Single(reply)))]).await?;
         self.position(answer).await
     }
 
@@ -123,7 +124,7 @@ impl Multicast {
     ///
     /// The message is too large, the node has stopped, or this task has left too many [deliveries](Node::deliveries) unread.
     pub async fn submit(&self, payload: impl Into<Bytes>) -> Result<(), SendError> {
-        self.push(payload.into(), None).await
+        self.push([self.single(payload.into(), None)]).await
     }
 
     /// Like [`Multicast::submit`], but returns a future for the result of [`Multicast::send`]. This
@@ -137,10 +138,43 @@ impl Multicast {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
         let (reply, answer) = oneshot::channel();
-        self.push(payload, Some(reply)).await?;
+        self.push([self.single(payload, Some(Receipt::Single(reply)))]).await?;
 
         let this = self.clone();
         Ok(async move { this.position(answer).await })
+    }
+
+    /// Like [`Multicast::enqueue`] for each payload, but faster. The future returns all their results.
+    ///
+    /// Each payload is a message of its own. The [id](Multicast::with_id) is that of the first, and the others get the
+    /// following ones.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Multicast::submit`]. None of the messages is sent then.
+    pub async fn enqueue_all(
+        &self,
+        payloads: Vec<Bytes>,
+    ) -> Result<impl Future<Output = Vec<Result<u64, SendError>>> + use<>, SendError> {
+        let count = payloads.len();
+        let submit = |payload, id, reply| Submit {
+            payload,
+            facts: Facts { id, ..self.facts.clone() },
+            reply: Some(reply),
+        };
+        let (submits, answer) =
+            batch::requests(payloads, self.facts.id, SendError::Stopped, submit);
+        self.push(submits).await?;
+
+        let this = self.clone();
+        Ok(async move {
+            let results = this.unless_deadlocked(answer).await.and_then(Result::ok);
+            results.unwrap_or_else(|| vec![Err(SendError::Unknown); count])
+        })
+    }
+
+    fn single(&self, payload: Bytes, reply: Option<Receipt<SendError>>) -> Submit {
+        Submit { payload, facts: self.facts.clone(), reply }
     }
 
     async fn position(
@@ -156,22 +190,20 @@ impl Multicast {
 
     async fn push(
         &self,
-        payload: Bytes,
-        reply: Option<Reply<u64, SendError>>,
+        submits: impl AsRef<[Submit]> + IntoIterator<Item = Submit>,
     ) -> Result<(), SendError> {
         let shared = self.node.shared();
         if !shared.services.order {
             return Err(SendError::NoOrder);
         }
 
-        let bytes = payload.len();
         let limit = shared.limits.message_bytes_max;
-        if bytes > limit {
+        if submits.as_ref().iter().any(|submit| submit.payload.len() > limit) {
             return Err(SendError::TooLarge { limit });
         }
 
-        let submit = Submit { payload, facts: self.facts.clone(), reply };
-        let queued = self.node.requests().sends.push(submit, bytes);
+        let bytes = submits.as_ref().iter().map(|submit| submit.payload.len()).sum();
+        let queued = self.node.requests().sends.push(submits, bytes);
         match self.unless_deadlocked(queued).await {
             Some(Ok(())) => Ok(()),
             Some(Err(Stopped)) => Err(SendError::Stopped),

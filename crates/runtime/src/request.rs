@@ -1,6 +1,7 @@
 //! Requests from the handles of a node to its driver.
 
 use crate::{
+    batch::Receipt,
     bounded_queue::{DriverWaker, Receiver, Sender, Stopped, bounded_queue},
     error::{ForgetError, PublishError, SendError},
     event::LinkStatus,
@@ -109,7 +110,7 @@ pub(crate) struct Submit {
     pub(crate) payload: Bytes,
     pub(crate) facts: Facts,
     /// Receives the position.
-    pub(crate) reply: Option<Reply<u64, SendError>>,
+    pub(crate) reply: Option<Receipt<SendError>>,
 }
 
 /// A rumor. The driver takes it unless too many earlier ones are unconfirmed.
@@ -123,7 +124,7 @@ pub(crate) struct Publish {
 pub(crate) enum Publication {
     Plain {
         payload: Bytes,
-        reply: Reply<u64, PublishError>,
+        reply: Receipt<PublishError>,
     },
     /// The new value of the topic, or None to remove it.
     Value {

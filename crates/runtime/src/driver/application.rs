@@ -170,7 +170,7 @@ impl Application {
         let error = SendError::from_refusal(reason, &self.shared.limits);
 
         match self.replies.take_send(ticket) {
-            Some(reply) => drop(reply.send(Err(error))),
+            Some(receipt) => _ = receipt.answer(Err(error)),
             None => self.emit(&Event::NotSent(error)),
         }
     }

@@ -93,10 +93,25 @@ impl RequestHandler {
         }
     }
 
-    pub(super) fn on_publish(&self, publish: Publish, executor: &mut Executor) {
+    /// Publishes a rumor, and as many of the following ones as fit into this batch and the store.
+    pub(super) fn on_publications(&mut self, first: Publish, executor: &mut Executor) {
+        let time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        self.on_publish(first, time_ms, executor);
+
+        while !executor.is_batch_full()
+            && let Some(next) = self.next_publication(executor)
+        {
+            self.on_publish(next, time_ms, executor);
+        }
+    }
+
+    fn on_publish(&self, publish: Publish, time_ms: u64, executor: &mut Executor) {
+        // The application may have subscribed since the previous rumor.
+        executor.begin_fifo_if_wanted();
+
         let ticket = self.shared.ticket();
         let mut stamp = gossip::Stamp::default();
-        stamp.time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        stamp.time_ms = time_ms;
         stamp.id = publish.id;
         let topic = publish.topic.with_stamp(stamp);
 

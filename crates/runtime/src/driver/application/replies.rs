@@ -3,6 +3,7 @@
 //! An answer that cannot be sent is dropped, because its caller has given up.
 
 use crate::{
+    batch::Receipt,
     error::{PublishError, SendError},
     lease::Grant,
     request::Reply,
@@ -20,8 +21,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub(crate) struct Replies {
     locks: ByTicket<Result<Grant, tokenring::Refusal>>,
     releases: ByTicket<()>,
-    sends: ByTicket<Result<u64, SendError>>,
-    publications: ByTicket<Result<u64, PublishError>>,
+    sends: HashMap<u64, Receipt<SendError>, RandomState>,
+    publications: HashMap<u64, Receipt<PublishError>, RandomState>,
     values: ByTicket<Result<u64, RetainError>>,
     jobs: ByTicket<scheduler::Answer>,
     holds: ByTicket<holds::Answer>,
@@ -132,23 +133,23 @@ impl Replies {
 
 // The total order.
 impl Replies {
-    pub(crate) fn await_position(&mut self, ticket: u64, reply: Reply<u64, SendError>) {
+    pub(crate) fn await_position(&mut self, ticket: u64, reply: Receipt<SendError>) {
         self.sends.insert(ticket, reply);
     }
 
     pub(crate) fn on_sent(&mut self, ticket: u64, position: u64) {
-        self.has_answered |= answer(&mut self.sends, ticket, Ok(position));
+        self.has_answered |= self.take_send(ticket).is_some_and(|it| it.answer(Ok(position)));
     }
 
     /// Removes the caller that waits for the position of a message. A submitted message has none.
-    pub(crate) fn take_send(&mut self, ticket: u64) -> Option<Reply<u64, SendError>> {
+    pub(crate) fn take_send(&mut self, ticket: u64) -> Option<Receipt<SendError>> {
         self.sends.remove(&ticket)
     }
 }
 
 // Gossip.
 impl Replies {
-    pub(crate) fn await_publication(&mut self, ticket: u64, reply: Reply<u64, PublishError>) {
+    pub(crate) fn await_publication(&mut self, ticket: u64, reply: Receipt<PublishError>) {
         self.publications.insert(ticket, reply);
     }
 
@@ -157,13 +158,17 @@ impl Replies {
     }
 
     pub(crate) fn on_published(&mut self, ticket: u64, sequence: u64) {
-        self.has_answered |= answer(&mut self.publications, ticket, Ok(sequence))
-            || answer(&mut self.values, ticket, Ok(sequence));
+        self.has_answered |= match self.publications.remove(&ticket) {
+            Some(receipt) => receipt.answer(Ok(sequence)),
+            None => answer(&mut self.values, ticket, Ok(sequence)),
+        };
     }
 
     pub(crate) fn on_publish_refused(&mut self, ticket: u64, error: PublishError) {
-        answer(&mut self.publications, ticket, Err(error));
-        self.on_value_refused(ticket, error.into());
+        match self.publications.remove(&ticket) {
+            Some(receipt) => _ = receipt.answer(Err(error)),
+            None => self.on_value_refused(ticket, error.into()),
+        }
     }
 
     pub(crate) fn on_value_refused(&mut self, ticket: u64, error: RetainError) {
