@@ -21,7 +21,7 @@ use bootstrap_plan::Plan;
 use departure::{
     end_locks, farewell, flush_rumors, hand_over, postpone_kill, report_stranded_messages, save_ids,
 };
-use futures_util::{FutureExt as _, future::LocalBoxFuture};
+use futures_util::future::LocalBoxFuture;
 use rejoin::Destination;
 use reload::{ReadSettings, Reload};
 use roundelay::{
@@ -41,8 +41,6 @@ use std::{future::pending, ops::ControlFlow, path::Path, sync::Arc, time::Durati
 
 /// How long all members may run without a group before the agent reports a problem.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most deliveries that are stored before the events of the node get their turn.
-const DELIVERIES_PER_STEP: usize = 256;
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
 /// The command for recovery without a quorum.
@@ -385,20 +383,9 @@ impl Program for Daemon<'_> {
 }
 
 impl Daemon<'_> {
-    /// Stores a delivery and those that are ready after it. A turn of the event loop costs more than storing one.
     async fn on_deliveries(&mut self, first: Delivered) {
-        self.store(first).await;
-
-        for _ in 1..DELIVERIES_PER_STEP {
-            let Some(Some(next)) = self.deliveries.next().now_or_never() else { return };
-            self.store(next).await;
-        }
-    }
-
-    async fn store(&self, delivered: Delivered) {
-        let Self { state, deliveries, context, .. } = self;
-        if let Some(after) = state.note_delivered(delivered, deliveries.origin(), deliveries.id()) {
-            context.output.report(Report::Loss { after }).await;
+        for after in self.state.note_ready(first, &mut self.deliveries) {
+            self.context.output.report(Report::Loss { after }).await;
         }
     }
 

@@ -1,5 +1,6 @@
 //! Publishes rumors and sends ordered messages for clients, and counts them.
 
+mod batch;
 mod earlier_ids;
 pub(crate) mod message_log;
 mod payloads;
@@ -15,7 +16,7 @@ pub(crate) mod values;
 use crate::group::GroupState;
 use bytes::Bytes;
 use earlier_ids::EarlierIds;
-use futures_util::TryFutureExt as _;
+use futures_util::FutureExt as _;
 use message_log::MessageLog;
 use payloads::Payloads;
 use roundelay::{
@@ -122,23 +123,25 @@ impl Messages {
         topic: Topic,
         payload: Bytes,
     ) -> Result<u64, PublishError> {
-        self.enqueue_rumor(topic, payload, None).await?.await
+        self.enqueue_rumors(topic, vec![payload], None).await?.await[0]
     }
 
-    /// Hands a rumor to the node. The returned future waits for its sequence number.
-    async fn enqueue_rumor(
+    /// Hands rumors to the node. The returned future waits for their sequence numbers.
+    async fn enqueue_rumors(
         self: &Arc<Self>,
         topic: Topic,
-        payload: Bytes,
-        id: Option<MessageId>,
-    ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
-        let receipt =
-            self.publisher(topic, id).enqueue(self.rumor_payloads.detach(payload)).await?;
+        payloads: Vec<Bytes>,
+        first_id: Option<MessageId>,
+    ) -> Result<impl Future<Output = Vec<Result<u64, PublishError>>> + use<>, PublishError> {
+        let count = payloads.len() as u64;
+        let copies = self.rumor_payloads.detach_all(&payloads);
+        drop(payloads);
+        let receipt = self.publisher(topic, first_id).enqueue_all(copies).await?;
 
-        // Counted now, because the rumor is published even if the client does not wait.
-        self.published.fetch_add(1, Ordering::Relaxed);
+        // Counted now, because the rumors are published even if the client does not wait.
+        self.published.fetch_add(count, Ordering::Relaxed);
         let this = Arc::clone(self);
-        Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
+        Ok(receipt.inspect(move |it| _ = this.published.fetch_sub(failures(it), Ordering::Relaxed)))
     }
 
     fn publisher(&self, topic: Topic, id: Option<MessageId>) -> Publisher<'_> {
@@ -149,36 +152,36 @@ impl Messages {
         }
     }
 
-    /// Hands an ordered message to the node, for a client of the agent `sender`. The returned future
-    /// waits for its position.
+    /// Hands ordered messages to the node, for a client of the agent `sender`. The returned future
+    /// waits for their positions.
     async fn enqueue(
         self: &Arc<Self>,
-        payload: Bytes,
+        payloads: &[Bytes],
         sender: &Name,
-        id: Option<MessageId>,
-    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
+        first_id: Option<MessageId>,
+    ) -> Result<impl Future<Output = Vec<Result<u64, SendError>>> + use<>, SendError> {
         let mut multicast = self.node.multicast();
         if sender != self.node.name() {
             multicast = multicast.on_behalf_of(sender.clone());
         }
-        if let Some(id) = id {
+        if let Some(id) = first_id {
             multicast = multicast.with_id(id);
         }
 
-        let payload = self.ordered_payloads.detach(payload);
-        let receipt = match self.send_counted(multicast.enqueue(payload)).await {
-            // The message has not reached the node, so an observer may send it through another member.
+        let queued = multicast.enqueue_all(self.ordered_payloads.detach_all(payloads));
+        let receipt = match self.send_counted(payloads.len() as u64, queued).await {
+            // The messages have not reached the node, so an observer may send them through another member.
             Err(SendError::Stopped) => return Err(SendError::Leaving),
             receipt => receipt?,
         };
 
         let this = Arc::clone(self);
-        Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
+        Ok(receipt.inspect(move |it| _ = this.sent.fetch_sub(failures(it), Ordering::SeqCst)))
     }
 
     /// Sends an ordered message without waiting for its position.
     pub(crate) async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
-        self.send_counted(self.node.multicast().submit(payload)).await
+        self.send_counted(1, self.node.multicast().submit(payload)).await
     }
 
     /// Gives up the group that this agent has created, if `is_unused` and no message was sent.
@@ -187,16 +190,17 @@ impl Messages {
         self.group.give_up(|| is_unused() && self.sent.load(Ordering::SeqCst) == 0)
     }
 
-    /// Runs `send` and counts it.
+    /// Runs `send` and counts its messages.
     async fn send_counted<T>(
         &self,
+        count: u64,
         send: impl Future<Output = Result<T, SendError>>,
     ) -> Result<T, SendError> {
         // Counted first, because the message is sent even if the client does not wait.
-        self.sent.fetch_add(1, Ordering::SeqCst);
+        self.sent.fetch_add(count, Ordering::SeqCst);
         let sent = if self.group.is_given_up() { Err(SendError::Leaving) } else { send.await };
         if sent.is_err() {
-            self.sent.fetch_sub(1, Ordering::SeqCst);
+            self.sent.fetch_sub(count, Ordering::SeqCst);
         }
         sent
     }
@@ -257,6 +261,10 @@ impl Messages {
             sleep(POLL).await;
         }
     }
+}
+
+fn failures<E>(results: &[Result<u64, E>]) -> u64 {
+    results.iter().filter(|result| result.is_err()).count() as u64
 }
 
 /// Waits for `future` until the deadline, if there is one.

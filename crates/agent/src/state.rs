@@ -11,7 +11,7 @@ use crate::{
     },
     messages::{
         Messages,
-        message_log::{GroupOfLog, MessageLog},
+        message_log::{GroupOfLog, Labeled, MessageLog},
     },
     options::Options,
     os::Boot,
@@ -24,13 +24,14 @@ use crate::{
     status::{StatusSource, examine::Examiner, roster::Roster},
 };
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use roundelay::{
-    Delivered, Guest, MessageId, Name, Node, PublishError, Rumors, SendError, Topic, View,
-};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use roundelay::{Delivered, Deliveries, Guest, Node, PublishError, Rumors, SendError, Topic, View};
 use roundelay_program::Shutdown;
 use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
+
+/// The most deliveries that are stored before the events of the node get their turn.
+const DELIVERIES_PER_STEP: usize = 256;
 
 /// A node that serves clients: an agent, or a peer of `roundelay multicast`.
 pub struct AgentState {
@@ -214,14 +215,20 @@ impl AgentState {
         self.calls.status.roster.note_view();
     }
 
-    /// Stores a delivery for clients. `origin` is the observer that has sent it through a member. If
-    /// messages may be lost, returns the position before them.
-    pub fn note_delivered(
-        &self,
-        delivered: Delivered,
-        origin: Option<&Name>,
-        id: Option<MessageId>,
-    ) -> Option<u64> {
+    /// Stores a delivery for clients, and those that are ready after it.
+    pub(crate) fn note_ready(&self, first: Delivered, deliveries: &mut Deliveries) -> Vec<u64> {
+        let mut batch = vec![(first, deliveries.origin().cloned(), deliveries.id())];
+        while batch.len() < DELIVERIES_PER_STEP
+            && let Some(Some(next)) = deliveries.next().now_or_never()
+        {
+            batch.push((next, deliveries.origin().cloned(), deliveries.id()));
+        }
+        self.note_delivered(batch)
+    }
+
+    /// Stores deliveries for clients, each with its [origin](Deliveries::origin) and its id. Wherever messages may be lost,
+    /// returns the position before them.
+    pub fn note_delivered(&self, batch: impl IntoIterator<Item = Labeled>) -> Vec<u64> {
         let Calls { log, node, .. } = &*self.calls;
         // A promoted agent may catch up with a new group, although it has observed the former one.
         if log.group().is_some()
@@ -230,7 +237,7 @@ impl AgentState {
             log.enter_group(GroupOfLog::of_plan(&plan));
         }
 
-        log.add(delivered, origin, id)
+        log.add_all(batch)
     }
 
     /// Tells all clients to stop their work. Returns whether all locks were released in time.

@@ -303,7 +303,11 @@ impl Order {
             Delivered::Missed { from, to } => Delivered::Missed { from: *from, to: *to },
             Delivered::Restored { .. } | Delivered::Snapshot(_) => return,
         };
-        self.state.note_delivered(copy, self.deliveries.origin(), self.deliveries.id());
+        self.state.note_delivered([(
+            copy,
+            self.deliveries.origin().cloned(),
+            self.deliveries.id(),
+        )]);
     }
 
     async fn on_delivered(&mut self, delivered: Delivered) {

@@ -49,7 +49,7 @@ pub(super) async fn save_ids(
     context: &Context,
 ) {
     while let Some(Some(delivered)) = tokio::task::unconstrained(deliveries.next()).now_or_never() {
-        state.note_delivered(delivered, deliveries.origin(), deliveries.id());
+        state.note_ready(delivered, deliveries);
     }
 
     if let Err(error) = state.calls.messages.earlier_ids.save(keeps_history) {
@@ -141,7 +141,7 @@ pub(super) async fn end_locks(
         tokio::select! {
             are_released = &mut ending => return are_released,
             Some(delivered) = deliveries.next() => {
-                state.note_delivered(delivered, deliveries.origin(), deliveries.id());
+                state.note_ready(delivered, deliveries);
             }
         }
     }

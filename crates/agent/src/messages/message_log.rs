@@ -7,7 +7,7 @@ mod ids;
 
 use super::{payloads::Payloads, repetition::follows};
 use bytes::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use ids::Ids;
 pub(super) use ids::WINDOW as ID_WINDOW;
 use roundelay::{
@@ -37,6 +37,11 @@ const ENTRIES_MAX: usize = 10_000;
 const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
 /// The memory of an entry without its payload, including spare capacity and allocator overhead.
 const ENTRY_BYTES: usize = 192;
+/// A reader takes entries of about this size at a time.
+const READ_BYTES: usize = 64 << 10;
+
+/// A delivery, the observer that has sent it through a member, and its id.
+pub(crate) type Labeled = (Delivered, Option<Name>, Option<MessageId>);
 
 /// The last ordered messages. Every position from the first entry on is in exactly one entry.
 #[derive(Default)]
@@ -154,6 +159,20 @@ impl Entry {
         }
     }
 
+    fn for_reader_at(&self, position: u64, name: impl Fn(&Delivery) -> String) -> Kind {
+        match self {
+            Self::Message(delivery, origin) => Kind::Message(v1::Message {
+                position: delivery.position,
+                time: delivery.time,
+                sender: origin.as_ref().map_or_else(|| name(delivery), Name::to_string),
+                sequence: delivery.sequence,
+                payload: delivery.payload.clone(),
+            }),
+            Self::Api(Kind::Missed(gap)) => Kind::Missed(v1::Missed { from: position, ..*gap }),
+            Self::Api(kind) => kind.clone(),
+        }
+    }
+
     fn bytes(&self) -> usize {
         ENTRY_BYTES + self.payload().map_or(0, Bytes::len)
     }
@@ -244,11 +263,7 @@ impl MessageLog {
 
     /// Clears the log, because the group was replaced or restored.
     pub(crate) fn start_over(&self) {
-        let mut stored = self.stored();
-        stored.entries = VecDeque::new();
-        stored.bytes = 0;
-        stored.ids = Ids::default();
-        self.end.send_modify(|end| *end = End { generation: end.generation + 1, ..End::default() });
+        self.change(Stored::start_over);
     }
 
     /// How many messages were delivered here.
@@ -323,70 +338,30 @@ impl MessageLog {
         drop(end.wait_for(|end| end.is_closed || end.last >= position).await);
     }
 
-    /// Adds the next delivery. If messages may be lost, returns the position before them.
-    pub(crate) fn add(
-        &self,
-        delivered: Delivered,
-        origin: Option<&Name>,
-        id: Option<MessageId>,
-    ) -> Option<u64> {
-        if let Delivered::View(installed) = &delivered {
-            if installed.view.number == 1 && self.last() > 0 {
-                self.start_over();
-            }
-            self.note_joined(installed.position);
-            self.stored().ids.view_position = installed.position;
-        }
-
-        let after = self.last();
-        match delivered {
-            Delivered::Message(delivery) => {
-                let position = delivery.position;
-                let first = self.stored().ids.add(position, id, delivery.payload.len());
-                self.push(match first {
-                    Some(repeats) => Entry::Api(Kind::Missed(v1::Missed {
-                        from: position,
-                        to: position,
-                        repeats,
-                    })),
-                    None => Entry::Message(delivery, origin.cloned()),
-                });
-            }
-            Delivered::Missed { from, to } => {
-                self.stored().ids.skip_to(to);
-                self.push(Entry::Api(missed(from, to)));
-            }
-            Delivered::View(view) if view.loss => {
-                self.stored().ids.note_loss(view.position);
-                self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })));
-                return Some(after.min(view.position));
-            }
-            // An agent has no application state to save.
-            Delivered::View(_) | Delivered::Restored { .. } | Delivered::Snapshot(_) => {}
-        }
-        None
+    /// Adds the next deliveries. Wherever messages may be lost, returns the position before them.
+    pub(crate) fn add_all(&self, batch: impl IntoIterator<Item = Labeled>) -> Vec<u64> {
+        self.change(|stored, end| batch.into_iter().filter_map(|it| stored.add(it, end)).collect())
     }
 
-    /// Like [`MessageLog::add`], for a delivery that an observer received from a member.
+    /// Like [`MessageLog::add_all`], for a delivery that an observer received from a member.
     pub(crate) fn add_relayed(&self, mut kind: Kind) -> Option<u64> {
         let loss = if let Kind::Loss(loss) = &kind { Some(loss.after) } else { None };
         if let Kind::Message(v1::Message { payload, .. }) = &mut kind {
-            *payload = self.relayed.detach(std::mem::take(payload));
+            *payload = self.relayed.detach(payload);
         }
 
-        let is_new = self.push(Entry::Api(kind));
+        let is_new = self.change(|stored, end| stored.push(Entry::Api(kind), end));
         loss.filter(|_| is_new)
     }
 
-    /// Adds the positions of an entry that the log does not have yet. Returns whether there are any.
-    fn push(&self, entry: Entry) -> bool {
+    /// Changes the entries and their end together, and wakes the readers once.
+    fn change<T: Default>(&self, change: impl FnOnce(&mut Stored, &mut End) -> T) -> T {
         let mut stored = self.stored();
-        let Some(entry) = entry.after(self.last()) else { return false };
+        let mut result = T::default();
 
-        let last = entry.last();
-        stored.push(entry);
-        self.end.send_modify(|end| end.last = last);
-        true
+        self.end.send_modify(|end| result = change(&mut stored, end));
+        stored.trim();
+        result
     }
 
     /// Ends all readers.
@@ -401,41 +376,48 @@ impl MessageLog {
         cursor: Cursor,
         name: impl Fn(&Delivery) -> String,
     ) -> Option<(Kind, Cursor)> {
-        let Cursor { generation, position } = cursor;
+        let (mut entries, next) = self.read_batch(cursor, 0, name).await?;
+        Some((entries.pop()?, next))
+    }
+
+    /// Like [`MessageLog::read`], with the following entries until they have this size.
+    async fn read_batch(
+        &self,
+        Cursor { generation, mut position }: Cursor,
+        bytes_max: usize,
+        name: impl Fn(&Delivery) -> String,
+    ) -> Option<(Vec<Kind>, Cursor)> {
         let is_ready =
             |end: &End| end.is_closed || end.generation != generation || end.last >= position;
         if !is_ready(&self.end.borrow()) {
             drop(self.end.subscribe().wait_for(is_ready).await.expect("`self` holds the sender"));
         }
 
-        let entry = {
-            let stored = self.stored();
-            // `start_over` holds this lock, too.
-            let end = *self.end.borrow();
-            if end.is_closed || end.generation != generation {
-                return None;
-            }
-            stored.at(position)?.clone()
-        };
-
-        let (first, last) = entry.positions();
-        if first > position {
-            return Some((missed(position, first - 1), Cursor { generation, position: first }));
+        let stored = self.stored();
+        // `start_over` holds this lock, too.
+        let end = *self.end.borrow();
+        if end.is_closed || end.generation != generation {
+            return None;
         }
 
-        let next = Cursor { generation, position: last + 1 };
-        let kind = match entry {
-            Entry::Message(delivery, origin) => Kind::Message(v1::Message {
-                position: delivery.position,
-                time: delivery.time,
-                sender: origin.map_or_else(|| name(&delivery), |origin| origin.to_string()),
-                sequence: delivery.sequence,
-                payload: delivery.payload,
-            }),
-            Entry::Api(Kind::Missed(gap)) => Kind::Missed(v1::Missed { from: position, ..gap }),
-            Entry::Api(kind) => kind,
-        };
-        Some((kind, next))
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for entry in stored.starting_at(position) {
+            let (first, last) = entry.positions();
+            if first > position {
+                batch.push(missed(position, first - 1));
+                position = first;
+                break;
+            }
+
+            batch.push(entry.for_reader_at(position, &name));
+            position = last + 1;
+            bytes += entry.bytes();
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        (!batch.is_empty()).then_some((batch, Cursor { generation, position }))
     }
 
     /// Streams the entries from position `from`, or only new ones if that is 0. Also returns the
@@ -450,7 +432,7 @@ impl MessageLog {
         let first = start.map_or(0, |start| start.position);
 
         let reader = (self.bookmark(first), self, node, start);
-        let entries = stream::unfold(Some(reader), |reader| async move {
+        let batches = stream::unfold(Some(reader), |reader| async move {
             let (bookmark, log, node, cursor) = reader?;
             let cursor = match cursor {
                 Some(cursor) => cursor,
@@ -458,18 +440,19 @@ impl MessageLog {
             };
 
             let name = |delivery: &Delivery| node.name_of(delivery.sender);
-            let Some((kind, next)) = log.read(cursor, name).await else {
+            let Some((batch, next)) = log.read_batch(cursor, READ_BYTES, name).await else {
                 if !log.is_stale(cursor) {
                     return None;
                 }
                 let reason = "a new group has replaced the old one, or a backup was restored; its positions are used again";
-                return Some((Err(refused(Code::Aborted, reason)), None));
+                return Some((vec![Err(refused(Code::Aborted, reason))], None));
             };
 
             bookmark.store(next.position, Ordering::Relaxed);
-            Some((Ok(v1::Delivery { kind: Some(kind) }), Some((bookmark, log, node, Some(next)))))
+            let batch = batch.into_iter().map(|kind| Ok(v1::Delivery { kind: Some(kind) }));
+            Some((batch.collect(), Some((bookmark, log, node, Some(next)))))
         });
-        (first, entries)
+        (first, batches.flat_map(stream::iter))
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
@@ -481,15 +464,72 @@ impl MessageLog {
 impl Stored {
     /// The entry that has this position, or the next one.
     fn at(&self, position: u64) -> Option<&Entry> {
-        self.entries.get(self.entries.partition_point(|entry| entry.last() < position))
+        self.starting_at(position).next()
     }
 
-    /// Adds an entry, and drops the oldest ones beyond the limits.
-    fn push(&mut self, entry: Entry) {
+    fn starting_at(&self, position: u64) -> impl Iterator<Item = &Entry> {
+        self.entries.range(self.entries.partition_point(|entry| entry.last() < position)..)
+    }
+
+    /// Adds the next delivery. If messages may be lost, returns the position before them.
+    fn add(&mut self, (delivered, origin, id): Labeled, end: &mut End) -> Option<u64> {
+        if let Delivered::View(installed) = &delivered {
+            if installed.view.number == 1 && end.last > 0 {
+                self.start_over(end);
+            }
+            end.joined_at.get_or_insert(installed.position);
+            self.ids.view_position = installed.position;
+        }
+
+        match delivered {
+            Delivered::Message(delivery) => {
+                let position = delivery.position;
+                let entry = match self.ids.add(position, id, delivery.payload.len()) {
+                    Some(repeats) => Entry::Api(Kind::Missed(v1::Missed {
+                        from: position,
+                        to: position,
+                        repeats,
+                    })),
+                    None => Entry::Message(delivery, origin),
+                };
+                self.push(entry, end);
+            }
+            Delivered::Missed { from, to } => {
+                self.ids.skip_to(to);
+                self.push(Entry::Api(missed(from, to)), end);
+            }
+            Delivered::View(view) if view.loss => {
+                let after = end.last;
+                self.ids.note_loss(view.position);
+                self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })), end);
+                return Some(after.min(view.position));
+            }
+            // An agent has no application state to save.
+            Delivered::View(_) | Delivered::Restored { .. } | Delivered::Snapshot(_) => {}
+        }
+        None
+    }
+
+    /// Adds the positions of an entry that the log does not have yet. Returns whether there are any.
+    fn push(&mut self, entry: Entry, end: &mut End) -> bool {
+        let Some(entry) = entry.after(end.last) else { return false };
+
+        end.last = entry.last();
         self.bytes += entry.bytes();
         self.count += u64::from(entry.payload().is_some());
         self.entries.push_back(entry);
+        true
+    }
 
+    fn start_over(&mut self, end: &mut End) {
+        self.entries = VecDeque::new();
+        self.bytes = 0;
+        self.ids = Ids::default();
+        *end = End { generation: end.generation + 1, ..End::default() };
+    }
+
+    /// Drops the oldest entries beyond the limits.
+    fn trim(&mut self) {
         let unread = if self.entries.len() > ENTRIES_MAX { self.first_unread() } else { 0 };
         while self.bytes > BYTES_MAX
             || self.entries.len() > ENTRIES_MAX && self.entries[0].last() < unread

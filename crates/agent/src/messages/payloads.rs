@@ -1,7 +1,7 @@
 //! Copies payloads before they are stored. A decoded payload would keep its whole buffer alive.
 
 use bytes::{Bytes, BytesMut};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Smaller payloads share a block, because a separate allocation would add at least 50 %.
 const SMALL_BYTES: usize = 128;
@@ -16,18 +16,30 @@ pub(super) struct Payloads {
 }
 
 impl Payloads {
-    pub(super) fn detach(&self, payload: Bytes) -> Bytes {
-        match payload.len() {
-            LARGE_BYTES.. => payload,
-            SMALL_BYTES.. => Bytes::copy_from_slice(&payload),
-            length => {
-                let mut block = self.block.lock().unwrap_or_else(PoisonError::into_inner);
-                if block.capacity() < length {
-                    *block = BytesMut::with_capacity(BLOCK_BYTES);
-                }
-                block.extend_from_slice(&payload);
-                block.split().freeze()
+    pub(super) fn detach(&self, payload: &Bytes) -> Bytes {
+        copy(payload, &mut self.block())
+    }
+
+    pub(super) fn detach_all(&self, payloads: &[Bytes]) -> Vec<Bytes> {
+        let mut block = self.block();
+        payloads.iter().map(|payload| copy(payload, &mut block)).collect()
+    }
+
+    fn block(&self) -> MutexGuard<'_, BytesMut> {
+        self.block.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn copy(payload: &Bytes, block: &mut BytesMut) -> Bytes {
+    match payload.len() {
+        LARGE_BYTES.. => payload.clone(),
+        SMALL_BYTES.. => Bytes::copy_from_slice(payload),
+        length => {
+            if block.capacity() < length {
+                *block = BytesMut::with_capacity(BLOCK_BYTES);
             }
+            block.extend_from_slice(payload);
+            block.split().freeze()
         }
     }
 }
@@ -41,7 +53,7 @@ mod tests {
         let payloads = Payloads::default();
         let buffer = Bytes::from(vec![7; 8192]);
         for length in [5, 100, 5000] {
-            let copy = payloads.detach(buffer.slice(..length));
+            let copy = payloads.detach(&buffer.slice(..length));
             assert!(copy == buffer[..length] && buffer.is_unique());
         }
     }

@@ -1,13 +1,17 @@
 //! Publishes the messages of a call, unless they are repetitions, and changes values.
 
 use super::{
-    Messages, publish_error,
-    repetition::{Accepted, ExpiryCheck, old_version, other_content, to_id, undecidable},
+    Messages,
+    batch::Next,
+    publish_error,
+    repetition::{
+        Accepted, Answers, ExpiryCheck, advance, old_version, other_content, to_id, undecidable,
+    },
     rumor_log::{Entry, Retention},
     to_topic,
 };
 use bytes::Bytes;
-use futures_util::{TryFutureExt as _, future::Either};
+use futures_util::{FutureExt as _, future::Either};
 use roundelay::{
     MessageId, Topic,
     values::{RetainError, Value},
@@ -15,6 +19,7 @@ use roundelay::{
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{UNKNOWN, invalid, refused, v1, with_outcome};
 use std::{
+    collections::VecDeque,
     future::ready,
     sync::{Arc, atomic::Ordering},
 };
@@ -63,34 +68,37 @@ impl Publisher {
         Ok(Self { messages: Arc::clone(messages), retention, id, expiry })
     }
 
-    /// Takes the ids of the next messages on a topic. Returns that of the first.
-    pub(super) fn take_ids(
-        &mut self,
-        topic: &Topic,
-        count: usize,
-    ) -> Result<Option<MessageId>, Status> {
-        let Some(id) = &mut self.id else { return Ok(None) };
-        let first = to_id(id, topic.as_str())?;
-
-        id.number = id.number.wrapping_add(count as u64);
-        Ok(Some(first))
+    /// The id of the next message, if that is on this topic.
+    fn next_id(&self, topic: &Topic) -> Result<Option<MessageId>, Status> {
+        self.id.as_ref().map(|id| to_id(id, topic.as_str())).transpose()
     }
 
-    /// Hands a message to the node, unless it is a repetition. The returned future waits for its sequence number.
+    /// Hands the first messages to the node, unless they are repetitions. Returns their number, and a future that waits
+    /// for their answers.
     pub(super) async fn enqueue(
         &mut self,
         topic: &Topic,
-        payload: Bytes,
-        id: Option<MessageId>,
-    ) -> Result<impl Future<Output = Result<Accepted, Status>> + use<>, Status> {
-        if let Some(sequence) = self.earlier_sequence(id, &payload)? {
-            return Ok(Either::Left(ready(Ok(Accepted::new(sequence, true)))));
-        }
-        self.check_expiry(id)?;
+        unsent: &mut VecDeque<Bytes>,
+    ) -> Result<(usize, impl Future<Output = Answers> + use<>), Status> {
+        let id = self.next_id(topic)?;
+        let next = Next::of(unsent, id, |id, payload| self.earlier_sequence(id, payload))?;
+        let payloads = unsent.drain(..next.len()).collect();
+        advance(&mut self.id, next.len() as u64);
 
-        let receipt = self.messages.enqueue_rumor(topic.clone(), payload, id).await;
-        let receipt = receipt.map_err(publish_error)?.map_err(publish_error);
-        Ok(Either::Right(receipt.map_ok(|sequence| Accepted::new(sequence, false))))
+        let results = if let Next::Repeated(sequence) = next {
+            Either::Left(ready(vec![Ok(sequence)]))
+        } else {
+            self.check_expiry(id)?;
+            let queued = self.messages.enqueue_rumors(topic.clone(), payloads, id).await;
+            Either::Right(queued.map_err(publish_error)?)
+        };
+
+        let is_repetition = matches!(next, Next::Repeated(_));
+        let keeps_value = self.messages.rumors.has_value(topic);
+        let answer = move |result: Result<u64, _>| {
+            Ok(Accepted { number: result.map_err(publish_error)?, is_repetition, keeps_value })
+        };
+        Ok((next.len(), results.map(move |results| results.into_iter().map(answer).collect())))
     }
 
     fn check_expiry(&mut self, id: Option<MessageId>) -> Result<(), Status> {
@@ -143,7 +151,7 @@ impl Messages {
         self.admit(Need::Publish).await?;
 
         let mut publisher = Publisher::open(self, id, retention).await?;
-        let id = publisher.take_ids(&topic, 1)?;
+        let id = publisher.next_id(&topic)?;
         let mut earlier = publisher.earlier_sequence(id, &payload)?;
         if earlier.is_none() && publisher.has_retained(&topic, &payload).await {
             earlier = Some(0);
@@ -168,8 +176,8 @@ impl Messages {
             Some(sequence) => sequence,
             None if is_value => self.change_value(topic, payload, id, retention).await?,
             None => {
-                let receipt = self.enqueue_rumor(topic, payload, id).await;
-                receipt.map_err(publish_error)?.await.map_err(publish_error)?
+                let receipt = self.enqueue_rumors(topic, vec![payload], id).await;
+                receipt.map_err(publish_error)?.await[0].map_err(publish_error)?
             }
         };
 

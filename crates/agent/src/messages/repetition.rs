@@ -23,6 +23,9 @@ pub(crate) struct Accepted {
     pub(crate) keeps_value: bool,
 }
 
+/// The answers for consecutive messages. The first error ends their call.
+pub(super) type Answers = Vec<Result<Accepted, Status>>;
+
 impl Accepted {
     pub(super) fn new(number: u64, is_repetition: bool) -> Self {
         Self { number, is_repetition, keeps_value: false }

@@ -5,7 +5,8 @@
 
 use super::{
     Messages,
-    repetition::{Accepted, ExpiryCheck, advance, old_version, to_id, undecidable},
+    batch::{self, Next, ids_from},
+    repetition::{Accepted, Answers, ExpiryCheck, advance, old_version, to_id, undecidable},
     send_error,
 };
 use crate::group::{
@@ -13,29 +14,23 @@ use crate::group::{
     route::{Hop, RETRY_DELAY},
 };
 use bytes::Bytes;
-use futures_util::{
-    FutureExt as _, Stream, StreamExt as _, TryFutureExt as _, future::Either, stream,
-};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, future::BoxFuture, stream};
 use roundelay::{MessageId, Name, SendError};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{Failure, invalid, unknown, v1};
 use std::{
     collections::VecDeque,
     future::ready,
+    slice,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
-use tokio::{
-    sync::mpsc,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
-/// The most messages of a call that were passed to the node and are not answered yet.
-pub(super) const WINDOW: usize = 4096;
 /// The size limit of a batch for a member, unless its first message is larger.
 const BATCH_BYTES: usize = 1 << 20;
 /// The interval between checks of a member without a majority. It may be the last one of a large fleet.
@@ -50,7 +45,16 @@ const GIVEN_UP: &str =
     "the member that this observer used does not respond, and is no longer in the group";
 
 /// Receives the position of each message.
-pub(super) type Positions = mpsc::Sender<Result<Accepted, Status>>;
+pub(super) type Positions = batch::Sender<Result<Answers, Status>>;
+
+/// Messages that wait for their positions.
+struct Pending {
+    payloads: Vec<Bytes>,
+    /// The id of the first, if another attempt may send it too.
+    checked: Option<MessageId>,
+    is_repetition: bool,
+    positions: BoxFuture<'static, Vec<Result<u64, SendError>>>,
+}
 
 /// The messages of a call.
 pub(super) struct Pipe<S> {
@@ -170,67 +174,70 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
     /// Passes messages to the own node until it observes, and waits for their results. Refused ones are unsent again.
     async fn send_own(&mut self, positions: &Positions) -> Result<(), Status> {
         let messages = Arc::clone(&self.messages);
-        let (receipts, mut pending) = mpsc::channel(WINDOW);
+        let (batches, mut pending) = batch::window();
         let mut refused = VecDeque::new();
         let mut answered = 0;
-        let mut id = self.id.as_ref().map(|id| to_id(id, "")).transpose()?;
-        let may_repeat = self.id.as_ref().is_some_and(|id| !id.is_new);
-        let mut expiry = ExpiryCheck::new(self.id.as_ref());
 
-        let feed = async {
-            let receipts = receipts;
-            while self.fill().await {
-                let Ok(place) = receipts.reserve().await else { return };
-                let checked = id.filter(|_| may_repeat);
-
-                match messages
-                    .enqueue_once(&self.unsent[0], &self.sender, id, checked, &mut expiry)
-                    .await
-                {
-                    Ok(receipt) => {
-                        let payload = self.unsent.pop_front().expect("it has just been sent");
-                        place.send((payload, checked, receipt));
-                    }
-                    Err(error) => {
-                        self.unsent.clear();
-                        self.end = Some(Err(error));
-                    }
-                }
-                id = id.map(MessageId::next);
-            }
-        };
         let feed_as_member = async {
             // After another promotion, later messages would overtake the refused ones.
             tokio::select! {
                 biased;
                 () = messages.node.wait_role(true) => {}
-                () = feed => {}
+                fed = self.feed(batches) => if let Err(error) = fed {
+                    self.unsent.clear();
+                    self.end = Some(Err(error));
+                },
             }
             Ok(())
         };
 
         let collect = async {
-            while let Some((payload, checked, receipt)) = pending.recv().await {
-                match receipt.await {
-                    Ok(Accepted { number, is_repetition, .. }) if refused.is_empty() => {
-                        let position = messages.visible_position(checked, &payload, number).await?;
-                        report(positions, position, is_repetition || position != number).await?;
-                        answered += 1;
-                    }
-                    Err(SendError::Leaving) if !refused.is_empty() || messages.node.observes() => {
-                        refused.push_back(payload);
-                    }
-                    Err(error) if refused.is_empty() => return Err(send_error(error)),
-                    _ => return Err(unknown(OVERTAKEN)),
-                }
+            while let Some(batch) = pending.next().await {
+                let mut answers = Vec::new();
+                let collected = messages.collect(batch, &mut answers, &mut refused).await;
+
+                answered += answers.len() as u64;
+                report(positions, answers).await;
+                collected?;
             }
-            Ok(())
+            Ok::<(), Status>(())
         };
         tokio::try_join!(feed_as_member, collect)?;
 
         advance(&mut self.id, answered);
         refused.append(&mut self.unsent);
         self.unsent = refused;
+        Ok(())
+    }
+
+    /// Hands the messages to the own node, unless they are repetitions. This is cancel safe.
+    async fn feed(&mut self, batches: batch::Sender<Pending>) -> Result<(), Status> {
+        let messages = Arc::clone(&self.messages);
+        let mut id = self.id.as_ref().map(|id| to_id(id, "")).transpose()?;
+        let may_repeat = self.id.as_ref().is_some_and(|id| !id.is_new);
+        let mut expiry = ExpiryCheck::new(self.id.as_ref());
+
+        while self.fill().await {
+            // The search for earlier attempts follows the wait, so that it sees as many as possible.
+            let mut room = batches.reserve(batch::MESSAGES_MAX).await;
+            let checked = id.filter(|_| may_repeat);
+            let next = Next::of(&self.unsent, checked, |id, it| messages.earlier_position(id, it))?;
+
+            let positions = match next {
+                Next::Repeated(position) => ready(vec![Ok(position)]).boxed(),
+                Next::New(count) => {
+                    expiry.check(|| checked.is_some_and(|id| messages.log.has_forgotten(id)))?;
+                    let payloads = &self.unsent.make_contiguous()[..count];
+                    messages.enqueue(payloads, &self.sender, id).await.map_err(send_error)?.boxed()
+                }
+            };
+
+            let payloads = self.unsent.drain(..next.len()).collect();
+            let is_repetition = matches!(next, Next::Repeated(_));
+            room.shrink_to(next.len());
+            room.add(Pending { payloads, checked, is_repetition, positions });
+            id = ids_from(id).nth(next.len());
+        }
         Ok(())
     }
 
@@ -270,12 +277,15 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             let sent = answers.message().await.map_err(relay_error)?;
             let sent = sent.ok_or_else(|| unknown("the member has not answered all messages"))?;
 
-            for (index, position) in (0..).zip(sent.positions).take(left) {
-                left -= 1;
-                self.unsent.pop_front();
-                advance(&mut self.id, 1);
-                report(positions, position, sent.repetitions.binary_search(&index).is_ok()).await?;
-            }
+            let answer = |(index, position)| {
+                Ok(Accepted::new(position, sent.repetitions.binary_search(&index).is_ok()))
+            };
+            let accepted: Answers = (0..).zip(sent.positions).take(left).map(answer).collect();
+
+            left -= accepted.len();
+            self.unsent.drain(..accepted.len());
+            advance(&mut self.id, accepted.len() as u64);
+            report(positions, accepted).await;
         }
 
         self.answered = Some(Instant::now());
@@ -302,7 +312,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
             self.unsent.pop_front();
             advance(&mut self.id, 1);
-            report(positions, sent.into_inner().position, false).await?;
+            report(positions, vec![Ok(Accepted::new(sent.into_inner().position, false))]).await;
         }
         Ok(())
     }
@@ -332,35 +342,44 @@ impl Messages {
 
         if !self.node.observes() && id.as_ref().is_none_or(|id| id.is_new) {
             let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
-            match self.enqueue(payload.clone(), &sender, id).await.map_err(send_error)?.await {
+            let receipt = self.enqueue(slice::from_ref(&payload), &sender, id).await;
+            match receipt.map_err(send_error)?.await[0] {
                 Err(SendError::Leaving) if self.node.observes() => {}
                 sent => return sent.map(|it| Accepted::new(it, false)).map_err(send_error),
             }
         }
 
-        let (positions, mut answers) = mpsc::channel(1);
+        let (positions, mut answers) = batch::window();
         let batch = v1::SendBatch { payloads: vec![payload], machine, id };
         let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(batch)]));
         Box::pin(pipe.run(&positions)).await?;
-        answers.try_recv().map_err(unknown)?
+        answers.next().await.expect("`positions` is still open")?.remove(0)
     }
 
-    /// Hands a message to the node, unless an earlier one has the id `checked`.
-    async fn enqueue_once(
-        self: &Arc<Self>,
-        payload: &Bytes,
-        sender: &Name,
-        id: Option<MessageId>,
-        checked: Option<MessageId>,
-        expiry: &mut ExpiryCheck,
-    ) -> Result<impl Future<Output = Result<Accepted, SendError>> + use<>, Status> {
-        if let Some(position) = self.earlier_position(checked, payload)? {
-            return Ok(Either::Left(ready(Ok(Accepted::new(position, true)))));
-        }
-        expiry.check(|| checked.is_some_and(|id| self.log.has_forgotten(id)))?;
+    /// Waits for the results of a batch, and adds each message to `answers` or to `refused`. An error ends the call.
+    async fn collect(
+        &self,
+        Pending { payloads, checked, is_repetition, positions }: Pending,
+        answers: &mut Answers,
+        refused: &mut VecDeque<Bytes>,
+    ) -> Result<(), Status> {
+        let results = positions.await;
+        let mut ids = ids_from(checked);
 
-        let receipt = self.enqueue(payload.clone(), sender, id).await;
-        Ok(Either::Right(receipt.map_err(send_error)?.map_ok(|it| Accepted::new(it, false))))
+        for (payload, result) in payloads.into_iter().zip(results) {
+            match result {
+                Ok(number) if refused.is_empty() => {
+                    let position = self.visible_position(ids.next(), &payload, number).await?;
+                    answers.push(Ok(Accepted::new(position, is_repetition || position != number)));
+                }
+                Err(SendError::Leaving) if !refused.is_empty() || self.node.observes() => {
+                    refused.push_back(payload);
+                }
+                Err(error) if refused.is_empty() => return Err(send_error(error)),
+                _ => return Err(unknown(OVERTAKEN)),
+            }
+        }
+        Ok(())
     }
 
     /// The agent whose client sends a message: the observer that the call names, or else this one.
@@ -425,7 +444,8 @@ impl Messages {
     }
 }
 
-async fn report(positions: &Positions, position: u64, is_repetition: bool) -> Result<(), Status> {
-    let accepted = Accepted::new(position, is_repetition);
-    positions.send(Ok(accepted)).await.map_err(|_| unknown("the call has ended"))
+async fn report(positions: &Positions, answers: Answers) {
+    if !answers.is_empty() {
+        positions.reserve(answers.len()).await.add(Ok(answers));
+    }
 }

@@ -3,22 +3,18 @@
 
 use super::{
     Messages,
+    batch::{self, WINDOW},
     publishing::Publisher,
-    repetition::Accepted,
+    repetition::{Accepted, Answers},
     rumor_log::Retention,
-    sending::{Pipe, WINDOW},
+    sending::Pipe,
     to_topic,
 };
-use futures_util::{Stream, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
-use roundelay::MessageId;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{refused, unknown, v1};
-use std::sync::Arc;
-use tokio::sync::mpsc;
+use roundelay_client::api::{refused, v1};
+use std::{collections::VecDeque, sync::Arc};
 use tonic::{Status, Streaming};
-
-/// The pending answers of a call, in the order of its messages.
-type Receipts<R> = mpsc::Sender<Result<R, Status>>;
 
 /// Publishes the messages of a call. Returns their sequence numbers.
 pub(crate) fn publish(
@@ -37,18 +33,17 @@ pub(crate) fn publish(
                 None => opened.insert(Publisher::open(&messages, batch.id, Retention::None).await?),
             };
 
-            let keeps_value = messages.rumors.has_value(&topic);
-            let mut id = publisher.take_ids(&topic, batch.payloads.len())?;
-            for payload in batch.payloads {
-                let receipt = publisher.enqueue(&topic, payload, id).await?;
-                push(&receipts, receipt.map_ok(move |it| Accepted { keeps_value, ..it })).await?;
-                id = id.map(MessageId::next);
+            let mut unsent = VecDeque::from(batch.payloads);
+            while !unsent.is_empty() {
+                let (count, receipt) = publisher.enqueue(&topic, &mut unsent).await?;
+                receipts.reserve(count).await.add(Ok(receipt));
             }
         }
         Ok(())
     });
 
-    in_batches(receipts.and_then(|receipt| receipt)).map_ok(|batch| v1::PublishedBatch {
+    let answers = receipts.and_then(|receipt| async { Ok(receipt.await) });
+    in_batches(answers).map_ok(|batch| v1::PublishedBatch {
         sequences: numbers(&batch),
         repetitions: repetitions(&batch),
         keeps_value: batch.iter().any(|it| it.keeps_value),
@@ -81,55 +76,41 @@ fn repetitions(batch: &[Accepted]) -> Vec<u32> {
 }
 
 /// Runs `intake` as long as the call lasts, and returns its receipts. An error follows all earlier ones.
-fn start<R, F>(intake: impl FnOnce(Receipts<R>) -> F) -> impl Stream<Item = Result<R, Status>>
+fn start<R, F>(
+    intake: impl FnOnce(Arc<batch::Sender<Result<R, Status>>>) -> F,
+) -> impl Stream<Item = Result<R, Status>>
 where
     R: Send + 'static,
     F: Future<Output = Result<(), Status>> + Send + 'static,
 {
-    let (receipts, mut pending) = mpsc::channel(WINDOW);
-    let intake = intake(receipts.clone());
+    let (receipts, pending) = batch::window();
+    let receipts = Arc::new(receipts);
+    let intake = intake(Arc::clone(&receipts));
+
     tokio::spawn(async move {
         tokio::select! {
             biased;
             () = receipts.closed() => {}
             ended = intake => if let Err(error) = ended {
-                // An error means that the client is gone.
-                let _ = receipts.send(Err(error)).await;
+                receipts.reserve(1).await.add(Err(error));
             },
         }
     });
 
-    stream::poll_fn(move |cx| pending.poll_recv(cx))
+    stream::unfold(pending, |mut pending| async { Some((pending.next().await?, pending)) })
 }
 
 fn in_batches(
-    results: impl Stream<Item = Result<Accepted, Status>>,
+    answers: impl Stream<Item = Result<Answers, Status>>,
 ) -> impl Stream<Item = Result<Vec<Accepted>, Status>> {
-    results.ready_chunks(WINDOW).flat_map(|results| stream::iter(batched(results)))
-}
-
-/// Combines the numbers up to the first error into one answer, which that error follows.
-fn batched(
-    results: Vec<Result<Accepted, Status>>,
-) -> impl Iterator<Item = Result<Vec<Accepted>, Status>> {
-    let mut numbers = Vec::with_capacity(results.len());
-    let mut failure = None;
-    for result in results {
-        match result {
-            Ok(number) => numbers.push(number),
-            Err(error) => {
-                failure = Some(Err(error));
-                break;
-            }
-        }
-    }
-
-    let answer = if numbers.is_empty() { None } else { Some(Ok(numbers)) };
-    answer.into_iter().chain(failure)
-}
-
-async fn push<R>(receipts: &Receipts<R>, receipt: R) -> Result<(), Status> {
-    receipts.send(Ok(receipt)).await.map_err(|_| unknown("the call has ended"))
+    let answers = answers.flat_map(|it| stream::iter(it.unwrap_or_else(|error| vec![Err(error)])));
+    answers.try_ready_chunks(WINDOW).flat_map(|chunk| {
+        let (accepted, failure) = match chunk {
+            Ok(accepted) => (accepted, None),
+            Err(stream::TryReadyChunksError(accepted, error)) => (accepted, Some(Err(error))),
+        };
+        stream::iter((!accepted.is_empty()).then_some(Ok(accepted)).into_iter().chain(failure))
+    })
 }
 
 /// A batch was too large or malformed, so none of its messages was sent.

@@ -16,20 +16,20 @@ fn message(position: u64) -> Delivered {
 fn burst_is_kept_for_a_connected_reader() {
     let log = MessageLog::default();
     let bookmark = log.bookmark(5);
-    (1..20_000).for_each(|position| _ = log.add(message(position), None, None));
+    (1..20_000).for_each(|position| _ = log.add_all([(message(position), None, None)]));
     assert_eq!(log.stored().entries[0].positions(), (5, 5));
 
     drop(bookmark);
-    log.add(message(20_000), None, None);
+    log.add_all([(message(20_000), None, None)]);
     assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
 }
 
 #[test]
 fn jump_of_the_positions_is_no_backlog() {
     let log = MessageLog::default();
-    log.add(message(1), None, None);
-    log.add(Delivered::Missed { from: 2, to: 999_999 }, None, None);
-    log.add(message(1_000_000), None, None);
+    log.add_all([(message(1), None, None)]);
+    log.add_all([(Delivered::Missed { from: 2, to: 999_999 }, None, None)]);
+    log.add_all([(message(1_000_000), None, None)]);
 
     assert_eq!(log.count_from(1, 10), (2, false));
     assert_eq!(log.count_from(1, 1), (1, true));
@@ -44,22 +44,22 @@ async fn readers_are_told_of_gaps() {
         read.map(|(kind, next)| (kind, next.position))
     };
 
-    log.add(message(1), None, None);
-    log.add(Delivered::Missed { from: 2, to: 4 }, None, None);
-    log.add(message(5), None, None);
+    log.add_all([(message(1), None, None)]);
+    log.add_all([(Delivered::Missed { from: 2, to: 4 }, None, None)]);
+    log.add_all([(message(5), None, None)]);
     assert!(matches!(read(1).await, Some((Kind::Message(_), 2))));
     assert_eq!(read(3).await, Some((missed(3, 4), 5)));
     assert!(matches!(read(5).await, Some((Kind::Message(_), 6))));
 
     for position in 6..=ENTRIES_MAX as u64 + 10 {
-        log.add(message(position), None, None);
+        log.add_all([(message(position), None, None)]);
     }
     assert_eq!(read(2).await, Some((missed(2, 10), 11)));
 
     let next = log.last() + 1;
     let (waited, ()) = tokio::join!(read(next), async {
         tokio::task::yield_now().await;
-        log.add(message(next), None, None);
+        log.add_all([(message(next), None, None)]);
     });
     assert!(matches!(waited, Some((Kind::Message(_), _))));
 
@@ -81,8 +81,8 @@ fn each_position_counts_once() {
     (1..=3).for_each(|position| _ = log.add_relayed(relayed(position)));
 
     // The node catches up from an earlier position, and overtakes the member.
-    log.add(Delivered::Missed { from: 1, to: 2 }, None, None);
-    (3..=4).for_each(|position| _ = log.add(message(position), None, None));
+    log.add_all([(Delivered::Missed { from: 1, to: 2 }, None, None)]);
+    (3..=4).for_each(|position| _ = log.add_all([(message(position), None, None)]));
     log.add_relayed(relayed(4));
     assert_eq!(log.add_relayed(Kind::Loss(v1::Loss { after: 2, to: 4 })), None);
     log.add_relayed(missed(3, 6));
@@ -111,14 +111,14 @@ fn only_a_recovered_group_continues_the_positions() {
 #[tokio::test]
 async fn new_group_ends_old_readers() {
     let log = MessageLog::default();
-    log.add(message(1), None, None);
+    log.add_all([(message(1), None, None)]);
     let cursor = log.cursor(2);
 
     let (read, ()) = tokio::join!(log.read(cursor, |_| "a".into()), async {
         tokio::task::yield_now().await;
         log.start_over();
-        log.add(message(1), None, None);
-        log.add(message(2), None, None);
+        log.add_all([(message(1), None, None)]);
+        log.add_all([(message(2), None, None)]);
     });
     assert!(read.is_none() && log.is_stale(cursor));
     assert_eq!(log.next(), None, "the agent has not joined yet");
@@ -132,7 +132,7 @@ async fn new_group_ends_old_readers() {
 async fn second_copy_is_hidden_from_readers() {
     let log = MessageLog::default();
     let id = MessageId::new("payment", 1);
-    (1..=2).for_each(|position| _ = log.add(message(position), None, Some(id)));
+    (1..=2).for_each(|position| _ = log.add_all([(message(position), None, Some(id))]));
 
     let (second, _) = log.read(log.cursor(2), |_| "a".into()).await.unwrap();
     assert_eq!(second, Kind::Missed(v1::Missed { from: 2, to: 2, repeats: 1 }));
