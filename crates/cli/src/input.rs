@@ -2,6 +2,8 @@
 //!
 //! A separate thread reads them, so typing blocks nothing else.
 
+pub(crate) mod batches;
+
 use crate::terminal::Terminal;
 use anyhow::bail;
 use roundelay_program::{
@@ -25,6 +27,8 @@ const LINE_BYTES_MAX: u64 = 1 << 20;
 const SKIP_BYTES_MAX: u64 = 64 << 20;
 /// How many lines are read ahead while a command of a script is pending.
 const AHEAD_MAX: usize = 1024;
+/// How many lines the reading thread may be ahead.
+const QUEUE_MAX: usize = 64;
 /// Lines that arrive within this time of each other count as one write.
 const SAME_WRITE: Duration = Duration::from_millis(100);
 
@@ -104,14 +108,14 @@ impl Input {
             return (Self::plain(), None);
         };
         let (ask, asked) = blocking::channel();
-        let lines = spawn(move |read| edit_lines(editor, &asked, read));
+        let lines = spawn(QUEUE_MAX, move |read| edit_lines(editor, &asked, read));
         (Self::new(Kind::Editor { ask, asked: false }, lines), Some(printer))
     }
 
     /// Starts to read standard input without a line editor.
     pub(crate) fn plain() -> Self {
         let kind = if io::stdin().is_terminal() { Kind::Plain } else { Kind::Script };
-        Self::new(kind, spawn(read_lines))
+        Self::new(kind, spawn(QUEUE_MAX, read_lines))
     }
 
     /// An empty input.
@@ -214,14 +218,6 @@ impl Input {
         }
     }
 
-    /// The next line, whatever it contains, or `None` at the end of the input. Cancel safe.
-    pub(crate) async fn line(&mut self) -> Option<Result<String, InvalidLine>> {
-        match self.lines.recv().await? {
-            Received::Line(line) => Some(line.text),
-            Received::Interrupted => None,
-        }
-    }
-
     /// Fails if a part of the input was ignored, so that the program does not exit with success.
     pub(crate) fn check_complete(&self) -> anyhow::Result<()> {
         if self.is_cut_off {
@@ -252,8 +248,11 @@ impl Line {
 }
 
 /// Starts the reading thread.
-fn spawn(read: impl FnOnce(&mpsc::Sender<Received>) + Send + 'static) -> mpsc::Receiver<Received> {
-    let (sender, lines) = mpsc::channel(64);
+fn spawn<T: Send + 'static>(
+    ahead_max: usize,
+    read: impl FnOnce(&mpsc::Sender<T>) + Send + 'static,
+) -> mpsc::Receiver<T> {
+    let (sender, lines) = mpsc::channel(ahead_max);
     let thread = thread::Builder::new().name("input".into());
     thread.spawn(move || read(&sender)).expect("the system can start a thread");
     lines
@@ -270,9 +269,10 @@ fn for_each_line(
     input: &mut impl BufRead,
     mut accept: impl FnMut(Result<String, InvalidLine>) -> bool,
 ) {
-    while let Ok(Some(text)) = read_line(input) {
+    let mut line = Vec::new();
+    while let Ok(Some(text)) = read_line(input, &mut line) {
         let is_unfinished = text == Err(InvalidLine::TooLong);
-        if !accept(text) {
+        if !accept(text.map(String::from)) {
             return;
         }
 
@@ -288,9 +288,12 @@ fn for_each_line(
 }
 
 /// Reads one line without its terminator. Returns `None` at the end of the input.
-fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, InvalidLine>>> {
-    let mut bytes = Vec::new();
-    if input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? == 0 {
+fn read_line<'a>(
+    input: &mut impl BufRead,
+    bytes: &'a mut Vec<u8>,
+) -> io::Result<Option<Result<&'a str, InvalidLine>>> {
+    bytes.clear();
+    if input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', bytes)? == 0 {
         return Ok(None);
     }
     if bytes.last() == Some(&b'\n') {
@@ -301,7 +304,7 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Inval
     } else if bytes.len() as u64 == LINE_BYTES_MAX {
         return Ok(Some(Err(InvalidLine::TooLong)));
     }
-    Ok(Some(String::from_utf8(bytes).map_err(|_| InvalidLine::NotUtf8)))
+    Ok(Some(str::from_utf8(bytes).map_err(|_| InvalidLine::NotUtf8)))
 }
 
 /// Reads a line with the editor for each prompt.

@@ -174,17 +174,17 @@ impl Command {
         let mut lines = Lines::start(output).await;
         let mut bytes = 0;
         let mut is_protected = self.args.id.is_some();
-        let next_line = async || {
-            let line = lines.next().await?;
-            bytes = line.as_ref().map_or(0, Bytes::len).saturating_add(bytes);
+        let next_lines = async || {
+            let batch = lines.next().await?;
+            bytes = batch.iter().flatten().map(Bytes::len).fold(bytes, usize::saturating_add);
 
             if is_protected && (lines.read > lines_max as u64 || bytes > history_bytes_max) {
                 is_protected = false;
                 output.stderr_line(LONG_PIPE).await;
             }
-            Ok(line)
+            Ok(batch)
         };
-        self.writer.send_lines(link, &self.printer, next_line).await?;
+        self.writer.send_lines(link, &self.printer, next_lines).await?;
 
         if let Channel::Topic { topic, .. } = channel
             && lines.read == 0

@@ -1,44 +1,49 @@
 //! The content to send: an argument, a file, or the lines of standard input.
 
-use crate::input::Input;
+use crate::input::{
+    InvalidLine,
+    batches::{self, Batch},
+};
 use bytes::Bytes;
 use roundelay_program::{Usage, output::Output};
 use std::{
     fs::File,
-    io::{self, Read},
+    io::{self, IsTerminal as _, Read},
     path::PathBuf,
 };
-use tokio::task::spawn_blocking;
+use tokio::{sync::mpsc, task::spawn_blocking};
 
 /// The lines of standard input.
 pub(super) struct Lines {
-    input: Input,
+    batches: mpsc::Receiver<Batch>,
+    /// Set if the next line is invalid.
+    invalid: Option<InvalidLine>,
     /// The number of the last line that was read.
     pub(super) read: u64,
 }
 
 impl Lines {
     pub(super) async fn start(output: &Output) -> Self {
-        // Without a line editor, which would interfere with the printed output.
-        let input = Input::plain();
-        if !input.is_script() {
+        if io::stdin().is_terminal() {
             output.stderr_line("type one message per line; Ctrl-D ends the input").await;
         }
-        Self { input, read: 0 }
+        Self { batches: batches::start(), invalid: None, read: 0 }
     }
 
-    /// The next line, or `None` after the last one. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Usage> {
-        let Some(line) = self.input.line().await else { return Ok(None) };
-        let text = line.map_err(|reason| {
-            Usage(format!(
+    /// The next lines, or `None` after the last one. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Bytes>>, Usage> {
+        if let Some(reason) = self.invalid {
+            return Err(Usage(format!(
                 "line {}: {reason}; this line and the following ones were not sent. `--file -` sends any input as \
                  one message",
                 self.read + 1
-            ))
-        })?;
-        self.read += 1;
-        Ok(Some(text.into()))
+            )));
+        }
+
+        let Some(Batch { lines, invalid }) = self.batches.recv().await else { return Ok(None) };
+        self.read += lines.len() as u64;
+        self.invalid = invalid;
+        Ok(Some(lines))
     }
 }
 

@@ -27,15 +27,12 @@ impl Backlog {
     /// Reads all lines, and waits for their answers. A bad line ends the input.
     pub(super) async fn fill(
         &self,
-        mut next_line: impl AsyncFnMut() -> anyhow::Result<Option<Bytes>>,
+        mut next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
     ) -> anyhow::Result<()> {
         let ended = loop {
-            match next_line().await {
-                Ok(Some(line)) => _ = self.0.send_if_modified(|state| state.push(line)),
+            match next_lines().await {
+                Ok(Some(lines)) => self.add(lines.into()).await,
                 ended => break ended.map(drop),
-            }
-            if !self.0.borrow().has_room() {
-                self.wait_until(State::has_room).await;
             }
         };
 
@@ -97,17 +94,24 @@ impl Backlog {
         }
     }
 
+    async fn add(&self, mut lines: VecDeque<Bytes>) {
+        while !lines.is_empty() {
+            self.0.send_modify(|state| state.take_from(&mut lines));
+            self.wait_until(State::has_room).await;
+        }
+    }
+
     async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
         drop(self.0.subscribe().wait_for(condition).await.expect("`self` holds the sender"));
     }
 }
 
 impl State {
-    /// Adds a line. Returns whether it is the first unsent one, which has to wake the waiters.
-    fn push(&mut self, line: Bytes) -> bool {
-        self.bytes += line.len();
-        self.lines.push_back(line);
-        self.lines.len() == self.under_way + 1
+    fn take_from(&mut self, lines: &mut VecDeque<Bytes>) {
+        while let Some(line) = lines.pop_front_if(|_| self.has_room()) {
+            self.bytes += line.len();
+            self.lines.push_back(line);
+        }
     }
 
     fn has_room(&self) -> bool {

@@ -25,7 +25,7 @@ impl Writer {
         &self,
         link: &mut Link,
         listener: &impl Listener,
-        next_line: impl AsyncFnMut() -> anyhow::Result<Option<Bytes>>,
+        next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
     ) -> anyhow::Result<()> {
         self.series().may_have_expired = true;
 
@@ -49,7 +49,7 @@ impl Writer {
         };
         tokio::select! {
             biased;
-            filled = self.backlog.fill(next_line) => filled,
+            filled = self.backlog.fill(next_lines) => filled,
             error = Box::pin(sending) => name_lines(error),
             error = time_over => name_lines(error.into()),
         }
