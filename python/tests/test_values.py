@@ -55,7 +55,7 @@ def test_likely_mistakes_are_refused() -> None:
     with pytest.raises(ValueError, match="empty"):
         roundelay.set("config", "")
     for wait in (True, 0, "2"):
-        with pytest.raises(ValueError, match="number of nodes"):
+        with pytest.raises(ValueError, match="number of agents"):
             roundelay.set("config", "v1", wait=wait)
 
 

@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(log.list().len(), 2);
         assert_eq!(
             log.list()[1].text,
-            "web1 lost the lock deploy (fence 7): it was broken by ann on web2"
+            "web1 lost the lock deploy (fencing token 7): it was broken by ann on web2"
         );
     }
 }

@@ -457,7 +457,8 @@ impl Daemon<'_> {
         if !are_released && winning_branch(&node).is_none() {
             // Leaving or dropping the guards would release locks that clients still rely on. The
             // others treat this exit as a crash, and free the locks after the lease.
-            let text = "a local client did not release its lock, which becomes available when the lease expires";
+            let text =
+                "a local client did not release its lock, which becomes available when it expires";
             context.output.error(text).await;
             context.output.flush().await;
             std::process::exit(1);
@@ -468,7 +469,7 @@ impl Daemon<'_> {
         state.calls.messages.earlier_ids.note_group().await;
         if !flush_rumors(&node).await {
             let text =
-                "warning: no other node has confirmed the last messages that were published here";
+                "warning: no other agent has confirmed the last messages that were published here";
             context.output.stderr_line(text).await;
         }
 

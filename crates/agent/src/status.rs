@@ -141,8 +141,8 @@ impl StatusSource {
         // A stopped node answers at once, with an empty status.
         match timeout(NODE_TIMEOUT, self.node.brief_status()).await {
             Ok(status) if status.gossip.is_some() || status.order.is_some() => Ok(()),
-            Ok(_) => Err("the node has stopped"),
-            Err(_) => Err("the node does not respond"),
+            Ok(_) => Err("the agent has stopped"),
+            Err(_) => Err("the agent does not respond"),
         }
     }
 
@@ -158,7 +158,7 @@ impl StatusSource {
         self.group.route.upstream().refreshed().await;
         timeout(NODE_TIMEOUT, self.group.refresh())
             .await
-            .map_err(|_| "the node does not respond")?;
+            .map_err(|_| "the agent does not respond")?;
         match self.group.check(Need::Serve) {
             Ok(()) => Ok(()),
             Err(doubt) => Err(self.explain(doubt.reason).await),

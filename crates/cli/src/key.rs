@@ -15,14 +15,14 @@ use std::{
 pub(crate) fn run(KeyCommand::Generate { file }: &KeyCommand) -> anyhow::Result<ExitCode> {
     generate(file).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Usage(format!(
-            "{} already exists; choose another name, or delete the file if no node uses it any longer",
+            "{} already exists; choose another name, or delete the file if no agent uses it any longer",
             file.display()
         )),
         _ => Usage(format!("cannot write {}: {error}", file.display())),
     })?;
 
-    let text = "copy it to every machine and start all nodes with \
-                --group-key. Keep it secret: any node with this key can join";
+    let text = "copy it to every machine and start all agents with \
+                --group-key. Keep it secret: anybody with this key can join";
     writeln!(io::stderr(), "wrote {}; {text}", file.display()).context("cannot write to stderr")?;
     Ok(ExitCode::SUCCESS)
 }

@@ -26,7 +26,7 @@ use roundelay_program::output::{Printable, align, counted, escape, first_names};
 use serde::{Serialize, Serializer};
 
 /// The message after a recovery without quorum.
-pub(crate) const RECOVERED: &str = "the group continues without the nodes that you named. If one of them is still \
+pub(crate) const RECOVERED: &str = "the group continues without the members that you named. If one of them is still \
     running, there are now two groups, until they meet and one gives way";
 
 /// The most items of a list that are shown.
@@ -160,10 +160,10 @@ impl Printable for Answer {
             Self::AgentStatus(status) => group::agent_status(status),
             Self::Checked(finding) => describe_finding(finding),
             Self::Settings { file, settings } => describe_settings(file.as_deref(), settings),
-            Self::Published { sequence, reach, value, .. } => {
+            Self::Published { reach, value, .. } => {
                 let value = value.map(ValueEffect::describe).unwrap_or_default();
                 let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
-                format!("published as number {sequence} of this agent{value}{reach}")
+                format!("published{value}{reach}")
             }
             Self::Value(value) => value.describe(),
             Self::Values { values } => values::table(values),
@@ -214,12 +214,12 @@ fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {
 
 fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
     if *lacking == 0 {
-        return format!("; received by all {heard} nodes");
+        return format!("; received by all {heard} agents");
     }
 
     let more = lacking.saturating_sub(missing.len() as u64);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    format!("; received by {heard} of {} nodes, not by {}{more}", heard + lacking, names(missing))
+    format!("; received by {heard} of {} agents, not by {}{more}", heard + lacking, names(missing))
 }
 
 fn describe_handled(handled: &Handled) -> String {

@@ -47,7 +47,7 @@ class Holder:
 
 def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     if options.ttl is None:
-        raise ValueError("ttl is None, but a detached hold has to expire; use seconds")
+        raise ValueError("ttl is None, but a detached lock has to expire; use seconds")
     address = _api.address_of(agent)
     request = LockRequest(options, is_nested(address))
 

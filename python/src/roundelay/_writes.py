@@ -45,7 +45,7 @@ class WriteOptions:
             raise TypeError(f"an id must be str, not {type(self.id).__name__}")
         # True would count as one node, and so wait for nothing.
         if self.wait not in (None, "all") and not (type(self.wait) is int and self.wait > 0):
-            raise ValueError(f'wait is {self.wait!r}; use a number of nodes from 1, or "all"')
+            raise ValueError(f'wait is {self.wait!r}; use a number of agents from 1, or "all"')
 
 
 def send(payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:

@@ -18,7 +18,7 @@ const LAST_MOMENT: Duration = Duration::from_millis(200);
 
 impl EventLog {
     pub(crate) fn lock_lost(&self, lock: &str, machine: &str, fence: u64, reason: &str) {
-        let text = format!("{machine} lost the lock {lock} (fence {fence}): {reason}");
+        let text = format!("{machine} lost the lock {lock} (fencing token {fence}): {reason}");
         self.add_once(Kind::Lock, lock, fence, text);
     }
 

@@ -33,7 +33,7 @@ fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
 
     let agents = nodes.iter().filter(|node| node.state() == State::Up).count();
     let text = format!(
-        "a fleet of {} depends on {}, and should have {}. {remedy}",
+        "a group of {} depends on {}, and should have {}. {remedy}",
         counted(agents, "agent"),
         counted(members, "member"),
         size.wanted

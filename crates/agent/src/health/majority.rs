@@ -103,8 +103,8 @@ impl Evidence<'_> {
         }
 
         format!(
-            "no group found. Start all machines, and check --join. A new fleet waits for all of them, and the log of \
-             this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped fleet waits for its last members. Only \
+            "no group found. Start all machines, and check --join. A new group waits for all of them, and the log of \
+             this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped group waits for its last members. Only \
              if all of its missing machines are switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}"
         )
     }

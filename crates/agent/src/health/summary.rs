@@ -61,7 +61,7 @@ pub fn embargo(status: &StatusResponse) -> Option<String> {
 /// Says why a lock without a holder waits for up to `left_ms`, or 0 to name no time. A member that has just joined waits
 /// without knowing of any loss, so the text claims none.
 pub fn lease_wait(left_ms: u64) -> String {
-    let reason = "the members have just changed, so any earlier lease has to end first";
+    let reason = "the members have just changed, so any earlier lock has to expire first";
     match left_ms.next_multiple_of(1000) {
         0 => reason.into(),
         left_ms => format!("{reason}, in at most {}", lasting(left_ms)),

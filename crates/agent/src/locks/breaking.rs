@@ -111,9 +111,10 @@ async fn keep_only(
     });
 
     match described.iter().find(|holder| holder.machine_unknown && holders.is_empty()) {
-        Some(holder) => {
-            Err(unavailable(format!("{} does not say which fence its client uses", holder.member)))
-        }
+        Some(holder) => Err(unavailable(format!(
+            "{} does not say which fencing token its client uses",
+            holder.member
+        ))),
         None => Ok(()),
     }
 }

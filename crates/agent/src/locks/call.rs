@@ -214,7 +214,10 @@ impl LockCall {
         let longest = longest_grace(lease);
         refused(
             error.code(),
-            format!("a grace period above {longest:?} needs a hold, but {}", error.message()),
+            format!(
+                "a grace period above {longest:?} needs a lock that all members store, but {}",
+                error.message()
+            ),
         )
     }
 

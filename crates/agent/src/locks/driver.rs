@@ -99,7 +99,7 @@ impl<'a> Driver<'a> {
         let hold = parts
             .renewer
             .add(&answer)
-            .ok_or_else(|| unavailable("another call still has this hold"))?;
+            .ok_or_else(|| unavailable("another call still has this lock"))?;
         let input = Input::Resumed { id: hold.id, ttl: hold.ttl, sent: Time::ZERO + asked };
 
         let v1::Hold { fence, slot, held_ms, .. } = answer;

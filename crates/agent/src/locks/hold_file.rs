@@ -160,7 +160,7 @@ fn read(path: &Path) -> Content {
 
     read.unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
-            tracing::warn!(target: TARGET, %error, "cannot read {LOCAL_HOLDS}; holds that no command resumes will expire");
+            tracing::warn!(target: TARGET, %error, "cannot read {LOCAL_HOLDS}; locks that no command resumes will expire");
         }
         Content::default()
     })

@@ -370,7 +370,7 @@ impl LockSessions {
         // Only the agent of the holder can see that it is gone.
         let hold = &renewed.answer;
         if hold.detached || hold.machine != self.acquirer.node.name().as_str() {
-            let reason = "the hold does not belong to a running client of this agent";
+            let reason = "the lock does not belong to a running client of this agent";
             return Err(refused(Code::FailedPrecondition, reason));
         }
 

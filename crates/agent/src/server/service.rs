@@ -216,7 +216,7 @@ impl v1::agent_server::Agent for Service {
             || !request.resume.is_empty()
         {
             return Err(invalid(
-                "a detached hold needs a time to live, and can be neither a job nor resumed",
+                "a detached lock needs a time to live, and can be neither a job nor resumed",
             ));
         }
 

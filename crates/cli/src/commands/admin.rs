@@ -99,7 +99,7 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
         } else {
             let left = response(agent, long_call(agent, calls.leave(v1::LeaveRequest {})).await?)?;
             for lock in left.unsupervised {
-                let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before its hold expires");
+                let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before the lock expires");
                 output.stderr_line(text).await;
             }
         }
@@ -144,7 +144,7 @@ fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
         "the last ordered messages may be missing, and anything that the lost members did after they were cut off".into()
     } else {
         format!(
-            "the group has the data of {former_member}, a former member. Later ordered messages, holds and runs of jobs \
+            "the group has the data of {former_member}, a former member. Later ordered messages, locks and runs of jobs \
              are missing, so a job may run again"
         )
     }];

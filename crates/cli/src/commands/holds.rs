@@ -111,7 +111,7 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
         Ok(Ok(_)) => "the lock is released again".into(),
         _ => format!("release the lock with `{}`", unlock_command(&request.lock, &request.hold)),
     };
-    Err(anyhow!("cannot print the id of the hold: {}; {outcome}", error_text(&error.into())))
+    Err(anyhow!("cannot print the id of the lock: {}; {outcome}", error_text(&error.into())))
 }
 
 async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {

@@ -221,8 +221,10 @@ impl<'a> Command<'a> {
         };
         let place = Place::open(state_dir.as_deref(), &agent, name, &subject)?;
         if place.saved.is_none() {
-            let note =
-                format!("new subscription {name}; its place is kept in {}", place.path.display());
+            let note = format!(
+                "new subscription {name}; its progress is kept in {}",
+                place.path.display()
+            );
             output.stderr_line(note).await;
         }
         Ok((link, Some(place)))

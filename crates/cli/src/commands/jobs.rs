@@ -74,7 +74,7 @@ async fn pause_job(link: &mut Link, name: &str, paused: bool) -> anyhow::Result<
     Ok(if paused {
         "is paused: all machines skip it until --resume, and a run that has begun goes on"
     } else {
-        "is resumed: the next call runs it, if it is due"
+        "is resumed: it runs again when it is due"
     })
 }
 
@@ -84,7 +84,7 @@ async fn forget_job(agent: &Agent, name: &str) -> anyhow::Result<&'static str> {
 
     response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
     Ok(
-        "is forgotten; the next call runs it. With --every, that call moves the schedule: calls within one period \
-        after it are skipped. To run a job out of turn, use `roundelay lock --now` instead",
+        "is forgotten; the next `roundelay lock` runs it. With --every, that run starts a new period. For an \
+        extra run, use `roundelay lock --now` instead",
     )
 }

@@ -137,9 +137,9 @@ async fn ask_names(
         Ok(count) if count <= most => Ok(count),
         _ => Err(format!("{text:?} is not a number from 0 to {most}")),
     };
-    let count = console.ask("number of neighbours", count).await?;
+    let count = console.ask("number of neighbors", count).await?;
     while neighbors.len() < count {
-        let question = format!("name of neighbour {}", neighbors.len() + 1);
+        let question = format!("name of neighbor {}", neighbors.len() + 1);
         let check = |text: &str| check_neighbor(text, &name, &neighbors, peers);
         neighbors.push(console.ask(&question, check).await?);
     }

@@ -69,7 +69,7 @@ impl HoldLine {
         let lock = escape(&self.lock);
         let slot = self.slot.map(|slot| format!("permit {slot}, ")).unwrap_or_default();
         let ttl = lasting(self.ttl_ms);
-        format!("{verb} the lock {lock} for {ttl} ({slot}fence {})", self.fence)
+        format!("{verb} the lock {lock} for {ttl} ({slot}fencing token {})", self.fence)
     }
 }
 
@@ -97,7 +97,7 @@ impl Printable for UnlockReport {
                 if holders.is_empty() && unreachable.is_empty() =>
             {
                 format!(
-                    "no holder of {} has the fence {fence}, so there is nothing to break",
+                    "no holder of {} has the fencing token {fence}, so there is nothing to break",
                     escape(lock)
                 )
             }
@@ -166,7 +166,7 @@ fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let when = holder.expires_ms.map(|ms| format!(" in {}", lasting(ms))).unwrap_or_default();
 
     let state = if holder.detached {
-        format!("the detached hold of {machine} cannot be renewed, and expires{when}")
+        format!("the detached lock of {machine} cannot be renewed, and expires{when}")
     } else {
         let place = if holder.machine_unknown { "that got it from" } else { "on" };
         format!(

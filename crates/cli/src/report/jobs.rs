@@ -76,7 +76,7 @@ impl RunLine {
         let took = took(*duration_ms);
         let due = due(*next_due_ms);
 
-        let advice = "If this is another job, give it its own name with --job; otherwise call it the same way everywhere";
+        let advice = "If this is another job, give it its own name with --job; otherwise use the same flags everywhere";
         let mismatch =
             mismatch.as_ref().map(|text| format!(". But {text}. {advice}")).unwrap_or_default();
         escape(&format!(
@@ -239,7 +239,7 @@ fn history(job: &JobLine) -> String {
 
     let row = |age: usize, run: &RunLine| {
         let purpose = match (run.scheduled_ms, run.attempt) {
-            _ if run.out_of_turn => "out of turn".into(),
+            _ if run.out_of_turn => "--now".into(),
             (Some(time_ms), Some(attempt @ 2..)) => {
                 format!("{}, attempt {attempt}", zone.format(time_ms))
             }

@@ -147,7 +147,9 @@ impl Printable for LockReport {
             Self::Warning { message, .. } => escape(&format!("warning: {message}")),
             Self::Repeating { job, next_ms, timezone, .. } => {
                 let next = zone(Some(timezone)).format(*next_ms);
-                escape(&format!("repeating {job}: its next time is {next} (time zone {timezone})"))
+                escape(&format!(
+                    "repeating {job}: its next scheduled time is {next} (time zone {timezone})"
+                ))
             }
             Self::Dropped { job, scheduled_ms, timezone, .. } => {
                 let time = zone(Some(timezone)).format(*scheduled_ms);
@@ -213,7 +215,12 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         lock;
     let holder = |holder: &HolderLine| {
         let slot = holder.slot.map_or_else(String::new, |slot| format!("permit {slot}, "));
-        format!("{} ({slot}fence {}{})", escape(&holder.member), holder.fence, details(holder))
+        format!(
+            "{} ({slot}fencing token {}{})",
+            escape(&holder.member),
+            holder.fence,
+            details(holder)
+        )
     };
     let alone = holders.iter().find(|holder| Some(holder.fence) == *fence);
     let since = alone.map(details).unwrap_or_default();
@@ -224,7 +231,9 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         _ if *shared => format!("shared by {holders}"),
         (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
         (Some(permits), ..) => format!("{permits} permits, held by {holders}"),
-        (None, Some(at), Some(fence)) => format!("held by {} (fence {fence}{since})", escape(at)),
+        (None, Some(at), Some(fence)) => {
+            format!("held by {} (fencing token {fence}{since})", escape(at))
+        }
         (None, Some(at), None) if silent.contains(at) => {
             format!("its token was last at {}", escape(at))
         }

@@ -61,7 +61,7 @@ impl SizeLine {
 
         if expected < size {
             lines.push(format!(
-                "only {} can vote; the other places fill when agents with the storage of the members join",
+                "only {} can vote; further agents become members if they have the storage of the members",
                 counted(expected, "agent")
             ));
         } else if expected > size {

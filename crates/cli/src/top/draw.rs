@@ -193,7 +193,7 @@ fn locks(Page { snapshot, labels, rates, .. }: &Page) -> Table {
     };
 
     Table {
-        header: ["LOCK    ", "HELD BY ", "FENCE           ", "GRANTS/S", "WAITING"],
+        header: ["LOCK    ", "HELD BY ", "FENCING TOKEN   ", "GRANTS/S", "WAITING"],
         urgent: locks.iter().filter(|lock| !lock.is_idle()).count(),
         rows: locks.iter().map(row).collect(),
     }
@@ -204,7 +204,7 @@ fn waiters(lock: &LockLine, labels: &Labels) -> String {
     let machines: Vec<_> = lock.waiting_machines().into_iter().map(|it| labels.of(it)).collect();
     let count =
         (lock.waiting > machines.len() as u64).then(|| format!("({} clients)", lock.waiting));
-    let lease = lock.lease_ms.map(|ms| format!("(lease ends in {} s)", ms.div_ceil(1000)));
+    let lease = lock.lease_ms.map(|ms| format!("(expires in {} s)", ms.div_ceil(1000)));
 
     let names = (!machines.is_empty()).then(|| sanitize(&first_names(&machines)));
     [names, count, lease].into_iter().flatten().collect::<Vec<_>>().join(" ")

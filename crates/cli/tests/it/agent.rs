@@ -166,7 +166,7 @@ fn shared_lock_excludes_writers() {
     let readers = [0, 1, 1].map(|index| group.hold(index, "nightly --shared"));
     let mut writer = group.enqueue(2, 1, "nightly -- echo alone");
     // The agent of the writer has the token and knows all requests.
-    for part in ["nightly: shared by ", "web1 (fence ", "web2 (fence "] {
+    for part in ["nightly: shared by ", "web1 (fencing token ", "web2 (fencing token "] {
         group.wait_output(2, "locks", part);
     }
     // Later readers wait for the writer, and fail if they do not wait.

@@ -118,7 +118,7 @@ fn top_shows_locks_and_members() {
         let expected = |rate| ["nightly", "web1", fence.as_str(), rate, "web1"];
         screen.rows(0, 80).any(|row| ["-", "0.0"].iter().any(|rate| words(&row) == expected(rate)))
     });
-    let held = format!("nightly: held by web1 (fence {fence}, for ");
+    let held = format!("nightly: held by web1 (fencing token {fence}, for ");
     group.run(0, "top").prints(0, "web1 is up, member").prints(0, &held);
     holder.release();
     waiter.expect_exit(0);

@@ -193,7 +193,7 @@ fn end_of_input_waits_for_delivery() {
     // Without neighbors there is nothing to wait for.
     dir.start("gossip --name a --neighbors ''")
         .pipe("hello\n/peers\n")
-        .prints(0, "a (this node): hello");
+        .prints(0, "a (here): hello");
 }
 
 #[test]
@@ -291,7 +291,7 @@ fn missing_join_arguments_are_named() {
     let output = dir.start("gossip --name a --join a").pipe(&texts.join("\n")).ok();
     // A script can send the words that are commands at a terminal.
     for text in texts {
-        assert_contains(&output, &format!("a (this node): {text}"));
+        assert_contains(&output, &format!("a (here): {text}"));
     }
 }
 

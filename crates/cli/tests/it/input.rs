@@ -138,7 +138,7 @@ fn incomplete_answers_are_refused() {
     let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     dir.run("tokenring").is_refused("no answer to \"peer name\"");
     dir.start("tokenring").pipe("p1\n").is_refused("no answer to \"next peer name\"");
-    dir.start("gossip").pipe("p1\n1\n").is_refused("no answer to \"name of neighbour 1\"");
+    dir.start("gossip").pipe("p1\n1\n").is_refused("no answer to \"name of neighbor 1\"");
     dir.start("multicast").pipe("p1\n").is_refused("no answer to \"generate messages?");
 }
 

@@ -53,7 +53,7 @@ fn ctrl_c_and_ctrl_d_leave() {
         // While a question is open, and with and without a partly typed line.
         for keys in [
             vec![("node name: ", key)],
-            vec![("node name: ", "p1\r"), ("neighbours: ", "0\r"), ("> ", key)],
+            vec![("node name: ", "p1\r"), ("neighbors: ", "0\r"), ("> ", key)],
         ] {
             converse(&dir, "gossip", &keys, 0);
         }
@@ -123,8 +123,8 @@ fn python_sessions_work_unchanged() {
     let mut other = start("gossip n2 --neighbors ''");
     let keys = [
         ("node name: ", "n1\r"),
-        ("number of neighbours: ", "1\r"),
-        ("name of neighbour 1: ", "n2\r"),
+        ("number of neighbors: ", "1\r"),
+        ("name of neighbor 1: ", "n2\r"),
         ("take random texts from words.txt? (y, n): ", "y\r"),
         ("sending a random text about every 30 seconds", ""),
         ("n2 is up", "hello\r"),

@@ -243,7 +243,7 @@ fn restarted_majority_is_led_to_force() {
     restarted.wait_text("still not in the group");
     for command in ["start", "status", "lock"] {
         restarted.say(command);
-        restarted.wait_text("go to a node that kept running");
+        restarted.wait_text("go to a machine that kept running");
     }
     survivor.say("status");
     survivor.wait_text("`force p2,p3`");

@@ -228,7 +228,7 @@ impl<W: Waiter> Request<W> {
         let outcome = match (self.options.is_detached, may_be_stored) {
             (false, _) => "; the command was not run",
             (true, true) => {
-                "; if the group has stored the hold before that, `roundelay locks` shows its id"
+                "; if the group has stored the lock before that, `roundelay locks` shows its id"
             }
             (true, false) => "",
         };

@@ -220,7 +220,7 @@ async fn read_without_cursor<I: From<Item>>(
         let rumor = link.stream_item(rumors.message().await)?;
         let mut items = Vec::new();
         if rumor.missed > 0 {
-            let text = "messages are missing: they arrived too fast to print, or no node stores them any longer";
+            let text = "messages are missing: they arrived too fast to print, or no agent stores them any longer";
             items.push(missed(format!("{} {text}", rumor.missed)));
         }
         if request.topics.as_ref().is_none_or(|topics| topics.matches(&rumor.topic)) {

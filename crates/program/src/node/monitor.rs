@@ -31,7 +31,7 @@ const ADVICE_DELAY: Duration = Duration::from_secs(10);
 
 /// Why a node that is not a member has to wait, and what to do if that lasts.
 const NOT_ADMITTED: &str = "still not in the group: joining needs a majority of its members. If most of \
-    them were restarted without their data, go to a node that kept running: it shows the \
+    them were restarted without their data, go to a machine that kept running: it shows the \
     `force` command to type there";
 
 /// The lines for a change of the role.
@@ -128,7 +128,8 @@ impl Monitor {
             // The line about the role says why.
             Event::Out { .. } if node.observes() => self.forget_view(),
             Event::Out { left: false, .. } if self.view.is_some() => {
-                self.show_outside("the others removed this node from the group; rejoining…").await;
+                self.show_outside("the others removed this machine from the group; rejoining…")
+                    .await;
             }
             Event::Out { left: false, .. } => {
                 self.show_outside("the group is already running; joining…").await;
@@ -314,7 +315,7 @@ fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> Strin
             unreachable_text(&book.name(of, node), &book.name(by, node))
         }
         JoinRefusal::Full => format!(
-            "the group is full: it has {MEMBERS_MAX} members, and this node waits until one leaves. To use the group \
+            "the group is full: it has {MEMBERS_MAX} members, and this machine waits until one leaves. To use the group \
              without a vote, start an agent with --observer"
         ),
     }
@@ -337,15 +338,15 @@ fn unreachable_text(of: &str, by: &str) -> String {
 
 fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
     let groups =
-        format!("{peer} belongs to a different group ({its:016x}) than this node ({own:016x})");
+        format!("{peer} belongs to a different group ({its:016x}) than this machine ({own:016x})");
     let wait = "one of them gives way by itself. Only if both are still there after a minute:";
     match kin {
         Kin::Newer => format!(
-            "{groups}, which `force` created without this node; {wait} to keep the group of {peer}, stop \
+            "{groups}, which `force` created without this machine; {wait} to keep the group of {peer}, stop \
              this process, move its data directory away, and start it again"
         ),
         Kin::Older => format!(
-            "{groups}, which `force` created without {peer}; {wait} to keep the group of this node, stop \
+            "{groups}, which `force` created without {peer}; {wait} to keep the group of this machine, stop \
              {peer}, move its data directory away, and start it again"
         ),
         Kin::Apart => format!(
@@ -378,13 +379,12 @@ mod tests {
     #[test]
     fn other_group_text_has_remedy() {
         let text = |kin| other_group_text("p4", 0xab, 0xcd, kin);
-        let both =
-            "p4 belongs to a different group (00000000000000ab) than this node (00000000000000cd)";
+        let both = "p4 belongs to a different group (00000000000000ab) than this machine (00000000000000cd)";
         assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
 
         let remedy = "stop this process, move its data directory away, and start it again";
         assert!(text(Kin::Newer).ends_with(remedy));
-        assert!(text(Kin::Older).contains("to keep the group of this node, stop p4"));
+        assert!(text(Kin::Older).contains("to keep the group of this machine, stop p4"));
     }
 
     #[test]

@@ -49,7 +49,7 @@ impl OtherGroup {
 
 impl fmt::Display for OtherGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.name.as_deref().map_or_else(|| "a node".into(), escape);
+        let name = self.name.as_deref().map_or_else(|| "an agent".into(), escape);
         write!(f, "{name} at {}", escape(&self.address))
     }
 }

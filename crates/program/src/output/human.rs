@@ -65,7 +65,7 @@ impl Rumor {
             _ if self.removed && origin.is_empty() => format!("the group has no value{subject}"),
             _ if self.removed => format!("{origin} removed the value{subject}"),
             _ if self.retained => format!("{origin} (retained){subject}: {text}"),
-            0 => format!("{origin} (this node){subject}: {text}"),
+            0 => format!("{origin} (here){subject}: {text}"),
             1 => format!("{origin} (1 hop){subject}: {text}"),
             _ => format!("{origin} ({hops} hops){subject}: {text}"),
         }

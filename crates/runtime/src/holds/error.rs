@@ -34,31 +34,31 @@ pub enum HoldError {
     /// This member has no data directory. All members need one for a hold that is detached, or whose time to live is
     /// longer than the [default](super::default_ttl).
     #[error(
-        "{0} has no data directory, so a restart could lose a hold that is detached or has a long time to live; \
+        "{0} has no data directory, so a restart could lose a lock that is detached or has a long time to live; \
          give every member a data directory"
     )]
     NoDisk(Name),
     /// The group has no room for another hold, or too many requests wait.
     #[error(
-        "the group has reached its limit of holds or waiting requests; release some holds, or try again later"
+        "the group has reached its limit of stored locks or waiting requests; release some locks, or try again later"
     )]
     TooMany,
     /// The guard was lost, the hold was broken at once, or the members have not stored it within its time to live.
-    #[error("the lock was lost before all members had stored the hold; acquire the lock again")]
+    #[error("the lock was lost before all members had stored it; acquire the lock again")]
     Lost,
     /// There is no such hold.
     #[error(
-        "there is no such hold: it was released, has expired, or never existed; check the id, or acquire the lock again"
+        "no lock has this id: it was released, has expired, or never existed; check the id, or acquire the lock again"
     )]
     Unknown,
     /// The hold belongs to this other lock.
-    #[error("the hold belongs to the lock {0}; check the name of the lock and the id")]
+    #[error("the id belongs to the lock {0}; check the name of the lock and the id")]
     OtherLock(LockName),
     /// The hold belongs to a running process on this machine.
-    #[error("the hold belongs to a running process on {0}; stop that process, or break the lock")]
+    #[error("the lock belongs to a running process on {0}; stop that process, or break the lock")]
     Running(Name),
     /// This lock has a detached hold, which cannot become an ordinary lock.
-    #[error("the lock {0} has a detached hold; release it first, or wait until it expires")]
+    #[error("the lock {0} is detached; release it first, or wait until it expires")]
     Detached(LockName),
     /// The hold was [broken](crate::Node::break_lock). The note says who did that.
     #[error("the lock was broken by {0}; stop the work that depends on it")]
@@ -73,7 +73,7 @@ pub enum HoldError {
     #[error(transparent)]
     BadName(#[from] BadLockName),
     /// Another hold has the id that the caller has chosen.
-    #[error("another hold has this id; use a new one for each attempt")]
+    #[error("another lock has this id; use a new one for each attempt")]
     IdInUse,
 }
 

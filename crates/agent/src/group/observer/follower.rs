@@ -337,7 +337,7 @@ impl Upstream {
         let is_wrong = !is_checked
             && !self.joins.contains(&target.address)
             && self.joins_other_group(member).await;
-        anyhow::ensure!(!is_wrong, "it is in another group than the nodes of --join");
+        anyhow::ensure!(!is_wrong, "it is in another group than the agents of --join");
         Ok(())
     }
 

@@ -18,7 +18,7 @@ const took = (ms) => (ms < 1000 ? `${ms} ms` : lasting(ms));
  */
 function history(group, { name, runs }, opened) {
   const rows = table(["Called", "Machine", "Took", "Result"], (/** @type {Run} */ run) => [
-    group.facts.clock(run.called_ms) + (run.out_of_turn ? ", out of turn" : ""),
+    group.facts.clock(run.called_ms) + (run.out_of_turn ? ", with --now" : ""),
     chip(group, run.machine),
     run.duration_ms === null ? "" : took(run.duration_ms),
     badge(run.level, run.result),

@@ -11,14 +11,14 @@ use roundelay_program::output::Output;
 use std::{cell::Cell, convert::Infallible};
 use tokio::time::sleep;
 
-const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB of messages that no other node has; \
-                     `roundelay doctor` shows which nodes are missing";
+const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
+                     `roundelay doctor` shows which agents are missing";
 const UNCONFIRMED: &str =
-    "the other nodes have not yet received all data of this agent; a link may be slow";
+    "the other agents have not yet received all data of this one; a link may be slow";
 const SEARCHING: &str = "the agent has just started, and is still looking for its group";
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
-    "too few nodes have received it; `roundelay members` shows the nodes that are up";
+    "too few agents have received it; `roundelay members` shows the agents that are up";
 const UNORDERED: &str =
     "the members have not yet confirmed it; `roundelay status` shows which one is slow";
 

@@ -216,7 +216,7 @@ fn lease_and_lost_majority(page: &mut Page) {
     page.see("locks", "web1");
 
     group.kill(&[3]);
-    page.see("locks", "any earlier lease has to end first, in at most");
+    page.see("locks", "any earlier lock has to expire first, in at most");
     next.expect_exit(0);
 
     group.ok(0, "holds on");

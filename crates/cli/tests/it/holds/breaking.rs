@@ -19,7 +19,7 @@ fn command_on_observer_is_stopped() {
 
     holder.finish().reports(76, "ann on web2");
     for index in [1, 2] {
-        group[index].wait_stderr("web3 lost the lock deploy (fence ");
+        group[index].wait_stderr("web3 lost the lock deploy (fencing token ");
         group[index].wait_stderr("it was broken by ann on web2");
     }
     group.ok(0, "lock deploy --try -- true");

@@ -48,10 +48,10 @@ fn pattern_selects_topics() {
     for topic in ["log/web2", "blog/web2", "log/*"] {
         group.ok(0, &format!("publish {topic} {topic}"));
     }
-    let both = "web1 (this node) on log/web2: log/web2\nweb1 (this node) on log/*: log/*\n";
+    let both = "web1 (here) on log/web2: log/web2\nweb1 (here) on log/*: log/*\n";
     assert_eq!(group.ok(0, "subscribe log/* --since 1h --count 2"), both);
     let exact = group.ok(0, "subscribe log/* --exact --since 1h --count 1");
-    assert_eq!(exact, "web1 (this node): log/*\n");
+    assert_eq!(exact, "web1 (here): log/*\n");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn blocked_publisher_says_why() {
     group.ok(0, "publish files --file large");
 
     let mut publisher = group.spawn(0, "publish deploys small");
-    publisher.wait_stderr("the message is waiting: no other node is connected");
+    publisher.wait_stderr("the message is waiting: no other agent is connected");
     group.start(1, "--data-dir $NAME");
     publisher.expect_exit(0);
 }

@@ -49,7 +49,7 @@ fn any_agent_resizes_the_group() {
     }
     group.run(5, "resize 5").prints(0, "1 observer will be promoted\nonly 4 agents can vote");
     wait_members(&group, 0, 4);
-    group.run(0, "doctor").prints(1, "WRONG  size: a fleet of 6 agents depends on 4 members");
+    group.run(0, "doctor").prints(1, "WRONG  size: a group of 6 agents depends on 4 members");
     assert_contains(&group.get(0, "/metrics"), "\nroundelay_members_wanted 5\n");
 
     group.run(4, "resize 3").prints(0, "1 member will observe");
@@ -88,7 +88,7 @@ fn fleet_with_one_member_is_reported() {
     assert_contains(&group.wait_ok(0, "doctor"), "the loss of one member can stop it");
 
     add(&mut group, 2, "--observer");
-    group.wait_output(0, "doctor", "a fleet of 3 agents depends on 1 member, and should have 3");
+    group.wait_output(0, "doctor", "a group of 3 agents depends on 1 member, and should have 3");
     group.run(2, "doctor").prints(1, "restart some without --observer");
     group.stop();
 }

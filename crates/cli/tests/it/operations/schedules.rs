@@ -60,7 +60,7 @@ fn repetition_and_summer_time_drop_no_run() {
         let due =
             calls.map(|(hours, code)| call(group.ports[0], &job, MIDNIGHT + hours * HOUR, code));
         assert_eq!(due, [true, true, false, true, false, true], "{job:?}");
-        group.run(0, "jobs nightly --forget").prints(0, "moves the schedule");
+        group.run(0, "jobs nightly --forget").prints(0, "starts a new period");
     }
 }
 
@@ -148,7 +148,7 @@ fn attempts_count_on_all_machines_and_failures_stay_visible() {
     group.ok(3, "doctor");
     group
         .run(3, "jobs report")
-        .prints(0, "out of turn")
+        .prints(0, "  --now")
         .prints(0, "exit code 7")
         .prints(0, "attempt 2");
 

@@ -44,7 +44,7 @@ fn results_are_the_same_with_a_majority() {
     on_both(&group, "locks taken", 0, "held by web4");
     on_both(&group, &format!("lock taken --renew {}", id.trim()), 0, "");
     on_both(&group, "lock taken --renew 00000000000000ff", 76, "");
-    on_both(&group, "unlock taken 00000000000000ff", 1, "no such hold");
+    on_both(&group, "unlock taken 00000000000000ff", 1, "no lock has this id");
     on_both(&group, "unlock free --break", 0, "");
     on_both(&group, "forget nobody", 1, "");
 

@@ -41,7 +41,9 @@ fn leaving_member_waits_for_the_client_of_an_observer() {
     group.join(0, "--lease 1m --data-dir $NAME");
     group.ok(0, "holds off");
     group.observe(1);
-    group.run(1, "lock nightly --grace 30s -- true").reports(2, "above 29s needs a hold");
+    group
+        .run(1, "lock nightly --grace 30s -- true")
+        .reports(2, "above 29s needs a lock that all members store");
 
     let holder = slow_to_end(&group, 1, "--grace 20s", 3.0);
     group[0].stop();
