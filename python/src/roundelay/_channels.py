@@ -4,12 +4,13 @@ Opening a connection takes longer than acquiring a lock, so locks in quick succe
 channel is closed soon: if a process forks while it has one, gRPC may hang in the child.
 """
 
+import math
 import os
 import threading
 from collections import deque
 from contextlib import suppress
 
-from . import _api
+from . import _api, _gevent
 
 #: Seconds for which a channel waits for its next lock at most.
 IDLE_MAX = 0.025
@@ -21,7 +22,9 @@ class LockChannel:
     def __init__(self, address: str) -> None:
         self.address = address
         self._forks = _forks
-        self.grpc = _api.connect(address, *_api.QUICK_RECONNECT)
+        self.grpc = _api.connect(address, *_api.QUICK_RECONNECT, *_direct_reading())
+        #: When the agent has last shown that it has the clock of this machine, on that clock.
+        self.checked = -math.inf
 
     def is_shared(self) -> bool:
         """Whether a forked child has the connection, too. The agent would not see this process die."""
@@ -77,6 +80,14 @@ def take(address: str) -> LockChannel:
 def give_back(channel: LockChannel) -> None:
     """Keeps a channel for the next lock. The agent must have confirmed the release of the last one."""
     _own_pool().add(channel)
+
+
+def _direct_reading() -> list[tuple[str, int]]:
+    """Returns an option of gRPC. Without it, each call starts a thread that passes its events on."""
+    # gRPC's support for gevent and for forks relies on that thread.
+    if _gevent.is_patched() or "GRPC_ENABLE_FORK_SUPPORT" in os.environ:
+        return []
+    return [("SingleThreadedUnaryStream", 1)]
 
 
 def _own_pool() -> _Pool:

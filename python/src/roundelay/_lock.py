@@ -14,12 +14,13 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from contextvars import ContextVar
 from datetime import datetime
 
 import grpc
 
-from . import _api, _calls, _channels
+from . import _api, _calls, _channels, _threads
 from ._calls import RESTART_MAX, Steps, Wait
 from ._errors import LockLost, NoAgent, NotSent, Refused, Unavailable
 from ._interrupt import protected
@@ -38,6 +39,9 @@ RELEASE_TIMEOUT = 2.0
 RECORD_TIMEOUT = 30.0
 #: Seconds between attempts to resume or release a hold.
 RETRY = 0.05
+#: Seconds for which a check of the agent also serves the next locks on its connection. No agent is replaced
+#: that fast.
+CHECK_VALID = 0.025
 
 DISCONNECTED = "the connection to the agent has ended"
 
@@ -171,7 +175,7 @@ class Session:
         self._outer = [lock for _, lock in _still_held()]
         self._request = LockRequest(options, is_nested(self._address))
         self._channel = _channels.take(self._address)
-        threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
+        _threads.start(self._run)
 
     def await_grant(self) -> Steps[Lock]:
         limit = self._request.deadline.with_margin()
@@ -205,7 +209,7 @@ class Session:
             if error := lock._error():
                 on_lost(error)
 
-        threading.Thread(target=run, name=f"roundelay lease {self._name}", daemon=True).start()
+        _threads.start(run)
 
     def finish(self) -> LockLost | None:
         """Notes that the work has ended. Returns an error if the lock was lost before."""
@@ -284,6 +288,11 @@ class Session:
         except Exception as error:
             self._fail(DISCONNECTED, error)
 
+        # gRPC frees a call only if it is read to its end, which comes with `close` at the latest.
+        with suppress(grpc.RpcError):
+            for _ in self._events or ():
+                pass
+
     def _follow_attempts(self) -> str:
         """Requests the lock, and again while it waits for an agent that is away. Returns why it is lost."""
         deadline = self._request.deadline
@@ -322,16 +331,24 @@ class Session:
             self._granted.set_exception(error)
 
     def _check_agent(self) -> None:
+        options = self._options
+        needs_holds = options.ttl or options.note or options.grace
         asked = _now()
+
+        # A request that the group stores before its grant only goes to an agent that has just answered.
+        if asked < self._channel.checked + CHECK_VALID and not (needs_holds or options.is_job):
+            return
+
         with _calls.harmless(), _api.explained(self._address):
             status = _api.call(self._channel.grpc, "Status", {"local": True}, self._request.answer_timeout())
         if not asked <= status.clock_ns / 1e9 <= _now():
             raise Refused(
                 f"the agent at {self._address} has another clock; locks need an agent on this machine"
             )
+        self._channel.checked = asked
 
         # An older agent would ignore these options.
-        if (self._options.ttl or self._options.note or self._options.grace) and not status.HasField("holds"):
+        if needs_holds and not status.HasField("holds"):
             raise Refused(
                 f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
                 "holds; upgrade it to use ttl, note or grace"
