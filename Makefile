@@ -19,7 +19,7 @@ DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
 BEFORE_DIR = $(abspath $(TARGET_DIR))/before
 require_before = for commit in $(BEFORE); do [ -e '$(BEFORE_DIR)'/$$commit/roundelay ] || exit 1; done
 
-# Packages (docs/install.md). With PROGRAM=FILE, they contain that program instead of a new build.
+# Packages (CONTRIBUTING.md). With PROGRAM=FILE, they contain that program instead of a new build.
 PROGRAM ?=
 DIST ?= $(TARGET_DIR)/dist
 GLIBC ?= 2.17
@@ -43,7 +43,7 @@ ARM64 = aarch64-unknown-linux-musl
 PYTHON_ENV = $(abspath $(TARGET_DIR))/python
 export PATH := $(PYTHON_ENV)/bin:$(PATH)
 PYTHON ?= python3
-PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients
+PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients bench
 PYTEST = $(PYTHON) -m pytest --quiet --durations 20 -c python/pyproject.toml --rootdir python python/tests packaging/tests
 
 # Ends a recipe line for the reason $(1). CI has to run everything, so that is a failure there.
@@ -66,7 +66,7 @@ THREADS ?= 6
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
 .PHONY: build-tests python-env test-units test-docs test-simulator test-processes test-dashboard test-lecture test-python
 .PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
-.PHONY: pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
+.PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
@@ -77,7 +77,7 @@ check: $(CHECK)                      ## format, lints, step tests and a short si
 
 # The steps of `make test`. `.ci/steps` explains the three lists.
 FIRST = build-tests python-if-possible lecture-if-possible
-WAITING = test-units test-docs test-processes test-dashboard test-lecture test-python
+WAITING = test-units test-docs test-processes test-dashboard test-lecture test-python test-bench
 COMPUTING = test-simulator
 
 test:                                ## all tests, with a summary of times, failures and skipped tests
@@ -142,6 +142,10 @@ test-lecture: lecture-if-possible    ## the lecture in a browser, from the progr
 test-python: python-if-possible $(if $(PROGRAM),,build-tests) ## the Python client, the wheel and the Debian package
 	@$(with_python) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow and not older_release'
 
+test-bench: python-if-possible build-tests ## the driver and the probes of `make bench`, at tiny sizes
+	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' PROBES='$(TARGET_DIR)/debug/examples/probes' \
+	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
+
 test-older: BEFORE = $(RELEASES)
 test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
 	@$(require_before)
@@ -196,7 +200,7 @@ platforms:                           ## checks the code for macOS and arm64, the
 lint-python: python-if-possible
 	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
-	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py bench/*.py
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -218,6 +222,25 @@ AGENTS ?= 30
 
 fleet:                               ## starts 30 agents (or AGENTS=N), and replaces all of them under load
 	$(ROUNDELAY) bench fleet --agents $(AGENTS)
+
+# PROGRAM=FILE and EARLIER=FILE replace the release builds of this version and of BEFORE. An empty EARLIER leaves that out.
+BENCH_DIR = $(abspath $(TARGET_DIR))/bench
+EARLIER_SOURCE = $(BENCH_DIR)/$(lastword $(BEFORE))
+EARLIER ?= $(EARLIER_SOURCE)/target/release/roundelay
+
+bench: $(if $(EARLIER),$(EARLIER_SOURCE) $(EARLIER))
+bench: python-env                    ## the table of docs/performance.md; ARGS=--help lists the options
+	$(if $(PROGRAM),,$(CARGO) build --release --locked)
+	$(CARGO) build --release --locked --package roundelay-probes --example probes --target-dir '$(BENCH_DIR)'
+	@PYTHONPATH=python/src $(PYTHON) -m bench --program '$(or $(PROGRAM),$(TARGET_DIR)/release/roundelay)' \
+	  $(if $(EARLIER),--earlier '$(EARLIER)' '$(EARLIER_SOURCE)/python/src') \
+	  --probes '$(BENCH_DIR)/release/examples/probes' --results '$(BENCH_DIR)/results.json' $(ARGS)
+
+$(EARLIER_SOURCE):
+	mkdir -p '$@.part' && git archive $(lastword $(BEFORE)) | tar -xm -C '$@.part' && mv '$@.part' '$@'
+
+$(EARLIER_SOURCE)/target/release/roundelay: | $(EARLIER_SOURCE)
+	cd '$(EARLIER_SOURCE)' && $(CARGO) build --release --locked --target-dir target
 
 SWEEP ?= 0..10000
 
@@ -299,5 +322,5 @@ dist-targets:                        ## installs the Rust libraries for all TARG
 	rustup target add $(TARGETS)
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --locked
+	$(CARGO) package --workspace --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

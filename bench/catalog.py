@@ -1,0 +1,129 @@
+"""The benchmarks, in the order of the table."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from . import corosync, peers, workloads
+from .trial import Figures, Trial
+
+
+class Row(NamedTuple):
+    figure: str
+    text: str
+    unit: str
+
+
+@dataclass(frozen=True)
+class Benchmark:
+    measure: Callable[[Trial], Figures]
+    rows: list[Row]
+    #: Each peer returns one figure, which every row is compared with.
+    peers: dict[str, Callable[[Trial], float]] = field(default_factory=dict)
+    rounds: int = 5
+    #: Seconds after which a trial counts as failed.
+    limit: int = 120
+    runs_earlier_release: bool = True
+
+
+def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) -> Benchmark:
+    return Benchmark(
+        partial(workloads.order, nodes=nodes, window=window, count=count),
+        [Row("rate_min", text, "/s")],
+        {
+            "the mesh": partial(peers.mesh, nodes=nodes, window=window, count=count),
+            "corosync": partial(corosync.order, nodes=nodes, window=window, count=corosync_count),
+        },
+    )
+
+
+def _lock(nodes: int) -> Benchmark:
+    return Benchmark(
+        partial(workloads.hand_offs, nodes=nodes),
+        [Row("rate", f"lock hand-offs among {nodes} nodes", "/s")],
+        {"the ring": partial(peers.ring, nodes=nodes), "Redis": partial(peers.redis_lock, nodes=nodes)},
+    )
+
+
+def _pipe(measure: Callable[[Trial], Figures]) -> Benchmark:
+    row = Row("s", f"100,000 lines through `{measure.__name__}`", "s")
+    return Benchmark(measure, [row], {"`redis-cli --pipe`": peers.redis_pipe})
+
+
+def _values(count: int) -> Benchmark:
+    return Benchmark(
+        partial(workloads.values, count=count, size=(64 << 20) // count),
+        [Row("mb", f"memory for 64 MiB in {count:,} values", "MB"), Row("peak_mb", "its peak", "MB")],
+        rounds=1,
+    )
+
+
+SHORT = {
+    "order-3": _order("ordered messages, 3 members send", 3, 256, 200_000, 15_000),
+    "order-5": _order("ordered messages, 5 members send", 5, 256, 70_000, 6_000),
+    "order-single": _order("3 members with one message each in flight", 3, 1, 3_000, 2_000),
+    "lock-3": _lock(3),
+    "lock-5": _lock(5),
+    "gossip": Benchmark(
+        workloads.gossip,
+        [Row("p50us", "a message reaches 32 nodes", "µs"), Row("rate", "64 messages in flight", "/s")],
+        rounds=3,
+    ),
+    "send": _pipe(workloads.send),
+    "publish": _pipe(workloads.publish),
+    "command": Benchmark(
+        workloads.command,
+        [Row("lock", "`roundelay lock x -- true`", "ms"), Row("version", "`roundelay --version`", "ms")],
+        {"`flock f true`": peers.flock},
+    ),
+    "python": Benchmark(
+        partial(workloads.python, operation="locks"),
+        [Row("ms", '`with roundelay.lock("x")` in a loop', "ms")],
+        {"two empty calls": peers.empty_calls},
+    ),
+    "idle": Benchmark(
+        workloads.idle,
+        [Row("ms_per_s", "processor time of 3 idle agents", "ms/s"), Row("mb", "memory of one", "MB")],
+        rounds=1,
+    ),
+    "values-large": _values(64),
+    "values-small": _values(2048),
+    "held": Benchmark(
+        workloads.held_locks,
+        [
+            Row("ms_per_s", "processor time of a member while 10,000 locks are held", "ms/s"),
+            Row("mb", "its memory", "MB"),
+        ],
+        rounds=1,
+    ),
+}
+
+FLEET = {
+    "join": Benchmark(
+        workloads.join,
+        [
+            Row("join_ms", "processor time in the fleet when one more agent joins 500", "ms"),
+            Row("start_s", "500 agents start, until each has granted a lock", "s"),
+            Row("ms_per_s", "mean processor time of an idle one", "ms/s"),
+            Row("mb", "its mean memory", "MB"),
+        ],
+        rounds=1,
+        limit=600,
+    ),
+    "turnover": Benchmark(
+        workloads.turnover,
+        [
+            Row("turnover_s", "all of 500 agents are replaced under load", "s"),
+            Row("replace_s", "a killed member is replaced", "s"),
+            Row("job_s", "all agents call one job", "s"),
+            Row("read_s", "all agents read 1,000 ordered messages", "s"),
+        ],
+        rounds=1,
+        limit=1800,
+        # Version 0.1.2 does not finish.
+        runs_earlier_release=False,
+    ),
+}
+
+ALL = SHORT | FLEET

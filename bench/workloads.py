@@ -1,0 +1,153 @@
+"""The measurements of Roundelay. They use only what the earlier release has, too."""
+
+import random
+import re
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import roundelay
+
+from .agents import Agent, Group
+from .timing import command_ms
+from .trial import Figures, Trial, verify
+
+ROOT = Path(__file__).resolve().parents[1]
+LINES = 100_000
+FLEET = 500
+JOINS = 5
+
+
+def order(trial: Trial, nodes: int, count: int, window: int) -> Figures:
+    flags = f"--nodes {nodes} --window {window} --count {trial.count(count)}"
+    return _built_in(trial, f"multicast {flags}")
+
+
+def hand_offs(trial: Trial, nodes: int) -> Figures:
+    return _built_in(trial, f"lock --nodes {nodes} --for 700ms --warmup 100ms")
+
+
+def gossip(trial: Trial) -> Figures:
+    sizes = f"--nodes {max(trial.count(32), 3)} --count {trial.count(40)} --burst 1"
+    return _built_in(trial, f"gossip --graph join --settle 500ms --idle 100ms --for 700ms {sizes}")
+
+
+def held_locks(trial: Trial) -> Figures:
+    sizes = f"--observers {trial.count(10)} --holds {trial.count(10_000)} --seconds {trial.count(3)}"
+    figures = _built_in(trial, f"holds {sizes}")
+    return {"ms_per_s": 1e3 * figures["member_cpu"], "mb": figures["rss_kb"] * 1024 / 1e6}
+
+
+def turnover(trial: Trial) -> Figures:
+    return _built_in(trial, f"fleet --agents {max(trial.count(FLEET), 10)}")
+
+
+def command(trial: Trial) -> Figures:
+    Group(trial, 3)
+    return {
+        "lock": command_ms(trial, trial.setup.program, "lock", "x", "--", "true"),
+        "version": command_ms(trial, trial.setup.program, "--version"),
+    }
+
+
+def python(trial: Trial, operation: str) -> Figures:
+    Group(trial, 3)
+    trial.env["PYTHONPATH"] = f"{trial.setup.client}:{ROOT}"
+    return trial.figures(sys.executable, "-m", "bench.client", operation, trial.count(400))
+
+
+def send(trial: Trial) -> Figures:
+    numbers, seconds = _pipe(trial, ["send"], ["deliveries", "--from", "1"])
+    verify(numbers == list(range(trial.count(LINES))), "a line is missing, repeated or out of order")
+    return {"s": seconds}
+
+
+def publish(trial: Trial) -> Figures:
+    numbers, seconds = _pipe(trial, ["publish", "t"], ["subscribe", "t", "--last", "1"])
+    verify(sorted(numbers) == list(range(trial.count(LINES))), "a line is missing or repeated")
+    return {"s": seconds}
+
+
+def values(trial: Trial, count: int, size: int) -> Figures:
+    group = Group(trial, 3)
+    written = {f"v/{number}": random.randbytes(size) for number in range(trial.count(count))}
+
+    def has_all(agent: Agent) -> bool:
+        with suppress(roundelay.Unavailable):
+            return {it.topic: it.payload for it in roundelay.values(agent=agent.address)} == written
+        return False
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(partial(roundelay.set, agent=group.agents[0].address), written, written.values()))
+
+    # Reading the values takes memory, too, so it comes last.
+    trial.pause(2)
+    figures = {"mb": group.megabytes(), "peak_mb": group.megabytes("VmHWM")}
+
+    for agent in group.agents:
+        agent.process.wait_until(partial(has_all, agent))
+    return figures
+
+
+def idle(trial: Trial) -> Figures:
+    group = Group(trial, 3)
+    trial.pause(2)
+
+    used, elapsed = group.meter(lambda: trial.pause(4))
+    return {"ms_per_s": 1e3 * used / elapsed, "mb": group.megabytes()}
+
+
+def join(trial: Trial) -> Figures:
+    """Measures like `roundelay bench fleet`, which prints nothing before it has replaced all agents."""
+    key = trial.home / "group.key"
+    trial.run(trial.setup.program, "key", "generate", key)
+    size = max(trial.count(FLEET), 3)
+    joins = trial.count(JOINS)
+
+    began = time.monotonic()
+    group = Group(trial, size, "--group-key", key)
+    start_s = time.monotonic() - began
+
+    trial.pause(25)
+    used, elapsed = group.meter(lambda: trial.pause(16))
+    idle_share = used / elapsed
+
+    def add_agents() -> None:
+        for _ in range(joins):
+            group.add(1)
+            trial.pause(3)
+
+    used, elapsed = group.meter(add_agents)
+    return {
+        "join_ms": 1e3 * (used - idle_share * elapsed) / joins,
+        "start_s": start_s,
+        "ms_per_s": 1e3 * idle_share / size,
+        "mb": sum(agent.megabytes("VmRSS") for agent in group.agents) / len(group.agents),
+    }
+
+
+def _built_in(trial: Trial, arguments: str) -> Figures:
+    """Runs `roundelay bench`, which verifies its own result."""
+    return trial.figures(trial.setup.program, "bench", *arguments.split(), "--output", "json")
+
+
+def _pipe(trial: Trial, write: list[str], read: list[str]) -> tuple[list[int], float]:
+    """Writes lines at one agent. Returns the numbers of those read at another one, and the seconds."""
+    program = trial.setup.program
+    count = trial.count(LINES)
+    lines = trial.write("lines", "".join(f"line{number}\n" for number in range(count)))
+    last = Group(trial, 3).agents[-1]
+
+    trial.run(program, *write, "ready")
+    reader = trial.start(program, *read, "--count", count + 1, ROUNDELAY_AGENT=last.address)
+    reader.wait_until(lambda: "ready" in reader.output())
+
+    began = time.perf_counter()
+    trial.start(program, *write, stdin=lines).finish()
+    reader.finish()
+    seconds = time.perf_counter() - began
+
+    return [int(number) for number in re.findall(r"line(\d+)", reader.output())], seconds
