@@ -198,11 +198,12 @@ impl Messages {
     ) -> Result<T, SendError> {
         // Counted first, because the message is sent even if the client does not wait.
         self.sent.fetch_add(count, Ordering::SeqCst);
-        let sent = if self.group.is_given_up() { Err(SendError::Leaving) } else { send.await };
-        if sent.is_err() {
-            self.sent.fetch_sub(count, Ordering::SeqCst);
+        let mut unsent = Unsent { counter: &self.sent, count };
+        if self.group.is_given_up() {
+            return Err(SendError::Leaving);
         }
-        sent
+
+        send.await.inspect(|_| unsent.count = 0)
     }
 
     /// Waits until the requested number of nodes has a rumor that was published here.
@@ -260,6 +261,18 @@ impl Messages {
             }
             sleep(POLL).await;
         }
+    }
+}
+
+/// Messages that are taken off their counter again if their send fails or is cancelled.
+struct Unsent<'a> {
+    counter: &'a AtomicU64,
+    count: u64,
+}
+
+impl Drop for Unsent<'_> {
+    fn drop(&mut self) {
+        self.counter.fetch_sub(self.count, Ordering::SeqCst);
     }
 }
 
