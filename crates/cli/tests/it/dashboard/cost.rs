@@ -47,7 +47,7 @@ fn first_page_loads_quickly() {
 }
 
 #[test]
-#[ignore = "measures for a minute; see docs/dashboard.md"]
+#[ignore = "measures for a minute; see docs/internals/testing.md"]
 fn dashboard_costs_a_fleet_little() {
     let browser = Browser::start().expect("a browser");
     let keys = Dir::new();
