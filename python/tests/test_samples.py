@@ -46,8 +46,12 @@ def sample(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 @pytest.mark.usefixtures("other")
 def test_snippets_of_the_manual_run() -> None:
-    snippets = re.findall("```python\n(.*?)```", (ROOT / "docs/clients.md").read_text(), re.DOTALL)
+    page = (ROOT / "docs/python.md").read_text()
+    snippets = re.findall("```python\n(.*?)```", page, re.DOTALL)
+    (shown,) = re.findall("```text\n(.*?)```", page, re.DOTALL)
+
     output = run(sys.executable, "-c", "\n".join(snippets), PYTHONPATH=SOURCE)
+    assert re.sub(r"token \d+", "token 1", output).startswith(shown)
     assert re.search(r"web 2.1 is out\nconfig v7\nbackup \d+ is complete", output)
 
 

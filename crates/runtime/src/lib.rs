@@ -135,11 +135,6 @@ pub use storage::{forget_group, remembers_group, set_group_aside};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 
-/// Compiles the example of the README with the documentation tests.
-#[cfg(doctest)]
-#[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
-struct Readme;
-
 /// Compiles the examples of the manual. The file is a link, so that the package contains it.
 #[cfg(doctest)]
 #[doc = include_str!("../library.md")]

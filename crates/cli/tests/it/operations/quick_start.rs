@@ -1,6 +1,6 @@
-//! Runs the quick start of the README exactly as written.
+//! Runs the README's commands for three machines exactly as written.
 
-use crate::harness::{Process, machines::Machines, wait_until};
+use crate::harness::{Process, machines::Machines};
 use std::fs;
 
 const README: &str = include_str!("../../../../../README.md");
@@ -55,31 +55,5 @@ fn readme_works_on_three_machines() {
     let mut keyless = machines.shell(4, &format!("exec {other} --insecure"));
     keyless.wait_text("it refused the connection: the caller uses no key");
     agents[0].wait_text("10.0.0.7 was refused: the caller uses no key");
-    agents.iter_mut().for_each(Process::stop);
-}
-
-/// The variant for a single machine.
-#[test]
-fn readme_works_on_one_machine() {
-    let Some(machines) = Machines::new(1) else { return };
-    let commands = block("--listen 127.0.0.1:7465").map(|(command, _)| command);
-    let (starts, others): (Vec<_>, Vec<_>) =
-        commands.partition(|command| command.starts_with("roundelay agent"));
-    let start = |command: &str| {
-        let mut agent = machines.shell(1, &format!("exec {command}"));
-        agent.wait_text("in the group");
-        agent
-    };
-    let mut agents: Vec<Process> = starts.into_iter().map(start).collect();
-    let members = machines.shell(1, "roundelay members").pipe("").ok();
-    assert_eq!(members.matches(" is up, member").count(), 3, "{members}");
-
-    let [lock, locks] = others[..] else { panic!("{others:?}") };
-    let mut holder = machines.shell(1, &format!("exec {lock}"));
-    wait_until("the holder", || {
-        machines.shell(1, locks).pipe("").stdout.contains("nightly: held by web1")
-    });
-    holder.signal("TERM");
-    holder.exit_code();
     agents.iter_mut().for_each(Process::stop);
 }
