@@ -1,0 +1,171 @@
+"""Usage: terminals.py PAGE. Runs the examples of a page in the current directory.
+
+The examples use fixed ports and leave processes behind, so test_examples.py starts this in new namespaces.
+"""
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from itertools import zip_longest
+from pathlib import Path
+
+from transcripts import Block, Step, blocks, is_same_line, is_same_output
+
+#: The agents that the guides take for granted. Each has a terminal of the same name.
+AGENTS = {"web1": "127.0.0.1:7464", "web2": "127.0.0.1:7465", "web3": "127.0.0.1:7466"}
+#: The scripts that stand for the reader's own work.
+SCRIPTS = {
+    "backup.sh": "echo saved",
+    "migrate.sh": "echo migrating; exec sleep 600",
+    "start-helper.sh": "sleep 600 &",
+}
+#: Seconds that one step may take.
+PATIENCE = 90
+
+
+def attempts() -> Iterator[None]:
+    deadline = time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        yield
+        time.sleep(0.1)
+
+
+class Terminal:
+    """A shell that keeps its variables, its directory and its last exit code between commands."""
+
+    def __init__(self, name: str) -> None:
+        self._home = Path(name if name in AGENTS else ".").resolve()
+        self._env = os.environ | {"HOME": str(self._home)}
+        if name in AGENTS:
+            self._env["ROUNDELAY_AGENT"] = AGENTS[name]
+
+        self._state = Path(f"terminal-{name}.sh").resolve()
+        self._state.touch()
+        self._log = self._state.with_suffix(".log")
+        self._seen = 0
+        self._program: subprocess.Popen[str] | None = None
+
+    def run(self, command: str) -> subprocess.CompletedProcess[str]:
+        save = f'{{ export -p; echo "cd \'$PWD\'; (exit $code)"; }} >"{self._state}"'
+        return subprocess.run(
+            self._shell(f"{command}\ncode=$?; {save}; exit $code"),
+            cwd=self._home,
+            env=self._env,
+            input="",
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE,
+        )
+
+    def start(self, command: str) -> None:
+        self.stop()
+        self._seen = 0
+
+        with self._log.open("w") as log:
+            self._program = subprocess.Popen(
+                self._shell(f"exec {command}"),
+                cwd=self._home,
+                env=self._env,
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+                text=True,
+            )
+
+    def type(self, line: str) -> None:
+        assert self._program, f"no program reads {line!r}"
+        print(line, file=self._program.stdin, flush=True)
+
+    def expect(self, shown: str) -> None:
+        """Waits until the program prints this line, after the one that was expected before."""
+        for _ in attempts():
+            *complete, _partial = self._log.read_text(errors="replace").split("\n")
+            for printed in complete[self._seen :]:
+                self._seen += 1
+                if is_same_line(shown, printed):
+                    return
+        sys.exit(f"the page shows:\n{shown}\nbut {self._log.name} has:\n{self._log.read_text()}")
+
+    def stop(self) -> None:
+        if self._program:
+            self._program.terminate()
+            self._program.wait(PATIENCE)
+            self._program = None
+
+    def _shell(self, script: str) -> list[str]:
+        return ["bash", "-c", f'set -a; . "{self._state}"\n{script}']
+
+
+class Terminals(dict[str, Terminal]):
+    def __missing__(self, name: str) -> Terminal:
+        return self.setdefault(name, Terminal(name))
+
+
+def install(name: str, text: str) -> None:
+    for home in map(Path, (".", *AGENTS)):
+        home.mkdir(exist_ok=True)
+        (home / name).write_text(text)
+        (home / name).chmod(0o755)
+
+
+def start_group() -> None:
+    Path("group.txt").write_text("".join(f"{name} {address}\n" for name, address in AGENTS.items()))
+    terminals = {name: Terminal(f"agent-{name}") for name in AGENTS}
+
+    for name, terminal in terminals.items():
+        terminal.start(f"roundelay agent --name {name} --join group.txt --data-dir state/{name}")
+    for terminal in terminals.values():
+        terminal.expect("in the group; view 1: web… web… web…")
+
+
+def check_command(terminal: Terminal, step: Step, may_fail: bool, repeats: bool) -> None:
+    for _ in attempts():
+        done = terminal.run(step.line)
+        if (may_fail or done.returncode == 0) and is_same_output(step.shown, done.stdout, done.stderr):
+            return
+        if not repeats:
+            break
+
+    shown = "\n".join([f"$ {step.line}", *step.shown])
+    sys.exit(f"the page shows:\n{shown}\nbut it exits with {done.returncode}:\n{done.stdout}{done.stderr}")
+
+
+def play(block: Block, terminals: Terminals) -> None:
+    steps = block.steps()
+    for step, following in zip_longest(steps, steps[1:]):
+        terminal = terminals[step.terminal]
+        if step.prompt == "$" and block.mark != "keeps running":
+            may_fail = following is not None and following.line == "echo $?"
+            check_command(terminal, step, may_fail, repeats=block.mark == "eventually")
+            continue
+
+        if step.prompt == "$":
+            terminal.start(step.line)
+        elif step.prompt == ">":
+            terminal.type(step.line)
+        for line in step.shown:
+            terminal.expect(line)
+
+
+def main(page: str) -> None:
+    for name, script in SCRIPTS.items():
+        install(name, f"#!/bin/sh\n{script}\n")
+    if "\nweb1$ " in page:
+        start_group()
+
+    terminals = Terminals()
+    for section in page.split("\n## "):
+        for block in blocks(section):
+            if block.mark == "file":
+                install(block.argument, block.text)
+            elif block.language == "console" and block.mark not in ("not run", "tested by"):
+                play(block, terminals)
+
+        for terminal in terminals.values():
+            terminal.stop()
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]).read_text())

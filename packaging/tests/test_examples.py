@@ -1,0 +1,98 @@
+"""The examples and the terms of the README and the guides. transcripts.py explains how to write one."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from processes import PROGRAM, ROOT, run, skip
+from transcripts import BLOCK, blocks, is_same_output
+
+WITH_TRANSCRIPTS = ["README", "classic", "locks", "jobs", "messages", "values"]
+GUIDES = [*WITH_TRANSCRIPTS, "install", "concepts", "python", "rust", "library", "clients"]
+
+#: Terms of the internals, each with the guides that need it for a released interface.
+INTERNAL_TERMS = {
+    r"(a|the|detached|no|its|of) holds?": ["library", "clients"],
+    r"ordinary locks?": ["clients"],
+    r"nodes?(?!\.js)|peers?": ["library", "classic"],
+    r"(its|their|a|the|saved|free) places?": [],
+    r"rumors?|strays?|quorum|fleet|leases?|fences?|audience|allowance|out of turn|given up|neighbours?": [],
+}
+
+ISOLATED = [
+    *("unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"),
+    *("sh", "-c", 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && "$@"', "sh"),
+]
+
+
+def page(name: str) -> Path:
+    return ROOT / ("README.md" if name == "README" else f"docs/{name}.md")
+
+
+@pytest.mark.parametrize("name", WITH_TRANSCRIPTS)
+def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
+    if subprocess.run(["env", *ISOLATED, "true"], capture_output=True).returncode != 0:
+        skip("the examples need `ip`, and namespaces from `unshare`")
+
+    shutil.copytree(ROOT / "examples", tmp_path / "examples")
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/roundelay").symlink_to(PROGRAM)
+    variables = [
+        f"PATH={tmp_path}/bin:{os.defpath}",
+        "USER=root",
+        "ROUNDELAY_CONFIG=/dev/null",
+        # With this lease, even an overloaded machine loses no lock.
+        "ROUNDELAY_LEASE=20s",
+        # It is always about noon, so no nightly job becomes due between two commands.
+        f"TZ=UTC{time.gmtime().tm_hour - 12:+}",
+    ]
+
+    player = Path(__file__).with_name("terminals.py")
+    run(*ISOLATED, "env", "-i", *variables, sys.executable, player, page(name), cwd=tmp_path)
+
+
+@pytest.mark.parametrize("name", GUIDES)
+def test_each_example_runs_or_says_why_not(name: str) -> None:
+    text = page(name).read_text()
+    assert not re.findall(r"\n\n {4}.*|.*```.*", BLOCK.sub("", text)), "use a fenced block without indent"
+
+    for block in blocks(text):
+        if block.mark == "not run":
+            assert block.argument, block.text
+        elif block.mark == "tested by":
+            assert (ROOT / block.argument).is_file()
+        elif block.language == "console":
+            assert name in WITH_TRANSCRIPTS
+            assert block.mark in ("", "keeps running", "output of", "eventually")
+        elif block.mark != "file":
+            # test_samples.py and the documentation tests cover these.
+            assert (name, block.language) in [("python", "python"), ("library", "rust")], block.text
+
+
+@pytest.mark.parametrize("name", GUIDES)
+def test_guides_avoid_internal_terms(name: str) -> None:
+    prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "…", BLOCK.sub("", page(name).read_text()))
+    prose = " ".join(prose.replace("*", "").split())
+    terms = "|".join(term for term, allowed in INTERNAL_TERMS.items() if name not in allowed)
+
+    assert [found[0] for found in re.finditer(rf"\b({terms})\b", prose, re.IGNORECASE)] == []
+
+
+@pytest.mark.parametrize(
+    ("stdout", "stderr", "is_same"),
+    [
+        ("held by web1 for 1 min", "", True),
+        ("", "waiting\nheld by web1 for 2 s", True),
+        ("held by web2 for 2 s", "", False),
+        ("held by web1 for 2 s\nmore", "", False),
+        ("", "", False),
+    ],
+)
+def test_only_variable_output_may_differ(stdout: str, stderr: str, is_same: bool) -> None:
+    assert is_same_output(["held by web1 for 2 s"], stdout, stderr) == is_same
