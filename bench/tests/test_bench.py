@@ -34,9 +34,10 @@ def bench(home: Path, *arguments: str | Path) -> subprocess.CompletedProcess[str
 @pytest.mark.parametrize("name", [name for name in catalog.ALL if name not in LEFT_OUT])
 def test_each_row_gets_a_figure(name: str, tmp_path: Path) -> None:
     # A stall of the machine can use up the measured time of `roundelay bench lock`.
-    done = bench(tmp_path, name)
-    while "measure for longer" in done.stderr:
+    for _ in range(10):
         done = bench(tmp_path, name)
+        if "measure for longer" not in done.stderr:
+            break
 
     assert done.returncode == 0, done.stderr
     for row in catalog.ALL[name].rows:
