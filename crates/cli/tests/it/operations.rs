@@ -16,6 +16,7 @@ mod hostile;
 mod jobs;
 mod killed;
 mod leaving;
+mod local_users;
 mod machines;
 mod manual;
 mod mixed;

@@ -9,7 +9,7 @@ use std::{
     task::{Context, Poll},
 };
 use tokio::net::TcpStream;
-use tonic::{Streaming, body::Body};
+use tonic::{Status, Streaming, body::Body};
 
 pub(crate) use roundelay_client::api::v1;
 
@@ -33,12 +33,25 @@ impl tower::Service<Request<Body>> for Connection {
 }
 
 pub(crate) async fn connect(port: u16) -> Calls {
+    Calls::with_origin(open(port).await, Uri::from_static("http://agent"))
+}
+
+/// Makes the call with this name without any message, and returns the error in the head of its answer.
+pub(crate) async fn probe(port: u16, name: &str) -> Option<Status> {
+    let uri = format!("http://agent/{}/{name}", v1::agent_server::SERVICE_NAME);
+    let request = Request::post(uri).header("content-type", "application/grpc").body(Body::empty());
+
+    let answer = open(port).await.0.send_request(request.unwrap()).await.unwrap();
+    Status::from_header_map(answer.headers())
+}
+
+async fn open(port: u16) -> Connection {
     let stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.set_nodelay(true).unwrap();
     let (calls, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
     tokio::spawn(connection);
-    Calls::with_origin(Connection(calls), Uri::from_static("http://agent"))
+    Connection(calls)
 }
 
 /// A client that waits for a lock or holds it.
