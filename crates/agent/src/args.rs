@@ -3,7 +3,7 @@
 use clap::{Arg, Args, Command, builder::TypedValueParser, parser::ValueSource};
 use roundelay::{Group, Name};
 use roundelay_client::address::Address;
-use roundelay_program::args::{Format, OutputArgs, SECURITY, Security, lease, time};
+use roundelay_program::args::{Format, OutputArgs, Security, lease, time};
 use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
@@ -64,34 +64,6 @@ const EXPECTED_MAX: usize = 10_000;
 
 /// `roundelay agent`
 #[derive(Debug, Args)]
-#[command(after_help = "\
-The agent runs until Ctrl-C, SIGTERM or `roundelay leave`. Other commands on this machine use it \
-without a key, and http://127.0.0.1:7464/ shows the group in a browser.
-
-Try it on one machine:
-  roundelay agent
-  roundelay lock nightly -- ./backup.sh           in a second terminal
-
-On a network, the agents share a key, and every machine runs the same command. The group starts when \
-all of them are running:
-  roundelay key generate
-      then copy group.key to every machine
-  roundelay agent --group-key group.key --join machines.txt
-      the same file everywhere, with one `name host port` per line
-  roundelay agent --group-key group.key --listen 0.0.0.0 \\
-      --join dns:web.internal --expect 500
-      a DNS name that resolves to the addresses of all agents
-
-Or one agent creates the group, and the others join through any agent:
-  roundelay agent --group-key group.key --listen 10.0.0.4
-  roundelay agent --group-key group.key --listen 10.0.0.5 --join 10.0.0.4
-
-Seven agents of a new group are members, and the others observe. An observer replaces a member that \
-dies or leaves. Commands work in the same way on both. `roundelay resize` changes the number of members.
-
-Every flag can also be set in roundelay.toml or as an environment variable, such as \
-ROUNDELAY_DATA_DIR for --data-dir. `roundelay config show` prints those of this shell. `man roundelay-agent` \
-describes restarts, SIGHUP and the HTTP endpoints for monitoring.")]
 pub struct Agent {
     /// Name of this agent, unique in its group [default: the host name]
     #[arg(long)]
@@ -127,8 +99,8 @@ pub struct Agent {
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = LeaseParser)]
     pub lease: Lease,
 
-    /// On SIGTERM, wait up to this time for commands whose locks are not holds, such as beside a member of an earlier
-    /// version. Other commands go on without the agent [default: stop them immediately]
+    /// On SIGTERM, wait up to this time for commands whose locks cannot outlive the agent, such as beside a member of
+    /// an earlier version. Other commands go on without the agent [default: stop them immediately]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub drain: Option<Duration>,
 
@@ -150,15 +122,15 @@ pub struct Agent {
     pub security: Security,
 
     /// Also serve local commands at this Unix socket. They name it with --agent PATH
-    #[arg(long, help_heading = SECURITY, value_name = "PATH")]
+    #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
 
     /// Permissions of the socket: 600 admits the user of the agent, and 660 also its group
-    #[arg(long, help_heading = SECURITY, value_name = "MODE", default_value = "600", requires = "socket", value_parser = mode)]
+    #[arg(long, value_name = "MODE", default_value = "600", requires = "socket", value_parser = mode)]
     pub socket_mode: u32,
 
     /// Serve local commands only at the socket, and no longer at 127.0.0.1. This needs a key or certificates
-    #[arg(long, help_heading = SECURITY, requires = "socket")]
+    #[arg(long, requires = "socket")]
     pub socket_only: bool,
 
     /// Log level: error, warn, info, debug, or a filter such as warn,roundelay=debug [default: warn]

@@ -1,23 +1,20 @@
 //! The command line.
 
 pub(crate) mod client;
-pub(crate) mod overview;
+pub(crate) mod help;
+pub(crate) mod parser;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
-use crate::config;
-use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
+use clap::{Args, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
 use roundelay_agent::args::Agent;
 use roundelay_lab::args::{
     bench,
     demo::{Demo, DemoNode},
     maelstrom, sim,
 };
-use roundelay_program::{
-    Usage,
-    args::{OutputArgs, Security, duration, lease},
-};
-use std::{env, ffi::OsString, num::ParseFloatError, path::PathBuf, time::Duration};
+use roundelay_program::args::{OutputArgs, Security, duration, lease};
+use std::{num::ParseFloatError, path::PathBuf, time::Duration};
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
@@ -34,8 +31,6 @@ Examples:
   roundelay lock nightly -- ./backup.sh   run a command on one machine at a time
   roundelay publish deploys 'web 2.1'     publish a message to every machine
   roundelay send 'config v7'              send one; all see the same order
-  roundelay top                           watch members, locks and messages
-  roundelay key generate                  create a key for a group on a network
 
 Commands that talk to an agent use the one on this machine unless --agent names another.
 
@@ -70,7 +65,7 @@ pub(crate) enum Command {
     /// Measure throughput and latency on this machine
     #[command(subcommand)]
     Bench(bench::Workload),
-    /// Create the key that the members of a group share
+    /// Create the key that the agents of a group share
     #[command(subcommand)]
     Key(tools::KeyCommand),
     /// Show the agent's settings and where each one comes from
@@ -91,7 +86,7 @@ pub(crate) enum Program {
     Agent(Agent),
     /// Run a token ring, where the node with the token holds the lock
     Tokenring(Tokenring),
-    /// Run a gossip network, where each message reaches every node
+    /// Spread messages to all nodes by gossip
     #[command(visible_alias = "gossiping")]
     Gossip(Gossip),
     /// Run a multicast, where all nodes print the same sequence
@@ -346,12 +341,6 @@ impl Multicast {
     }
 }
 
-/// The command line, extended by the settings of the environment and the configuration file.
-pub(crate) fn command_line() -> Result<Vec<OsString>, Usage> {
-    let is_lock = env::args_os().nth(1).is_some_and(|word| word == "lock");
-    config::command_line(&if is_lock { client::Lock::program() } else { Cli::command() })
-}
-
 /// Parses the value of `--evict-slow`.
 fn evict_slow(text: &str) -> Result<Duration, String> {
     let too_short = "this must be at least 2s, because nodes report their progress once a second";
@@ -391,6 +380,7 @@ fn k(text: &str) -> Result<f64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::CommandFactory as _;
 
     #[test]
     fn command_line_is_consistent() {

@@ -27,13 +27,15 @@ pub(crate) use incoming::witness::{is_witness, run_witness};
 pub(crate) use lock::run_keeper;
 
 use crate::args::client::Client;
-use std::process::ExitCode;
+use std::{ffi::OsString, process::ExitCode};
 
-/// Runs a command.
-pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
+/// Runs a command, which was parsed from `line`.
+pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<ExitCode> {
     match command {
-        Client::Lock(args) if args.job.repeat && !args.job.now => repeat::run(args).await,
-        Client::Lock(args) if !args.command.is_empty() => front::run(args).await,
+        Client::Lock(args) if args.job.repeat && !args.job.now => repeat::run(args, line).await,
+        Client::Lock(args) if !args.command.is_empty() => {
+            Ok(front::call(&args, line).await?.code.into())
+        }
         _ if init::is_first_process() => init::run().await,
         Client::Lock(args) => holds::without_command(args).await,
         Client::Unlock(args) => unlock::run(args).await,

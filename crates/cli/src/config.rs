@@ -96,7 +96,7 @@ pub(crate) fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, U
 }
 
 /// The default of a flag, unless it has none or is a switch.
-fn default_value(arg: &Arg) -> Option<String> {
+pub(crate) fn default_value(arg: &Arg) -> Option<String> {
     let values: Vec<_> =
         arg.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
     if is_switch(arg) || values.is_empty() {
@@ -148,6 +148,13 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
 /// The setting `agent`, if the agent of this machine serves commands only at its socket.
 fn only_socket<'a>(known: &[&'a Arg], file: &File) -> Result<Option<Entry<'a>>, Usage> {
     let Some(arg) = known.iter().find(|arg| name(arg) == "agent") else { return Ok(None) };
+
+    // Building the flags of the agent would slow down every command.
+    let is_in_file = file.lines.iter().any(|line| line.key == "socket-only");
+    if !is_in_file && env::var_os(variable("socket-only")).is_none() {
+        return Ok(None);
+    }
+
     let agent = Agent::augment_args(Command::new("agent"));
     let mut wanted = agent_settings(&agent);
     wanted.retain(|arg| matches!(name(arg), "socket" | "socket-only"));
@@ -231,7 +238,7 @@ fn client_settings(command: &Command) -> Vec<&Arg> {
 }
 
 /// The agent's command and a client command, and the settings of both.
-fn all_settings(all: &Command) -> ([&Command; 2], Vec<&Arg>) {
+pub(crate) fn all_settings(all: &Command) -> ([&Command; 2], Vec<&Arg>) {
     let commands @ [agent, client] =
         ["agent", "status"].map(|name| all.find_subcommand(name).expect("the command exists"));
     let client_only = client_settings(client).into_iter().filter(|arg| name(arg) == "agent");
@@ -240,6 +247,11 @@ fn all_settings(all: &Command) -> ([&Command; 2], Vec<&Arg>) {
 
 fn name(arg: &Arg) -> &str {
     arg.get_long().expect("a setting has a long flag")
+}
+
+/// The environment variable of a setting.
+pub(crate) fn variable(name: &str) -> String {
+    format!("ROUNDELAY_{}", name.to_uppercase().replace('-', "_"))
 }
 
 fn is_switch(arg: &Arg) -> bool {
@@ -292,7 +304,7 @@ fn suggested_flag(key: &str, command: &Command) -> Option<String> {
 fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<Entry<'a>>, Usage> {
     let mut found = Vec::new();
     for arg in known {
-        let variable = format!("ROUNDELAY_{}", name(arg).to_uppercase().replace('-', "_"));
+        let variable = variable(name(arg));
         let Some(value) = env::var_os(&variable).filter(|value| !value.is_empty()) else {
             continue;
         };

@@ -20,11 +20,7 @@ mod terminal;
 mod tokenring;
 mod top;
 
-use args::{
-    Cli, Command, Program,
-    client::{Client, Lock},
-    tools::Config,
-};
+use args::{Cli, Command, Program, tools::Config};
 use clap::CommandFactory as _;
 use classic::Console;
 use config::Settings;
@@ -41,6 +37,7 @@ use roundelay_program::{
     output::{self, Output},
 };
 use std::{
+    ffi::OsString,
     io::{self, IsTerminal},
     process::ExitCode,
 };
@@ -67,18 +64,14 @@ fn start() -> anyhow::Result<ExitCode> {
         return commands::run_witness();
     }
 
-    let line = args::command_line()?;
-    let command = match Lock::parse(&line) {
-        Some(lock) => Command::Client(Client::Lock(lock)),
-        None => args::overview::parse(line).command,
-    };
+    let (command, line) = args::parser::parse_own()?;
     if let Command::Maelstrom(args) = command {
         return maelstrom::run(args);
     }
     let terminal = Terminal::find();
     // A command under a lock may change the terminal settings as it likes.
     let restore = !matches!(command, Command::Client(_));
-    let ended = block_on(run(command, &terminal));
+    let ended = block_on(run(command, &line, &terminal));
     if restore {
         terminal.restore();
     }
@@ -94,7 +87,7 @@ fn block_on(work: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Res
     ended
 }
 
-async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> {
+async fn run(command: Command, line: &[OsString], terminal: &Terminal) -> anyhow::Result<ExitCode> {
     log::set_format(match &command {
         Command::Program(Program::Agent(args)) => args.log_format,
         _ => None,
@@ -108,7 +101,7 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
         Command::Program(program) => run_program(program, terminal).await,
         Command::Client(command) => {
             log::start(None, None)?;
-            Box::pin(commands::run(command)).await
+            Box::pin(commands::run(command, line)).await
         }
         Command::Chat(args) => chat::run(args).await,
         Command::Top(args) => top::run(args).await,

@@ -1,9 +1,10 @@
 //! `roundelay completions` and `roundelay man`: scripts and pages generated from the command line.
 
-mod details;
+#[cfg(test)]
+mod reference;
 
 use crate::args::{
-    Cli,
+    Cli, help,
     tools::{Completions, Manual},
 };
 use clap::{Command, CommandFactory};
@@ -32,10 +33,7 @@ pub(crate) fn complete(args: &Completions) -> ExitCode {
 
 /// Prints a man page, or writes all of them.
 pub(crate) fn run(args: &Manual) -> anyhow::Result<ExitCode> {
-    let mut command = Cli::command()
-        .disable_help_subcommand(true)
-        .mut_subcommand("lock", |lock| extend(lock, details::LOCK))
-        .mut_subcommand("agent", |agent| extend(agent, details::AGENT));
+    let mut command = help::documented().disable_help_subcommand(true);
     command.build();
     if let Some(dir) = &args.dir {
         write_all(&command, dir).map_err(|error| {
@@ -53,12 +51,6 @@ pub(crate) fn run(args: &Manual) -> anyhow::Result<ExitCode> {
     Ok(print(&page(found)?))
 }
 
-/// Adds details to the man page of a command.
-fn extend(command: Command, details: &str) -> Command {
-    let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    command.after_long_help(format!("{help}\n\n{details}"))
-}
-
 /// Writes the man pages of a command and its subcommands.
 fn write_all(command: &Command, dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
@@ -72,7 +64,8 @@ fn write_all(command: &Command, dir: &Path) -> io::Result<()> {
 fn page(command: &Command) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let page = &mut bytes;
-    let man = Man::new(command.clone());
+    // The generator would omit the descriptions of the flags that `-h` hides.
+    let man = Man::new(command.clone().mut_args(|arg| arg.hide_short_help(false)));
     man.render_title(page)?;
     man.render_name_section(page)?;
     man.render_synopsis_section(page)?;

@@ -4,7 +4,7 @@
 mod fuzz;
 mod security;
 
-pub use security::{Keys, SECURITY, Security};
+pub use security::{Keys, Security};
 
 use clap::{Args, ValueEnum};
 use roundelay_client::api::PERIODS;

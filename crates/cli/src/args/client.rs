@@ -39,10 +39,10 @@ Examples:
   roundelay members --output json | jq -r '.members[].name'
   roundelay members --watch --exec ./update-proxy.sh
 
-In a fleet of more than 20 agents, the observers are counted instead of listed. JSON output always has all of them. \
+In a group of more than 20 agents, the observers are counted instead of listed. JSON output always has all of them. \
 Dead agents leave the list after an hour, unless the group is short of members.
 
-The program of --exec runs once for each known node, and then whenever one comes or goes. It finds the node in \
+The program of --exec runs once for each known agent, and then whenever one comes or goes. It finds the agent in \
 $ROUNDELAY_MEMBER and $ROUNDELAY_MEMBER_ADDRESS, and up, down or left in $ROUNDELAY_MEMBER_STATE.";
 
 const STATUS: &str = "\
@@ -61,7 +61,7 @@ The agent moves its messages and job records to set-aside-N in its data director
 the other group. If its own group has further members, they grant locks until you run the command \
 there, too.
 
-Example:
+Examples:
   roundelay join";
 
 const SEND: &str = "\
@@ -75,15 +75,15 @@ deliveries` prints the messages.";
 
 #[derive(Subcommand)]
 pub(crate) enum Client {
-    /// Run a command while holding a lock that is exclusive across the group
+    /// Run a command under a lock, on one machine at a time
     Lock(Lock),
-    /// Release a lock of `lock --detach`, or stop the holder of any lock
+    /// Release a detached lock, or stop the holder of any lock
     Unlock(Unlock),
     /// List locks with their holders and waiters
     Locks(Locks),
-    /// List, pause or resume the jobs of `lock --schedule` and `lock --every`
+    /// List, pause or resume the jobs that `lock` runs
     Jobs(Jobs),
-    /// List the members and observers of the group, and whether they respond
+    /// List the members and observers, and whether they respond
     #[command(after_help = MEMBERS)]
     Members(Members),
     /// Show the state of the local agent
@@ -92,11 +92,11 @@ pub(crate) enum Client {
     /// Check members, clocks, certificate and disk, and suggest fixes
     #[command(after_help = DOCTOR)]
     Doctor(Doctor),
-    /// Publish a message on a topic to every machine, in no particular order
+    /// Publish a message on a topic to every machine
     Publish(Publish),
     /// Print messages published on a topic as they arrive
     Subscribe(Subscribe),
-    /// Print the retained value of a topic, or list the topics that have one
+    /// Print the value of a topic, or list the topics that have one
     Get(Get),
     /// Set the value of a topic, which every machine keeps
     Set(Set),
@@ -107,7 +107,7 @@ pub(crate) enum Client {
     Deliveries(Deliveries),
     /// Recover the group after a majority of its members is lost for good
     Force(Force),
-    /// Make a stray agent give up its own group and join the one at its --join
+    /// Move an agent from the wrong group to the one at its --join
     #[command(after_help = JOIN)]
     Join(Call),
     /// Show whether locks outlive their agents, or turn that off before a downgrade
@@ -158,7 +158,9 @@ pub(crate) struct AgentArgs {
 /// A request to an agent, with a time limit.
 #[derive(Args)]
 pub(crate) struct Call {
-    /// Wait this long for the agent and its answer, then stop; a request that was sent may still take effect
+    /// Wait this long for the agent and its answer.
+    ///
+    /// The command then stops, but a request that was sent may still take effect.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
 
@@ -177,9 +179,9 @@ Examples:
       also for `roundelay get config`, and for later subscribers
 
 Topics need no setup: `roundelay subscribe TOPIC` on any machine receives the messages. They arrive \
-once at each connected node, in no particular order; use `roundelay send` if the order matters.
+once at each connected agent, in no particular order; use `roundelay send` if the order matters.
 
-With --wait, the command prints how many nodes have the message. Exit code 4 means that some did not \
+With --wait, the command prints how many agents have the message. Exit code 4 means that some did not \
 get it within --timeout; the message keeps spreading.")]
 pub(crate) struct Publish {
     /// Topic of the message; any name
@@ -189,7 +191,7 @@ pub(crate) struct Publish {
     #[command(flatten)]
     pub(crate) message: MessageArgs,
 
-    /// Wait until N nodes have the message, this one included, or all live nodes
+    /// Wait until N agents have the message, this one included, or all live agents
     #[arg(long, value_name = "N|all", value_parser = audience)]
     pub(crate) wait: Option<u64>,
 
@@ -197,7 +199,7 @@ pub(crate) struct Publish {
     #[arg(long)]
     pub(crate) retain: bool,
 
-    /// Remove the retained value of the topic from every machine
+    /// Remove the value of the topic from every machine
     #[arg(long, conflicts_with_all = ["retain", "text", "file"])]
     pub(crate) remove: bool,
 }
@@ -220,7 +222,7 @@ pub(crate) struct Set {
     #[command(flatten)]
     pub(crate) message: MessageArgs,
 
-    /// Wait until N nodes have the value, this one included, or all live nodes
+    /// Wait until N agents have the value, this one included, or all live agents
     #[arg(long, value_name = "N|all", value_parser = audience)]
     pub(crate) wait: Option<u64>,
 }
@@ -258,7 +260,7 @@ Examples:
   roundelay subscribe deploys --as deployer --exec ./deploy.sh
   roundelay subscribe reports --save inbox         one file per message
 
-The command begins with the retained values of its topics. It survives a restart of its agent of up to 30 seconds, with \
+The command begins with the values of its topics. It survives a restart of its agent of up to 30 seconds, with \
 --as of any length. A restarted agent gets the messages of the last 24 hours from the others. The command reports \
 messages that are no longer stored.
 
@@ -304,7 +306,7 @@ pub(crate) struct Subscribe {
 #[derive(Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
 pub(crate) struct Members {
-    /// List every agent, also in a large fleet
+    /// List every agent, also in a large group
     #[arg(long)]
     pub(crate) all: bool,
 
@@ -317,7 +319,7 @@ pub(crate) struct Members {
 
 #[derive(Args)]
 pub(crate) struct Doctor {
-    /// Print a line for every agent that was checked or is dead, also in a large fleet
+    /// Print a line for every agent that was checked or is dead, also in a large group
     #[arg(long)]
     pub(crate) all: bool,
 
@@ -409,8 +411,9 @@ Start all other machines, and run it on any of them; `roundelay doctor` prints t
 group with the newest data that one of them has, in which recent changes may be missing. If no member is left, that \
 is the data of a former member.
 
-Example:
-  roundelay force --dead web3,web4,web5")]
+Examples:
+  roundelay force --dead web3,web4,web5
+      only if they are off for good, or two groups will grant the same locks")]
 pub(crate) struct Force {
     /// Members that are switched off for good, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true)]
@@ -440,14 +443,14 @@ The group already works without a dead member. Forgetting it removes it from `me
 alerts on every agent. If it comes back, it joins again as usual. To remove an agent that still runs, \
 use `roundelay leave` on its machine.
 
-Agents no longer dial a forgotten machine, so do not forget machines that a network fault has only cut off. A fleet \
-needs no `forget`: dead agents leave the reports after an hour, unless the group is short of members.")]
+Agents no longer dial a forgotten machine, so do not forget machines that a network fault has only cut off. The command \
+is rarely needed: dead agents leave the reports after an hour, unless the group is short of members.")]
 pub(crate) struct Forget {
     /// Names of the dead agents
     #[arg(value_name = "NAME", required_unless_present = "dead")]
     pub(crate) names: Vec<String>,
 
-    /// Forget all dead agents, in place of NAME
+    /// Forget all dead agents, instead of NAME
     #[arg(long, conflicts_with = "names")]
     pub(crate) dead: bool,
 
@@ -489,7 +492,7 @@ fn audience(text: &str) -> Result<u64, String> {
     match text.parse() {
         Ok(nodes) if nodes > 0 => Ok(nodes),
         _ if text == "all" => Ok(0),
-        _ => Err("use a number of nodes, at least 1, or `all`".into()),
+        _ => Err("use a number of agents, at least 1, or `all`".into()),
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) struct Receive {
     #[arg(long = "as", value_name = "NAME", value_parser = subscription_name)]
     pub(crate) name: Option<String>,
 
-    /// Directory in which --as keeps its place [default: ~/.local/state/roundelay]
+    /// Directory in which --as keeps its progress [default: ~/.local/state/roundelay]
     #[arg(long, value_name = "DIR", env = "ROUNDELAY_STATE_DIR", hide_env_values = true)]
     pub(crate) state_dir: Option<PathBuf>,
 

@@ -18,7 +18,7 @@ one was not sent.
 Examples:
   roundelay chat
   roundelay chat --agent 127.0.0.1:7465
-      use another agent on this machine, or a node of `roundelay multicast`
+      use another agent on this machine, or a `roundelay multicast`
   uptime | roundelay chat
   roundelay deliveries --once
       save the conversation")]
@@ -53,11 +53,10 @@ pub(crate) struct Top {
 }
 
 #[derive(Subcommand)]
+#[command(after_help = "Examples:\n  roundelay config show")]
 pub(crate) enum Config {
     /// Print the settings that an agent would get from this shell, and their sources
     #[command(after_help = "\
-This command asks no running agent, whose flags, environment and file may differ.
-
 Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
 which overrides the file:
 
@@ -68,13 +67,19 @@ which overrides the file:
   join = [\"web2\", \"web3\"]
   data-dir = \"/var/lib/roundelay\"
 
+A setting also overrides those that it conflicts with: --insecure on the command line disables a key from the file.
+
 The agent reads the file that --config or ROUNDELAY_CONFIG names, or else roundelay.toml in its working \
 directory, or else /etc/roundelay/roundelay.toml. Paths in the file are relative to its directory.
 
 Commands that talk to an agent read `agent` and the keys from the same file, but ignore a roundelay.toml \
 in the working directory.
 
-Exit code 2 means that a setting is invalid. For a file, the error names the line and column.
+On SIGHUP, an agent without a terminal reads its settings again. It applies a new log level immediately, and lists the \
+settings that need a restart. It notices new keys and certificates without a signal.
+
+`roundelay config show` prints the settings of this shell with their sources. It asks no running agent, whose flags, \
+environment and file may differ. Exit code 2 means that a setting is invalid. For a file, the error names the line and column.
 
 Examples:
   roundelay config show
@@ -125,6 +130,7 @@ pub(crate) struct Manual {
 
 /// The commands below `roundelay key`.
 #[derive(Subcommand)]
+#[command(after_help = "Examples:\n  roundelay key generate")]
 pub(crate) enum KeyCommand {
     /// Create a new group key
     #[command(after_help = "\

@@ -8,14 +8,20 @@
 //! cannot be granted to anyone else before.
 
 use super::{guarded, reporter::Reporter};
-use crate::{args::client::Lock, exit, os};
+use crate::{
+    args::{
+        self,
+        client::{Client, Lock},
+    },
+    exit, os,
+};
 use anyhow::Context as _;
 use futures_util::{
     FutureExt as _, StreamExt as _,
     future::join,
     stream::{BoxStream, SelectAll, poll_fn},
 };
-use roundelay_program::{Shutdown, os::own_program, output::Output};
+use roundelay_program::{Shutdown, args::Format, os::own_program, output::Output};
 use rustix::{
     io::{FdFlags, fcntl_setfd},
     net::{
@@ -40,7 +46,7 @@ use std::{
             process::CommandExt as _,
         },
     },
-    process::{self, Command, ExitCode, Stdio},
+    process::{self, Command, Stdio},
     time::Duration,
 };
 use tokio::{
@@ -79,8 +85,30 @@ pub(super) struct Ended {
     pub(super) has_held: bool,
 }
 
-pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
-    Ok(call(&args, &crate::args::command_line()?).await?.code.into())
+/// Prints to stderr on another thread, because a reader that is slow or absent must not delay anything.
+struct Messages {
+    output: Output,
+    lines: Box<dyn io::Write>,
+    has_any: bool,
+}
+
+impl Messages {
+    fn new(format: Format) -> Self {
+        let output = Output::start(format, None, Shutdown::new());
+        Self { lines: output.log_writers()(), output, has_any: false }
+    }
+
+    fn print(&mut self, text: &[u8]) -> io::Result<()> {
+        self.has_any |= !text.is_empty();
+        self.lines.write_all(text)
+    }
+
+    /// Most calls print nothing, and need not wait for the other thread.
+    async fn flush(&self) {
+        if self.has_any {
+            self.output.flush().await;
+        }
+    }
 }
 
 /// Starts a keeper with this command line, and serves it until it exits.
@@ -89,24 +117,30 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
     let changes = signal(SignalKind::child())?;
     // Children from before an `exec` have nothing to do with the lock.
     let unrelated = guarded::descendant_ids();
+    // Before Linux 4.11, this applies only to children that start later.
     guarded::track_descendants()?;
-    let signals = catch(&FORWARDED_SIGNALS)?;
-    // A reader that is slow or absent must not delay anything.
-    let output = Output::start(args.format, None, Shutdown::new());
+
+    // The system loads the keeper while this process prepares itself. The keeper does nothing
+    // before it has its arguments, and exits if the link closes instead.
     let (link, keeper_end) = Pipe::pair()?;
     let keeper = spawn_keeper(keeper_end).context("cannot start a process")?;
+    let signals = catch(&FORWARDED_SIGNALS)?;
+    let mut messages = Messages::new(args.format);
+
     // An error means that the keeper has exited, which is handled below.
     let _ = send_arguments(&link, line);
     link.set_nonblocking(true)?;
     let link = UnixStream::from_std(link)?;
 
     let mut has_held = false;
-    let served = serve_keeper(&link, signals, &output, &mut has_held);
+    let served = serve_keeper(&link, signals, &mut messages, &mut has_held);
     let (connection, status) = tokio::try_join!(served, wait_for_exit(keeper, changes))?;
 
-    let print_error = |text: String| {
+    // A killed keeper may have left half a line.
+    messages.lines = messages.output.log_writers()();
+    let mut print_error = |text: String| {
         let line = Reporter { format: args.format, is_terminal: false }.format_error(&text);
-        writeln!(output.log_writers()(), "{line}")
+        messages.print(format!("{line}\n").as_bytes())
     };
     // A signal to the whole job terminates both processes, in any order.
     let killer = status.terminating_signal().and_then(Signal::from_named_raw);
@@ -129,8 +163,8 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
     } else {
         status.exit_status().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
     };
-    output.hurry();
-    output.flush().await;
+    messages.output.hurry();
+    messages.flush().await;
     if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
         exit::by_signal(killer);
     }
@@ -172,11 +206,10 @@ fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
 async fn serve_keeper(
     link: &UnixStream,
     mut signals: BoxStream<'static, Signal>,
-    output: &Output,
+    messages: &mut Messages,
     has_held: &mut bool,
 ) -> anyhow::Result<Option<Vec<OwnedFd>>> {
     let mut connection = None;
-    let mut messages = output.log_writers()();
     let mut bytes = [0; 4096];
     loop {
         let received = tokio::select! {
@@ -207,12 +240,12 @@ async fn serve_keeper(
         }
         let mut text = bytes[..length].to_vec();
         text.retain(|byte| *byte != READY);
-        messages.write_all(&text)?;
+        messages.print(&text)?;
         if !files.is_empty() {
             connection = Some(files);
             *has_held = true;
             // Everything printed so far should appear before the output of the command.
-            let _ = timeout(REPLY_TIMEOUT / 2, output.flush()).await;
+            let _ = timeout(REPLY_TIMEOUT / 2, messages.flush()).await;
             let _ = link.try_write(&[READY]);
         } else if text.len() < length {
             connection = None;
@@ -297,7 +330,9 @@ impl Front {
         let mut line = vec![0; u32::from_ne_bytes(length) as usize];
         link.read_exact(&mut line)?;
         let words = line.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
-        let args = Lock::parse(&words.collect::<Vec<_>>()).context(INTERNAL)?;
+        let parsed = args::parser::parse(&words.collect::<Vec<_>>());
+        let Ok(args::Command::Client(Client::Lock(args))) = parsed else { anyhow::bail!(INTERNAL) };
+
         // The keeper's output shares the link, and must not block while the front is stopped.
         link.set_nonblocking(true)?;
         let link = UnixStream::from_std(link)?;

@@ -5,17 +5,12 @@ use super::{
     job_call::{dropped, job_name, unknown_zone},
     reporter::Reporter,
 };
-use crate::{
-    args::{client::Lock, command_line},
-    exit,
-    failure::error_text,
-    os,
-    report::LockReport,
-};
+use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
 use roundelay::{calendar::Calendar, jobs::HISTORY_MAX};
 use std::{
+    ffi::OsString,
     iter,
     ops::Range,
     process::ExitCode,
@@ -29,15 +24,14 @@ const POLL: Duration = Duration::from_secs(1);
 const USAGE: u8 = 2;
 const NO_TIME: &str = "the schedule has no further time";
 
-pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCode> {
     let schedule = args.job.schedule.as_deref().unwrap_or_default();
     let calendar = Calendar::new(schedule, args.job.zone().map_err(unknown_zone)?)?;
 
     let stop_signals = FORWARDED_SIGNALS.into_iter().filter(|it| !USER_SIGNALS.contains(it));
     let mut stops = catch(&stop_signals.collect::<Vec<_>>())?;
 
-    let line = command_line()?;
-    let mut first_line = line.clone();
+    let mut first_line = line.to_vec();
     first_line.insert(2, "--catch-up".into());
 
     let mut called_ms = now_ms();
@@ -67,7 +61,7 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
         };
         report_passed(&calendar, previous_ms..called_ms, &args, reporter);
 
-        match front::call(&args, &line).await {
+        match front::call(&args, line).await {
             Ok(called) => ended = called,
             // The machine may have room for a process again at the next time.
             Err(error) => reporter.error(&error_text(&error)),

@@ -6,7 +6,10 @@
 use super::{Process, Processes, reap_children};
 use rustix::{
     io::Errno,
-    process::{Pid, Signal, WaitOptions, getpid, set_child_subreaper, test_kill_process, waitpid},
+    process::{
+        Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, set_child_subreaper,
+        test_kill_process, waitid, waitpid,
+    },
 };
 use std::{collections::BTreeMap, fs, io, path::Path, sync::LazyLock};
 
@@ -31,6 +34,12 @@ impl Processes for Linux {
     }
 
     fn descendants(&self, except: &[Pid]) -> Vec<Process> {
+        // One system call answers the common case, without any lookup in `/proc`.
+        let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        if matches!(waitid(WaitId::All, peek), Err(Errno::CHILD)) {
+            return Vec::new();
+        }
+
         descendant_entries(except).into_iter().map(|(_, process)| process).collect()
     }
 

@@ -20,7 +20,7 @@ To send a single message by hand:
   echo '{\"src\":\"c1\",\"dest\":\"n1\",\"body\":{\"type\":\"echo\",\"msg_id\":1,\"echo\":1}}' |
     roundelay maelstrom echo
 
-Maelstrom (https://github.com/jepsen-io/maelstrom) starts the nodes, delivers their messages, injects \
+Maelstrom, a workbench of the Jepsen project, starts the nodes, delivers their messages, injects \
 network faults, and checks the answers that clients receive. The node uses the same protocols as all \
 other commands, and stops when its input ends.")]
 pub struct Maelstrom {

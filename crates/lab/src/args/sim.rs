@@ -51,6 +51,7 @@ pub enum SimCommand {
 }
 
 #[derive(Debug, Subcommand)]
+#[command(after_help = "Examples:\n  roundelay trace export p1.rec p2.rec p3.rec")]
 pub enum TraceCommand {
     /// Convert recorded runs to a log with vector clocks, for space-time diagrams
     Export(Export),

@@ -4,26 +4,23 @@ use clap::Args;
 use roundelay::{Builder, Credentials};
 use std::path::PathBuf;
 
-/// Help lists these flags below the others.
-pub const SECURITY: &str = "Security";
-
 /// The credentials of a node or a client.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Keys {
     /// Key from `roundelay key generate`
-    #[arg(long, help_heading = SECURITY, value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub group_key: Option<PathBuf>,
 
     /// Authority to trust instead of a key (PEM)
-    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert", conflicts_with = "group_key")]
+    #[arg(long, value_name = "FILE", requires = "cert", conflicts_with = "group_key")]
     pub ca: Option<PathBuf>,
 
-    /// With --ca: certificate for this node's name
-    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert_key")]
+    /// With --ca: certificate for the name of this machine
+    #[arg(long, value_name = "FILE", requires = "cert_key")]
     pub cert: Option<PathBuf>,
 
     /// With --ca: private key of the certificate
-    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "ca")]
+    #[arg(long, value_name = "FILE", requires = "ca")]
     pub cert_key: Option<PathBuf>,
 }
 
@@ -34,7 +31,7 @@ pub struct Security {
     pub keys: Keys,
 
     /// No key: trust anybody who can reach the port
-    #[arg(long, help_heading = SECURITY, conflicts_with_all = ["group_key", "ca"])]
+    #[arg(long, conflicts_with_all = ["group_key", "ca"])]
     pub insecure: bool,
 }
 

@@ -11,11 +11,10 @@ use roundelay_program::args::period;
 use std::{num::NonZeroU32, time::Duration};
 
 #[derive(Args)]
-#[command(next_help_heading = "Jobs")]
 #[command(group = job_kinds())]
 #[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct JobFlags {
-    /// Run COMMAND once in the group for each time of this cron expression ('0 2 * * 1-5', @daily)
+    /// Run COMMAND once in the group at each scheduled time ('0 2 * * 1-5', @daily)
     #[arg(long, value_name = "CRON", value_parser = schedule, conflicts_with = "every")]
     pub(crate) schedule: Option<String>,
 
@@ -23,19 +22,21 @@ pub(crate) struct JobFlags {
     #[arg(long, value_name = "ZONE", value_parser = Zone::named, requires = "is_job")]
     pub(crate) timezone: Option<Zone>,
 
-    /// Keep running, and call the job at each time of --schedule, so that no cron is needed
+    /// Keep running for all scheduled times, without cron
     #[arg(long, requires = "schedule", conflicts_with = "every")]
     pub(crate) repeat: bool,
 
-    /// Start no run later than this after its time of --schedule (30m, 4h) [default: until the next time]
+    /// Start no run later than this after its scheduled time (30m, 4h) [default: until the next one]
     #[arg(long, value_name = "TIME", value_parser = max_delay, requires = "schedule", conflicts_with = "every")]
     pub(crate) max_delay: Option<Duration>,
 
-    /// Run COMMAND only if its last success is this old (15m, 24h), less an allowance of about a tenth, at most 4 days
+    /// Run COMMAND only if its last success is about this old (15m, 24h)
     #[arg(long, value_name = "PERIOD", value_parser = period)]
     pub(crate) every: Option<Duration>,
 
-    /// Run the job out of turn and record that; a success makes up for missed times
+    /// Run the job now, even if it is not due.
+    ///
+    /// The group records the run, and a success makes up for missed ones.
     #[arg(long)]
     pub(crate) now: bool,
 
@@ -43,7 +44,7 @@ pub(crate) struct JobFlags {
     #[arg(long = "job", id = "job", value_name = "JOB", value_parser = job_name, requires = "is_job")]
     pub(crate) name: Option<LockName>,
 
-    /// Give up a time after N failed runs on all machines together; each caller tries only once [default: no limit]
+    /// Allow N failed runs per scheduled time, on all machines together; each machine tries only once [default: no limit]
     #[arg(long, value_name = "N", value_parser = attempts, requires = "is_job")]
     pub(crate) attempts: Option<NonZeroU32>,
 
@@ -79,18 +80,18 @@ impl JobFlags {
 #[command(after_help = "\
 Examples:
   roundelay jobs
-  roundelay jobs nightly               its last runs, and dropped times
-  roundelay jobs nightly --pause       skip all calls until --resume
+  roundelay jobs nightly               its last runs, and missed ones
+  roundelay jobs nightly --pause       skip all runs until --resume
   roundelay jobs nightly --forget      retire the job
 
-To run a job out of turn, add --now to its `roundelay lock` command.")]
+For an extra run of a job, add --now to its `roundelay lock` command.")]
 #[command(group = ArgGroup::new("change").args(["pause", "resume", "forget"]).requires("name").conflicts_with("watch"))]
 pub(crate) struct Jobs {
     /// Job to show with its history [default: list all]
     #[arg(value_name = "NAME", value_parser = job_name)]
     pub(crate) name: Option<LockName>,
 
-    /// Skip the calls of this job on all machines; a run that has begun goes on
+    /// Skip this job on all machines; a run that has begun goes on
     #[arg(long)]
     pub(crate) pause: bool,
 
@@ -98,7 +99,7 @@ pub(crate) struct Jobs {
     #[arg(long)]
     pub(crate) resume: bool,
 
-    /// Remove this job and its history; the next call runs it, and starts a new period for --every
+    /// Remove this job and its history; the next `roundelay lock` runs it, and starts a new period for --every
     #[arg(long)]
     pub(crate) forget: bool,
 

@@ -1,7 +1,7 @@
 //! The commands that acquire and release locks.
 
 use super::{AgentTarget, Call, jobs::JobFlags};
-use clap::{Args, Command, FromArgMatches as _, ValueEnum};
+use clap::{Args, ValueEnum};
 use roundelay::{
     LockName,
     core::tokenring::PERMITS_MAX,
@@ -21,31 +21,6 @@ const FOR_ACQUIRING: [&str; 6] = ["detach", "ttl", "note", "try_only", "shared",
 
 #[derive(Args)]
 #[command(override_usage = "roundelay lock [OPTIONS] <NAME> -- <COMMAND>...")]
-#[command(after_help = "\
-Examples:
-  roundelay lock nightly -- ./backup.sh            wait for the lock, then run
-  roundelay lock nightly --try -- ./backup.sh      run only if nobody holds it
-  roundelay lock db --schedule @daily -- ./db.sh   run once a day in the group
-  roundelay lock catalog --shared -- ./search.sh   run along with other readers
-  roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
-  id=$(roundelay lock deploy --ttl 30m --detach)   hold it without a command
-  roundelay lock deploy --renew \"$id\"              for another 30 minutes
-  roundelay unlock deploy \"$id\"                    release it, on any machine
-
-For a job, start the same line with --schedule and --repeat on every machine. One machine runs COMMAND, and the others skip \
-it. If it fails, the next one runs it. Put > and && inside sh -c '…', or they also take effect where the job is skipped. In a \
-crontab, use --timeout 24h instead of --repeat, and the full path of roundelay.
-
-COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
-token grows with every grant, so storage can reject writes from a previous holder. A job also has $ROUNDELAY_SCHEDULED \
-and $ROUNDELAY_ATTEMPT.
-
-The lock is released when COMMAND and all processes that it started have exited. If the lock is lost \
-before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lock. COMMAND keeps the lock \
-while other machines fail, and while its own agent restarts within a few seconds.
-
-Exit codes: that of COMMAND; 75 lock not available, or the job was given up; 76 lock lost; 124 time limit; \
-2 invalid usage; 3 no agent, or the agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
 #[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Lock {
     /// Name of the lock
@@ -56,23 +31,27 @@ pub(crate) struct Lock {
     #[arg(long = "try", conflicts_with = "timeout")]
     pub(crate) try_only: bool,
 
-    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 waits for no other holder
+    /// Fail after waiting this long (30s, 1h30m).
+    ///
+    /// 0 waits for no other holder.
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Share the lock with other --shared holders, such as readers
+    /// Share the lock with other --shared holders
     #[arg(long, conflicts_with = "permits")]
     pub(crate) shared: bool,
 
-    /// Allow up to N holders; every caller must pass the same N
+    /// Allow up to N holders; all must pass the same N
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=PERMITS))]
     pub(crate) permits: Option<u16>,
 
-    /// Release the lock when COMMAND exits, even if processes that it started still run
+    /// Release the lock as soon as COMMAND exits.
+    ///
+    /// Processes that it started then continue without the lock.
     #[arg(long)]
     pub(crate) close: bool,
 
-    /// Stop COMMAND if it runs for longer than this, and exit with 124
+    /// Stop COMMAND after this time, and exit with 124
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) time_limit: Option<Duration>,
 
@@ -80,19 +59,21 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) grace: Option<Duration>,
 
-    /// How long the lock outlasts its last renewal, from 2s to 366d [default: twice the lease]
+    /// Time to live: how long the lock outlasts its last renewal, from 2s to 366d [default: twice the --lease of the group]
     #[arg(long, value_name = "TIME", value_parser = ttl)]
     pub(crate) ttl: Option<Duration>,
 
-    /// Text for others who want the lock, such as the reason; one line of up to 200 bytes
+    /// Tell others why you hold the lock.
+    ///
+    /// The note is one line of up to 200 bytes.
     #[arg(long, value_name = "TEXT")]
     pub(crate) note: Option<Note>,
 
-    /// Run no command: print an id, and keep the lock until `roundelay unlock` or for --ttl
+    /// Print an id, and keep the lock until `unlock` or for --ttl
     #[arg(long, requires = "ttl", conflicts_with_all = FOR_COMMANDS)]
     pub(crate) detach: bool,
 
-    /// Keep the lock that --detach has acquired for another --ttl from now
+    /// Keep a detached lock for another --ttl from now
     #[arg(long, value_name = "ID", value_parser = hold_id)]
     #[arg(conflicts_with_all = FOR_COMMANDS, conflicts_with_all = FOR_ACQUIRING)]
     pub(crate) renew: Option<HoldId>,
@@ -121,19 +102,6 @@ pub(crate) struct Lock {
     pub(crate) job: JobFlags,
 }
 
-impl Lock {
-    /// A parser for this command alone: building all commands takes longer than acquiring a lock.
-    pub(crate) fn program() -> Command {
-        Command::new("roundelay").subcommand(Self::augment_args(Command::new("lock")))
-    }
-
-    /// Parses a command line. Returns `None` for an error, for `--help`, or for another command.
-    pub(crate) fn parse(line: &[OsString]) -> Option<Self> {
-        let matches = Self::program().try_get_matches_from(line).ok()?;
-        Self::from_arg_matches(matches.subcommand_matches("lock")?).ok()
-    }
-}
-
 #[derive(Args)]
 #[command(override_usage = "\
 roundelay unlock [OPTIONS] <NAME> <ID>
@@ -143,13 +111,13 @@ Examples:
   roundelay unlock deploy \"$id\"      release the lock of `lock --detach`
   roundelay unlock deploy --break    stop its holder, wherever it runs
 
-Both work on any machine. `roundelay locks` shows the id of a detached hold.
+Both work on any machine. `roundelay locks` shows the id of a detached lock.
 
 With --break, the command of the holder is stopped, and learns who broke its lock. The next holder starts only when \
-that command has ended, or its deadline has passed. A detached hold has no command to stop: it can no longer be \
+that command has ended, or its deadline has passed. A detached lock has no command to stop: it can no longer be \
 renewed, and blocks the lock until it expires or is released with its id.
 
-Exit codes: 0 released or broken, or --break found no such holder; 1 the lock has no hold with this id, or a holder \
+Exit codes: 0 released or broken, or --break found no such holder; 1 the lock has no holder with this id, or a holder \
 cannot be told to stop; 2 invalid usage; 3 no agent, or the agent cannot reach a majority.")]
 pub(crate) struct Unlock {
     /// Name of the lock
@@ -180,7 +148,7 @@ Examples:
   roundelay holds on
 
 A hold is a lock that all members store, so it outlives the agent that granted it. `off` applies to the whole group, \
-and waits until the running commands have returned to ordinary locks. Detached holds must end first.")]
+and waits until the running commands have returned to ordinary locks. Detached locks must end first.")]
 pub(crate) struct Holds {
     /// Turn holds on or off for the whole group [default: show the state]
     #[arg(value_name = "STATE", value_enum)]
@@ -211,10 +179,11 @@ fn hold_id(text: &str) -> Result<HoldId, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::{Command, parser};
 
-    fn parse(flags: &str) -> Option<Lock> {
+    fn parse(flags: &str) -> Option<Command> {
         let words = ["roundelay", "lock", "a"].into_iter().chain(flags.split_whitespace());
-        Lock::parse(&words.map(OsString::from).collect::<Vec<_>>())
+        parser::parse(&words.map(OsString::from).collect::<Vec<_>>()).ok()
     }
 
     #[test]

@@ -58,5 +58,6 @@ fn every_command_has_a_man_page() {
     }
     assert_contains(&read("roundelay"), "roundelay\\-lock(1)");
     assert_contains(&read("roundelay-key-generate"), "group.key");
+    assert_contains(&read("roundelay-lock"), "Time between SIGTERM and SIGKILL");
     dir.run("man dance").is_refused("unknown command \"dance\"");
 }

@@ -1,4 +1,4 @@
-//! The commands, flags and values that `-h` lists.
+//! The commands, flags and values that `--help` lists.
 
 use crate::harness::{Dir, Ended};
 use regex::Regex;
@@ -39,7 +39,7 @@ impl Commands {
         let mut unread = vec![Vec::<String>::new()];
         while let Some(words) = unread.pop() {
             let typed: Vec<&str> = words.iter().map(String::as_str).collect();
-            let (command, inner) = read(&run(program, &typed, "-h").ok());
+            let (command, inner) = read(&run(program, &typed, "--help").ok());
             unread.extend(inner.into_iter().map(|word| [&words[..], &[word]].concat()));
             let name = [&["roundelay"], &typed[..]].concat().join(" ");
             commands.0.insert(name, command);
@@ -87,7 +87,7 @@ impl Commands {
     }
 }
 
-/// Whether the program accepts a flag that `-h` does not list.
+/// Whether the program accepts a flag that `--help` does not list.
 fn is_accepted(program: &Path, words: &[&str], flag: &str, was: &Flag) -> bool {
     let choice = was.default.as_ref().or(was.choices.first()).map_or("1", String::as_str);
     let typed = if was.value { format!("{flag}={choice}") } else { flag.to_owned() };
@@ -175,10 +175,11 @@ fn parse_flag(line: &str) -> (String, Flag) {
     (name.to_owned(), Flag { value: !value.is_empty(), default, choices: choices.collect() })
 }
 
-/// Parses the output of `-h`. Returns the command and the names of its subcommands.
+/// Parses the output of `--help`. Returns the command and the names of its subcommands.
 fn read(help: &str) -> (Command, Vec<String>) {
     let option =
         Regex::new(r"^(?:-\w, )?(--[a-z][a-z-]*)(?:\.\.\.)?( <[^>]*>(?:\.\.\.)?)?").unwrap();
+    let explained_choice = Regex::new(r" - ([a-z0-9-]+):").unwrap();
     let tag = |item: &str, name: &str| {
         let (value, _) = item.split_once(&format!("[{name}: "))?.1.split_once(']')?;
         Some(value.to_owned())
@@ -202,6 +203,8 @@ fn read(help: &str) -> (Command, Vec<String>) {
             let choices = tag(&item, "possible values").unwrap_or_default();
             let choices =
                 choices.split(", ").filter(|choice| !choice.is_empty()).map(str::to_owned);
+            let explained = explained_choice.captures_iter(&item).map(|found| found[1].to_owned());
+            let choices = choices.chain(explained);
             let flag = Flag { value: found.get(2).is_some(), default, choices: choices.collect() };
             // Every command has these.
             if !["--help", "--version"].contains(&&found[1]) {
@@ -215,7 +218,8 @@ fn read(help: &str) -> (Command, Vec<String>) {
 /// The entries of all lists, each in one line and with the heading of its list.
 fn items(help: &str) -> Vec<(String, String)> {
     let (mut heading, mut items) = (String::new(), Vec::<(String, String)>::new());
-    for line in help.lines().filter(|line| !line.trim().is_empty()) {
+    let lines = help.lines().skip_while(|line| !line.starts_with("Usage: "));
+    for line in lines.filter(|line| !line.trim().is_empty()) {
         let (text, depth) = (line.trim(), line.len() - line.trim_start().len());
         if depth == 0 {
             // Only examples and prose follow the lists.

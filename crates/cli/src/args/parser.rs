@@ -1,0 +1,120 @@
+//! Parses the command line.
+//!
+//! Building the flags of all commands takes longer than acquiring a lock. So the commands that scripts call often get
+//! a parser of their own, and the help is arranged only when it is needed.
+
+use super::{
+    Cli, Command,
+    client::{
+        Deliveries, Get, Jobs, Lock, Locks, Members, MessageArgs, Publish, Set, Subscribe, Unlock,
+        WatchArgs,
+    },
+    help,
+};
+use crate::config;
+use clap::{
+    Args as _, CommandFactory as _, FromArgMatches as _,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
+use roundelay_program::Usage;
+use std::{env, ffi::OsString};
+
+type AddFlags = fn(clap::Command) -> clap::Command;
+
+const FREQUENT: [(&str, AddFlags); 12] = [
+    ("lock", Lock::augment_args),
+    ("unlock", Unlock::augment_args),
+    ("locks", Locks::augment_args),
+    ("jobs", Jobs::augment_args),
+    ("publish", Publish::augment_args),
+    ("subscribe", Subscribe::augment_args),
+    ("set", Set::augment_args),
+    ("get", Get::augment_args),
+    ("send", MessageArgs::augment_args),
+    ("deliveries", Deliveries::augment_args),
+    ("status", WatchArgs::augment_args),
+    ("members", Members::augment_args),
+];
+
+/// Parses the command line of this process, and also returns its words, extended by the settings of the environment
+/// and the file. Exits after a wrong flag, or after printing the help.
+pub(crate) fn parse_own() -> Result<(Command, Vec<OsString>), Usage> {
+    let parser = parser_for(env::args_os().nth(1).as_ref());
+    let line = config::command_line(&parser)?;
+
+    let command = parse_with(parser, &line).unwrap_or_else(|error| error.exit());
+    Ok((command, line))
+}
+
+/// Parses a command line that already has its settings.
+pub(crate) fn parse(line: &[OsString]) -> Result<Command, clap::Error> {
+    parse_with(parser_for(line.get(1)), line)
+}
+
+/// The smallest parser that knows this command.
+fn parser_for(command: Option<&OsString>) -> clap::Command {
+    match FREQUENT.into_iter().find(|(name, _)| command.is_some_and(|it| it == name)) {
+        Some((name, add_flags)) => {
+            clap::Command::new("roundelay").subcommand(add_flags(clap::Command::new(name)))
+        }
+        None => Cli::command(),
+    }
+}
+
+fn parse_with(parser: clap::Command, line: &[OsString]) -> Result<Command, clap::Error> {
+    let mut matches = parser.try_get_matches_from(line).or_else(|error| match error.kind() {
+        ErrorKind::DisplayVersion => Err(error),
+        _ => help::command().try_get_matches_from(line).map_err(|error| with_tip(error, line)),
+    })?;
+    Ok(Cli::from_arg_matches_mut(&mut matches)?.command)
+}
+
+/// Explains the usual mistake with `lock`: flock(1) takes its command without `--`.
+fn with_tip(mut error: clap::Error, line: &[OsString]) -> clap::Error {
+    let is_lock = line.get(1).is_some_and(|word| word == "lock");
+    let lacks_separator = is_lock && !line.iter().any(|word| word == "--");
+
+    if lacks_separator
+        && error.kind() == ErrorKind::UnknownArgument
+        && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg)
+        && !word.starts_with('-')
+    {
+        let tip = format!("to run it as the command, put '--' before '{word}'");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_parsers_have_the_flags_of_the_whole_one() {
+        let whole = Cli::command();
+
+        for (name, _) in FREQUENT {
+            let flags = |parser: &clap::Command| {
+                let command = parser.find_subcommand(name).unwrap();
+                let args: Vec<_> = command.get_arguments().collect();
+                let groups: Vec<_> = command.get_groups().collect();
+                format!("{args:?} {groups:?}")
+            };
+            assert_eq!(flags(&parser_for(Some(&name.into()))), flags(&whole), "{name}");
+        }
+    }
+
+    #[test]
+    fn command_without_separator_gets_a_tip() {
+        let error = |line: &str| {
+            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            parse(&words).err().unwrap().to_string()
+        };
+
+        assert!(
+            error("roundelay lock a ./backup.sh --full").contains("put '--' before './backup.sh'")
+        );
+        assert!(!error("roundelay lock a b -- true").contains("as the command"));
+        assert!(!error("roundelay lock a --trie").contains("as the command"));
+    }
+}

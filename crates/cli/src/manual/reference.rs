@@ -1,0 +1,200 @@
+//! Generates `docs/commands.md` and `docs/settings.md` from the help, and checks that they are current.
+
+use crate::{
+    args::help::{
+        self,
+        overview::{EVERYDAY, RARE},
+        sections::CONNECTION,
+    },
+    config,
+};
+use clap::{Arg, Command, builder::StyledStr};
+use regex::{Captures, Regex};
+use std::{env, fmt::Write as _, fs, path::Path, sync::LazyLock};
+
+const UPDATE: &str = "UPDATE_GOLDEN=1 cargo test --workspace --lib reference";
+const WIDTH: usize = 120;
+
+#[test]
+fn commands_are_current() {
+    let mut root = help::documented().disable_help_subcommand(true);
+    root.build();
+    let find = |name: &str| root.find_subcommand(name).unwrap();
+    let groups = || EVERYDAY.into_iter().chain(RARE);
+
+    let mut page = vec![
+        "`roundelay COMMAND -h` shows examples and the everyday flags. `--help` shows everything."
+            .into(),
+    ];
+    let index = groups().map(|(title, names)| {
+        let links = names.iter().map(|name| format!("[{name}](#roundelay-{name})"));
+        [title.into(), links.collect::<Vec<_>>().join(", ")]
+    });
+    page.push(table(["Purpose", "Commands"], index));
+    page.push(notes(&root));
+
+    page.push("## Connection\n\nEvery command that uses an agent has these flags.".into());
+    page.push(flags(find("status").get_arguments().filter(|arg| is_connection(arg))));
+
+    for (title, names) in groups() {
+        page.push(format!("## {title}"));
+        page.extend(names.iter().flat_map(|name| section(find(name))));
+    }
+    check("Commands", page);
+}
+
+#[test]
+fn settings_are_current() {
+    let root = help::documented();
+    let show = root.find_subcommand("config").unwrap().find_subcommand("show").unwrap();
+
+    let (_, settings) = config::all_settings(&root);
+    let rows = settings.into_iter().map(|arg| {
+        let name = arg.get_long().unwrap();
+        let value = if arg.get_action().takes_values() { value(arg) } else { "true|false".into() };
+        [code(name), code(&config::variable(name)), code(&value), meaning(arg)]
+    });
+
+    let all = table(["Setting", "Variable", "Value", "Meaning"], rows);
+    check("Settings", vec![notes(show), "## All settings".into(), all]);
+}
+
+/// Compares a page of the manual with these paragraphs.
+fn check(title: &str, mut paragraphs: Vec<String>) {
+    paragraphs.retain(|paragraph| !paragraph.is_empty());
+    let text = paragraphs.join("\n\n");
+    let page = format!("# {title}\n\n<!-- Generated from the help by `{UPDATE}`. -->\n\n{text}\n");
+
+    let name = format!("docs/{}.md", title.to_lowercase());
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&name);
+    if env::var_os("UPDATE_GOLDEN").is_some() {
+        fs::write(&path, &page).unwrap();
+    }
+
+    let is_current = fs::read_to_string(path).unwrap() == page;
+    assert!(is_current, "{name} differs from the help; run `{UPDATE}`");
+}
+
+/// The paragraphs about a command and its subcommands.
+fn section(command: &Command) -> Vec<String> {
+    let name = command.get_bin_name().unwrap();
+    let usage = command.clone().render_usage().to_string().replace("Usage:", "");
+    let usage: Vec<String> = usage.lines().map(|line| code(line.trim())).collect();
+    let text = plain(command.get_after_help());
+
+    let mut paragraphs = vec![
+        format!("### {name}"),
+        format!("{}.", inline(&plain(command.get_about()))),
+        markdown(help::split(&text).0.unwrap()),
+        format!("Usage: {}", usage.join(" or ")),
+    ];
+
+    let own = command.get_arguments().filter(|arg| !is_connection(arg));
+    paragraphs.extend(match name {
+        "roundelay agent" => ["[Settings](settings.md) lists its flags.".into(), notes(command)],
+        "roundelay config show" => [flags(own), "See [Settings](settings.md).".into()],
+        _ => [flags(own), notes(command)],
+    });
+    paragraphs.extend(command.get_subcommands().flat_map(section));
+    paragraphs
+}
+
+fn is_connection(arg: &Arg) -> bool {
+    arg.get_help_heading() == Some(CONNECTION.0)
+}
+
+fn flags<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
+    let shown = args
+        .filter(|arg| !arg.is_hide_set() && !matches!(arg.get_long(), Some("help" | "version")));
+    let rows = shown.map(|arg| {
+        let typed = match arg.get_long() {
+            Some(flag) if arg.get_action().takes_values() => format!("--{flag} {}", value(arg)),
+            Some(flag) => format!("--{flag}"),
+            None => value(arg),
+        };
+        [code(&typed), meaning(arg)]
+    });
+    table(["Argument", "Meaning"], rows)
+}
+
+/// The possible values of a flag, or else the name of its value.
+fn value(arg: &Arg) -> String {
+    let choices = arg.get_possible_values();
+    if choices.is_empty() {
+        return arg.get_value_names().unwrap()[0].to_string();
+    }
+
+    let shown = choices.iter().filter(|choice| !choice.is_hide_set());
+    shown.map(clap::builder::PossibleValue::get_name).collect::<Vec<_>>().join("|")
+}
+
+fn meaning(arg: &Arg) -> String {
+    let mut text = plain(arg.get_long_help().or(arg.get_help())).replace("\n\n", " ");
+    for choice in arg.get_possible_values() {
+        if let Some(help) = choice.get_help() {
+            write!(text, ". `{}`: {help}", choice.get_name()).unwrap();
+        }
+    }
+
+    if let Some(default) = config::default_value(arg) {
+        write!(text, " [default: {default}]").unwrap();
+    }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        write!(text, " [alias: --{alias}]").unwrap();
+    }
+    inline(&text)
+}
+
+fn notes(command: &Command) -> String {
+    markdown(&help::split(&plain(command.get_after_help())).1)
+}
+
+/// Converts a help text. Indented lines become code, and each other line becomes a paragraph.
+fn markdown(text: &str) -> String {
+    let wrapping = textwrap::Options::new(WIDTH)
+        .word_separator(textwrap::WordSeparator::AsciiSpace)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation)
+        .wrap_algorithm(textwrap::WrapAlgorithm::FirstFit);
+
+    let lines: Vec<&str> = text.lines().collect();
+    let blocks = lines.chunk_by(|one, next| one.starts_with(' ') && next.starts_with(' '));
+    let blocks = blocks.filter_map(|block| match block {
+        [""] => None,
+        [prose] if !prose.starts_with(' ') => Some(textwrap::fill(&inline(prose), &wrapping)),
+        code => Some(textwrap::indent(&code.join("\n"), "  ")),
+    });
+    blocks.collect::<Vec<_>>().join("\n\n")
+}
+
+/// Marks flags and variables as code, links pages of the manual, and escapes other markup.
+fn inline(text: &str) -> String {
+    static MARKUP: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"`[^`]*`|--[a-z][a-z-]*|\$?[A-Z]+_[A-Z_]+|docs/[a-z-]+\.md|[*<>]").unwrap()
+    });
+
+    let convert = |found: &Captures<'_>| match &found[0] {
+        quoted if quoted.starts_with('`') => quoted.to_owned(),
+        path if let Some(page) = path.strip_prefix("docs/") => format!("[{page}]({page})"),
+        sign @ ("*" | "<" | ">") => format!("\\{sign}"),
+        name => code(name),
+    };
+    MARKUP.replace_all(text, convert).into_owned()
+}
+
+/// A table, or nothing if there are no rows.
+fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<String> =
+        rows.map(|row| row.map(|cell| cell.replace('|', "\\|")).join(" | ")).collect();
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("| {} |\n|{}\n| {} |", header.join(" | "), " --- |".repeat(N), rows.join(" |\n| "))
+}
+
+fn code(text: &str) -> String {
+    format!("`{text}`")
+}
+
+fn plain(text: Option<&StyledStr>) -> String {
+    text.map(ToString::to_string).unwrap_or_default()
+}
