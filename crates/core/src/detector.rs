@@ -15,13 +15,15 @@ use crate::{
     view::MEMBERS_MAX,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
-use core::time::Duration;
+use core::{ops::Range, time::Duration};
 
 /// Above this number, peers without a link are forgotten.
 const PEERS_MAX: usize = 4096;
 
-/// The number of heartbeats that an exempt peer still gets, to measure the round trip.
-const PROBE_BEATS: u64 = 5;
+/// The heartbeats of a link that an exempt peer still gets, to measure the round trip.
+const PROBE_BEATS: Range<u64> = 0..6;
+/// Two are enough for one sample at each end. They come last, when a joiner has finished its handshakes.
+const FRUGAL_PROBE_BEATS: Range<u64> = 4..6;
 /// The number of heartbeat intervals between these measurements.
 const PROBE_INTERVAL: u64 = 1024;
 
@@ -114,6 +116,8 @@ pub struct Detector {
     peers: BTreeMap<NodeId, Peer>,
     /// The time when the next tick is due.
     due: Time,
+    /// The heartbeats that exempt peers get.
+    probe_beats: Range<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -138,7 +142,7 @@ struct Peer {
 impl Detector {
     /// A detector without peers.
     pub fn new(config: Config) -> Self {
-        Self { config, peers: BTreeMap::new(), due: Time::ZERO }
+        Self { config, peers: BTreeMap::new(), due: Time::ZERO, probe_beats: PROBE_BEATS }
     }
 
     /// The known peers and their states.
@@ -178,6 +182,11 @@ impl Detector {
                 peer.heard = peer.heard.max(Some(self.due));
             }
         }
+    }
+
+    /// Takes fewer samples of each round trip. A node in a large network has enough links for a good median.
+    pub(crate) fn set_frugal(&mut self, is_frugal: bool) {
+        self.probe_beats = if is_frugal { FRUGAL_PROBE_BEATS } else { PROBE_BEATS };
     }
 
     /// The median time that a message takes to a linked peer.
@@ -272,7 +281,7 @@ impl Detector {
         let suspended = now.since(self.due);
 
         for (id, peer) in &mut self.peers {
-            if !peer.needs_heartbeat(now, self.config.heartbeat) {
+            if !peer.needs_heartbeat(now, self.config.heartbeat, &self.probe_beats) {
                 continue;
             }
             cx.send(*id, Message::Heartbeat(peer.next_beat(now)));
@@ -365,9 +374,9 @@ impl Peer {
     }
 
     /// Returns whether the peer gets a heartbeat now. An exempt peer gets only a few in each probe interval.
-    fn needs_heartbeat(&self, now: Time, heartbeat: Duration) -> bool {
+    fn needs_heartbeat(&self, now: Time, heartbeat: Duration, probe_beats: &Range<u64>) -> bool {
         let beats = nanos(now.since(self.linked_at)) / nanos(heartbeat).max(1);
-        let is_probed = beats % PROBE_INTERVAL <= PROBE_BEATS;
+        let is_probed = probe_beats.contains(&(beats % PROBE_INTERVAL));
         self.has_link && (!self.is_exempt || is_probed)
     }
 

@@ -18,6 +18,7 @@ use crate::id::{InstanceId, mix64};
 /// * 7: jobs have schedules, histories and pauses.
 /// * 8: a newcomer takes over the remaining times of holds. A quorum announces a loss that no absent member could
 ///   prevent. Nodes announce their departure. Members save the record of a job before they reply.
+///   In a large network, only the neighbours of a node react to its end.
 pub const CURRENT: u8 = 8;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -56,6 +57,9 @@ pub const SAVED_JOBS: u8 = 8;
 
 /// The first rules under which a node can join through the contact that it has just given up.
 pub(crate) const SAME_CONTACT: u8 = 8;
+
+/// The first rules under which a large network saves comparisons and heartbeats when its members change.
+pub(crate) const FRUGAL: u8 = 8;
 
 /// The first rules under which a running member does not wait for a restarted one to propose (V10).
 pub(crate) const RUNNING_FIRST: u8 = 8;

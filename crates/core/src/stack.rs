@@ -480,6 +480,7 @@ impl Stack {
             let group = self.group.as_ref();
             let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
             self.detector.machine.rest(|peer| gossip.monitors(peer) && !is_listed(peer));
+            self.detector.machine.set_frugal(gossip.is_frugal());
         }
 
         self.detector.handle(Input::Timer(detector::Timer::Tick), cx);

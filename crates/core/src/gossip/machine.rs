@@ -241,7 +241,9 @@ impl Gossip {
         if is_repaired {
             shared.counters.repaired.add();
             repair.on_answer(from, arrival.request, rumor, cx);
-            forwarding.on_repaired(origin, shared, cx);
+            if membership.as_ref().is_none_or(|it| it.announces_repairs(cx.now())) {
+                forwarding.on_repaired(origin, shared, cx);
+            }
         } else {
             if let Some(overdue) = arrival.overdue {
                 forwarding::on_late_push(overdue, from, repair, shared, cx);

@@ -225,10 +225,10 @@ impl Membership {
         let is_table = level == LEVELS;
         let is_full = records.len() >= RECORDS_MAX;
 
-        // A member that joins or leaves a large network concerns few others. Most of them only pass its record on.
+        // A member that comes or goes concerns few others in a large network. Most of them only pass its record on.
         let size = self.members.live().len();
-        let has_death = records.iter().any(|member| member.state == MemberState::Dead);
-        let is_routine = size > LARGE && !is_table && !has_death;
+        let is_alarming = records.iter().any(|member| self.is_alarming(member));
+        let is_routine = size > LARGE && !is_table && !is_alarming;
 
         records.retain(|member| {
             if !self.merge(member, shared, cx) {
@@ -267,6 +267,12 @@ impl Membership {
         if is_table {
             self.on_table_complete(from, cx);
         }
+    }
+
+    /// Whether this record reports the death of a member that may have had rumors for this node.
+    fn is_alarming(&self, member: &Member) -> bool {
+        member.state == MemberState::Dead
+            && (!self.is_frugal() || self.links.is_wanted(member.id()))
     }
 
     /// Counts the members that have arrived since the network had this size.
@@ -601,6 +607,18 @@ impl Membership {
     /// Whether news spreads slowly now, because a large network is under load.
     pub(super) fn is_rush(&self, now: Time) -> bool {
         self.load.is_rush(now)
+    }
+
+    /// Whether this node saves messages because its network is large. The replay of an earlier version does not.
+    pub(super) fn is_frugal(&self) -> bool {
+        self.members.live().len() > LARGE
+            && rules::known_to(self.members.own().life) >= rules::FRUGAL
+    }
+
+    /// Whether all neighbours are told of a repaired rumor. During a rush, most such rumors were only late. Each
+    /// announcement would cause further requests for them, and comparisons find those that are lost.
+    pub(super) fn announces_repairs(&self, now: Time) -> bool {
+        !(self.is_frugal() && self.is_rush(now))
     }
 
     /// Returns whether this node may begin to compare its member table with a different one.

@@ -63,8 +63,10 @@ impl Gossip {
     }
 
     /// Creates a simulated node that knows all members and the latency between them from the start.
+    /// It follows the rules of a stack if its id is [marked with them](rules::current).
     pub fn within(config: Config, roster: &Roster, latency: Duration) -> Self {
-        let mut gossip = Self::new(config);
+        let is_current = rules::known_to(config.life) == rules::CURRENT;
+        let mut gossip = if is_current { Self::keeping_id(config) } else { Self::new(config) };
         gossip.use_roster(roster, latency);
         gossip
     }
@@ -216,6 +218,11 @@ impl Gossip {
     /// Whether news about members spreads slowly now, because a large network is under load.
     pub(crate) fn is_under_load(&self, now: Time) -> bool {
         self.membership.as_ref().is_some_and(|membership| membership.is_rush(now))
+    }
+
+    /// Whether this node saves messages because its network is large.
+    pub(crate) fn is_frugal(&self) -> bool {
+        self.membership.as_ref().is_some_and(Membership::is_frugal)
     }
 
     /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That

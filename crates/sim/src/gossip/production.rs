@@ -15,7 +15,7 @@ use roundelay_core::{
 };
 
 /// No node restarts.
-const INSTANCE: InstanceId = rules::instance(InstanceId(1));
+const INSTANCE: InstanceId = rules::current(InstanceId(1));
 /// Replaces [`TABLES_MAX`] if nodes die silently. So many member tables take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.
@@ -143,19 +143,15 @@ fn member_bytes(member: &Member) -> usize {
 mod tests {
     use super::*;
 
-    /// The simulation runs gossip without a stack, so it would miss rules that only a stack follows.
+    /// The simulation runs gossip without a stack, and must not miss the rules that only a stack follows.
     #[test]
     fn nodes_run_the_rules_of_a_real_node() {
-        let node = Gossip::new(config(name(0), Strategy::Tree));
+        let roster = Roster::new([member(&name(0))], false);
+        let node = Gossip::within(config(name(0), Strategy::Tree), &roster, Duration::ZERO);
 
         let own = node.members().next().unwrap();
 
         assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
-        assert_eq!(rules::known_to(own.life), rules::HOLDS - 1);
-        assert_eq!(
-            rules::HOLD_TIMERS,
-            rules::CURRENT,
-            "a stack adds holds, roles, values and schedules, which gossip ignores"
-        );
+        assert_eq!(rules::known_to(own.life), rules::CURRENT);
     }
 }
