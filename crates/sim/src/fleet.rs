@@ -4,10 +4,12 @@
 //! their clients and the gRPC calls from observers to members. Its machines know each other from the start, and no
 //! message is lost.
 
+mod changes;
 mod links;
 mod load;
 mod machines;
 
+pub use changes::{Cost, Costs, costs};
 pub use load::Load;
 
 use crate::{
@@ -107,10 +109,7 @@ pub fn run(
     seed: u64,
     progress: &mut dyn FnMut(Duration) -> bool,
 ) -> Result<Report, Unfinished> {
-    assert!(machines >= MACHINES_MIN, "a fleet needs observers");
-    let mut fleet = Fleet::new(machines, seed, progress);
-    fleet.wait_until("a full view", |fleet| fleet.has_full_view(None))?;
-    fleet.pass(WARM_UP)?;
+    let mut fleet = Fleet::steady(machines, seed, progress)?;
 
     fleet.traffic = Some(Traffic::since(fleet.sim.now()));
     fleet.pass(IDLE)?;
@@ -141,13 +140,20 @@ struct Fleet<'a> {
 }
 
 impl<'a> Fleet<'a> {
-    fn new(machines: usize, seed: u64, progress: &'a mut dyn FnMut(Duration) -> bool) -> Self {
+    /// Starts a fleet, and runs it until it is idle.
+    fn steady(
+        machines: usize,
+        seed: u64,
+        progress: &'a mut dyn FnMut(Duration) -> bool,
+    ) -> Result<Self, Unfinished> {
+        assert!(machines >= MACHINES_MIN, "a fleet needs observers");
+
         let mut dice = Dice::new(seed);
         let mut sim = Simulator::new(dice.split(), Settings::default());
         sim.network.latency = LATENCY;
         machines::add(&mut sim, machines, &mut dice);
 
-        Self {
+        let mut fleet = Self {
             sim,
             links: Links::default(),
             tables: SharedTables::default(),
@@ -155,7 +161,16 @@ impl<'a> Fleet<'a> {
             traffic: None,
             participants: BTreeSet::new(),
             progress,
-        }
+        };
+
+        fleet.wait_until("a full view", |fleet| fleet.has_full_view(None))?;
+        fleet.pass(WARM_UP)?;
+        Ok(fleet)
+    }
+
+    fn end(&mut self, node: NodeId, death: Death) {
+        self.sim.stop(node);
+        self.links.on_death(node, death, &mut self.sim);
     }
 
     /// Ends the first member, which is the one that would propose the next view.
@@ -164,8 +179,7 @@ impl<'a> Fleet<'a> {
         let dead = before[0];
         let died = self.sim.now();
 
-        self.sim.stop(dead);
-        self.links.on_death(dead, death, &mut self.sim);
+        self.end(dead, death);
         self.participants.clear();
         self.traffic = Some(Traffic::since(died));
 
@@ -262,6 +276,7 @@ impl<'a> Fleet<'a> {
 
         match event {
             Event::Gossip(event) => self.links.on_event(node, &event, &mut self.sim),
+            Event::LeaveDone => self.end(node, Death::Killed),
             Event::Holds(holds::Event::Save(save)) => self.sim.save_holds(node, *save),
             Event::Roles(roles::Event::Plan(plan))
                 if self.plan.as_ref().is_none_or(|newest| newest.view < plan.view) =>

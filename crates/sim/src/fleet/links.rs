@@ -22,9 +22,15 @@ pub(super) struct Links {
     /// The peers of each machine.
     open: BTreeMap<NodeId, BTreeSet<NodeId>>,
     dead: BTreeMap<NodeId, Death>,
+    /// Counts both ends of each link that was ever opened.
+    ends: u64,
 }
 
 impl Links {
+    pub(super) fn opened(&self) -> u64 {
+        self.ends / 2
+    }
+
     pub(super) fn count(&self, node: NodeId) -> usize {
         self.open.get(&node).map_or(0, BTreeSet::len)
     }
@@ -67,6 +73,7 @@ impl Links {
             None => {
                 for (node, peer) in [(from, to), (to, from)] {
                     if self.open.entry(node).or_default().insert(peer) {
+                        self.ends += 1;
                         sim.input_at(answered, node, Input::LinkUp(peer));
                     }
                 }

@@ -65,6 +65,11 @@ impl Traffic {
         }
     }
 
+    /// The number of sent messages.
+    pub(super) fn messages(&self) -> u64 {
+        self.totals.values().map(|(messages, _)| messages).sum::<u64>() / 2
+    }
+
     pub(super) fn mean_load(&self, nodes: &[NodeId], links: &Links, now: Time) -> Load {
         let count = nodes.len().max(1) as u64;
         let millis = (now.since(self.since).as_millis() as u64).max(1) * count;

@@ -25,16 +25,7 @@ const SUSPECT_MIN: Duration = ms(3000);
 
 /// Adds machines that know each other from the start.
 pub(super) fn add(sim: &mut Simulator<Stack>, count: usize, dice: &mut Dice) {
-    let mut draw = |number: usize| Member {
-        name: Name::new(&format!("m{number}")).expect("a short name without blanks"),
-        life: roles::automatic(InstanceId(dice.number().into()), Storage::DataDir),
-        // No message needs an address here, and each copy of a table would have to allocate them all.
-        address: String::new(),
-        incarnation: 0,
-        state: MemberState::Alive,
-        in_group: number <= SIZE_DEFAULT,
-    };
-    let members: Vec<Member> = (1..=count).map(&mut draw).collect();
+    let members: Vec<Member> = (1..=count).map(|number| member(number, dice.number())).collect();
     let founders: Vec<Name> = members[..SIZE_DEFAULT].iter().map(|it| it.name.clone()).collect();
     let roster = Roster::new(members.iter().cloned(), false);
 
@@ -49,6 +40,39 @@ pub(super) fn add(sim: &mut Simulator<Stack>, count: usize, dice: &mut Dice) {
         sim.command(node, Command::Holds(holds::Command::Load(Box::default())));
         let configure = roles::Command::Configure { zone: Name::new(zone).ok(), expected: count };
         sim.command(node, Command::Roles(configure));
+    }
+}
+
+/// Starts one more machine, which joins through the first one.
+pub(super) fn join(sim: &mut Simulator<Stack>, number: usize) {
+    let member = member(number, 1);
+    let node = member.name.id();
+    let stack = Stack::new(config(&member, vec![member.name.clone()]));
+
+    sim.add(node, stack, Clock { epoch: Duration::ZERO, slow_ppm: 0 }, sim.now());
+    sim.command(node, Command::Holds(holds::Command::Load(Box::default())));
+
+    // In a zone of its own, it would replace a member (R6).
+    let configure = roles::Command::Configure { zone: Name::new(ZONES[0]).ok(), expected: 0 };
+    sim.command(node, Command::Roles(configure));
+
+    let join = gossip::Command::Join { name: name(1), address: String::new() };
+    sim.command(node, Command::Gossip(join));
+}
+
+pub(super) fn name(number: usize) -> Name {
+    Name::new(&format!("m{number}")).expect("a short name without blanks")
+}
+
+fn member(number: usize, instance: u64) -> Member {
+    Member {
+        name: name(number),
+        life: roles::automatic(InstanceId(instance.into()), Storage::DataDir),
+        // No message needs an address here, and each copy of a table would have to allocate them all.
+        address: String::new(),
+        incarnation: 0,
+        state: MemberState::Alive,
+        in_group: number <= SIZE_DEFAULT,
     }
 }
 
