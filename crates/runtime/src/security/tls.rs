@@ -4,7 +4,8 @@ use super::{Credentials, CredentialsError, InUse, Loaded, from_group_keys, is_fo
 use crate::sync::lock;
 use roundelay_core::Name;
 use rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+    ClientConfig, DigitallySignedStruct, Error, NamedGroup, RootCertStore, ServerConfig,
+    SignatureScheme,
     client::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -176,11 +177,15 @@ pub(super) fn client_verifier(loaded: &Loaded) -> Result<Arc<dyn ClientCertVerif
 }
 
 fn client(loaded: &Loaded, protocol: &[u8]) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    // A client also creates a key for the first classical group, which no node chooses. That of X25519 is a part of
+    // the hybrid key, so it costs nothing.
+    let mut provider = aws_lc_rs::default_provider();
+    provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
+
     let algorithms = provider.signature_verification_algorithms;
     let verifier = AnyNameVerifier { roots: loaded.roots.clone(), algorithms };
 
-    let mut config = ClientConfig::builder_with_provider(provider)
+    let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))

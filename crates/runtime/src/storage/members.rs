@@ -11,7 +11,7 @@ use crate::file;
 use roundelay_core::Name;
 use std::{
     collections::BTreeSet,
-    fs::File,
+    fs::{self, File},
     io::{self, Read as _},
     path::Path,
 };
@@ -161,17 +161,22 @@ fn save(dir: &Path, known: &Roster) -> io::Result<()> {
     replace(dir, NAMES, known.names.iter().map(ToString::to_string))
 }
 
-/// Replaces a file with these lines as a whole.
+/// Replaces a file with these lines as a whole, unless it has them. Every node of a fleet saves when the members change.
 fn replace(dir: &Path, name: &str, lines: impl Iterator<Item = String>) -> io::Result<()> {
     let text: String = lines.map(|line| line + "\n").collect();
-    file::replace(&dir.join(name), text.as_bytes())
+    let path = dir.join(name);
+
+    let has_size = fs::metadata(&path).is_ok_and(|saved| saved.len() == text.len() as u64);
+    if has_size && fs::read(&path).is_ok_and(|saved| saved == text.as_bytes()) {
+        return Ok(());
+    }
+    file::replace(&path, text.as_bytes())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{testing::name, wire::tests::random::check};
-    use std::fs;
 
     fn contacts(bytes: &[u8]) -> (Vec<String>, Vec<usize>) {
         let (contacts, skipped) = parse_lines(bytes, parse_contact);

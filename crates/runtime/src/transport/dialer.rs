@@ -357,6 +357,7 @@ impl Dialer {
 
         let mut pause = PAUSE_FIRST;
         loop {
+            let dialed = Instant::now();
             // The channel closes when the handle is dropped.
             let link = tokio::select! {
                 link = self.establish(first.take()) => link,
@@ -366,7 +367,7 @@ impl Dialer {
             match link {
                 Ok(link) => {
                     let since = Instant::now();
-                    self.hold(link, &mut stopped).await;
+                    self.hold(link, since - dialed, &mut stopped).await;
                     if since.elapsed() >= STABLE_LINK {
                         pause = PAUSE_FIRST;
                     }
@@ -410,7 +411,7 @@ impl Dialer {
     }
 
     /// Reports the link to the driver, serves it until it ends, and reports that.
-    async fn hold(&mut self, link: Link, stopped: &mut watch::Receiver<()>) {
+    async fn hold(&mut self, link: Link, dial_time: Duration, stopped: &mut watch::Receiver<()>) {
         let Link { outbox, instance, address } = link;
         self.last_line.clear();
         self.had_link = true;
@@ -420,7 +421,7 @@ impl Dialer {
         self.connector.report(LinkEvent::Up { peer, instance, outbox: Arc::clone(&outbox) }).await;
 
         let has_incoming = self.shared.has_incoming.subscribe();
-        let reverse = self.connector.dial_reverse(&self.peer, &address, has_incoming);
+        let reverse = self.connector.dial_reverse(&self.peer, &address, dial_time, has_incoming);
         let ended = tokio::select! {
             ended = outbox.ended() => ended,
             never = reverse => match never {},

@@ -4,7 +4,7 @@
 //! the peer can send. It stays open as long as the node's own link.
 
 use super::{
-    Arrival, LinkEvent,
+    Arrival, HANDSHAKE_TIMEOUT, LinkEvent,
     channel::Channel,
     dialer::{Connector, close_timeout},
     framing::Reader,
@@ -19,6 +19,9 @@ use tokio::{sync::watch, time::timeout};
 /// How long to wait for a peer to dial this node: the first time, and each later time.
 const DIAL_BACK_FIRST: Duration = Duration::from_secs(1);
 const DIAL_BACK_LATER: Duration = Duration::from_secs(3);
+/// The peer also gets this many times as long as the own dial took. Otherwise busy machines, whose handshakes are slow,
+/// would add a third one to each link.
+const DIAL_BACK_DIALS: u32 = 2;
 
 /// A connection that a peer has dialed so that this node can send on it.
 pub(crate) struct ReverseLink {
@@ -34,9 +37,10 @@ impl Connector {
         &self,
         peer: &Name,
         address: &str,
+        dial_time: Duration,
         mut has_incoming: watch::Receiver<bool>,
     ) -> Infallible {
-        let mut wait = DIAL_BACK_FIRST;
+        let mut wait = HANDSHAKE_TIMEOUT.min(DIAL_BACK_FIRST + DIAL_BACK_DIALS * dial_time);
         loop {
             // The dialer keeps the sender.
             if has_incoming.wait_for(|has_incoming| !has_incoming).await.is_err() {
