@@ -38,6 +38,7 @@ mod server;
 mod state;
 mod status;
 mod systemd;
+mod ticks;
 
 pub use self::http::{dashboard, guarded};
 pub use lifecycle::{hosted, reload::ReadSettings, run};

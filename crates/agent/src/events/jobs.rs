@@ -1,14 +1,12 @@
 //! Records failed runs. A member finds them in its table of jobs, and an observer knows those of its own clients.
 
 use super::{EventLog, Kind, Now};
+use crate::ticks;
 use roundelay::{
     LockName, Node,
     jobs::{Job, Run},
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::sleep;
-
-const PAUSE: Duration = Duration::from_secs(1);
+use std::{collections::BTreeMap, sync::Arc};
 
 impl EventLog {
     pub(crate) fn job_failed(&self, job: &str, machine: &str, fence: u64, exit_code: u32) {
@@ -18,6 +16,8 @@ impl EventLog {
 }
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
+    let mut ticks = ticks::each_second();
+
     loop {
         node.wait_role(false).await;
         let since_ms = Now::read().wall_ms;
@@ -33,7 +33,7 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
             }
 
             known = jobs.into_iter().map(|job| (job.name.clone(), job)).collect();
-            sleep(PAUSE).await;
+            ticks.tick().await;
         }
     }
 }

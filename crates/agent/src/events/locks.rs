@@ -2,7 +2,10 @@
 //! also watches the holds, because a dead machine reports nothing.
 
 use super::{EventLog, Kind};
-use crate::locks::{holds::lacks_renewals, renewer::broken_by};
+use crate::{
+    locks::{holds::lacks_renewals, renewer::broken_by},
+    ticks,
+};
 use roundelay::{
     Node,
     holds::{Listed, State},
@@ -28,6 +31,7 @@ impl EventLog {
 }
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
+    let mut ticks = ticks::each_second();
     let mut before = Vec::new();
 
     loop {
@@ -42,7 +46,11 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
             holds.clear();
         }
 
-        sleep(pause(&holds)).await;
+        if holds.is_empty() {
+            ticks.tick().await;
+        } else {
+            sleep(pause(&holds)).await;
+        }
         before = if node.observes() { Vec::new() } else { holds };
     }
 }

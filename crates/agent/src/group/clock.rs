@@ -1,10 +1,11 @@
 //! Finds out whether the other agents accept the clock of this machine after it has jumped ahead (A5).
 
 use super::{GroupState, observer::ANSWER_TIMEOUT};
-use roundelay_agent_core::readiness::{PROGRESS_INTERVAL, Readiness};
+use crate::ticks;
+use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::boot;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Returns the wall clock minus the time since boot.
 pub(super) fn offset() -> Duration {
@@ -14,8 +15,9 @@ pub(super) fn offset() -> Duration {
 impl GroupState {
     /// Checks the clock after each jump. Never returns.
     pub(crate) async fn watch_clock(&self) {
+        let mut ticks = ticks::each_second();
         for round in 0.. {
-            sleep(PROGRESS_INTERVAL).await;
+            ticks.tick().await;
 
             let offset = offset();
             if self.read(Readiness::has_clock_jumped)
