@@ -3,6 +3,7 @@
 //! Each observer has its own order of all names. So observers spread evenly without any coordination, and a change of
 //! the members moves only the share of one member.
 
+use super::ANSWER_TIMEOUT;
 use roundelay::{
     MemberState, Name, Node,
     core::{gossip::Member, id::mix64},
@@ -11,6 +12,9 @@ use std::time::Duration;
 
 /// A fleet spreads its optional connections over this time per node. A member needs a fraction of it for the handshakes.
 const SPREAD_PER_NODE: Duration = Duration::from_millis(2);
+/// A member gets this many spreads for an answer, between [`ANSWER_TIMEOUT`] and [`PATIENCE_MAX`].
+const PATIENCE_SPREADS: u32 = 10;
+const PATIENCE_MAX: Duration = Duration::from_secs(10);
 
 /// The nodes that may be members, each list with the best first.
 pub(super) struct Candidates {
@@ -41,6 +45,12 @@ impl Candidates {
         let place = rank(own, own) % gossip.members.max(1) as u64;
         let spread = SPREAD_PER_NODE * gossip.members as u32;
         Self { voters, others, delay: SPREAD_PER_NODE * place as u32, spread }
+    }
+
+    /// How long a member may take to answer. In a large fleet, a slow one is busy with other observers. If they gave up,
+    /// their handshakes would overload the next member, too. A new plan shows a failed member earlier.
+    pub(super) fn patience(&self) -> Duration {
+        (PATIENCE_SPREADS * self.spread).clamp(ANSWER_TIMEOUT, PATIENCE_MAX)
     }
 
     pub(super) fn is_voter(&self, name: &Name) -> bool {
@@ -75,6 +85,17 @@ mod tests {
     fn choices(members: [usize; 7]) -> Vec<usize> {
         let best = |it| members.into_iter().min_by_key(|member| rank(&name(it), &name(*member)));
         (100..7100).filter_map(best).collect()
+    }
+
+    #[test]
+    fn only_large_fleets_wait_longer_for_a_member() {
+        let seconds = |nodes: u32| {
+            let spread = SPREAD_PER_NODE * nodes;
+            let candidates =
+                Candidates { voters: Vec::new(), others: Vec::new(), delay: spread, spread };
+            candidates.patience().as_secs()
+        };
+        assert_eq!([8, 150, 300, 500, 10_000].map(seconds), [3, 3, 6, 10, 10]);
     }
 
     #[test]

@@ -60,6 +60,8 @@ const NO_MEMBER: &str =
 struct Session {
     member: UpstreamMember,
     order: Streaming<v1::Delivery>,
+    /// How long the member may take to answer.
+    patience: Duration,
 }
 
 impl Upstream {
@@ -80,14 +82,14 @@ impl Upstream {
         let mut confirmed = None;
 
         loop {
-            let Session { member, order } = session;
+            let Session { member, order, patience } = session;
             self.publish(member.clone());
             let text = format!("observing the group through {}", member.status.node);
             systemd::set_status(&text);
 
             let error = tokio::select! {
                 Err(error) = async { output.line(text).await; self.copy(order, output).await } => error,
-                Err(error) = self.keep_checking(member.clone()) => error,
+                Err(error) = self.keep_checking(member.clone(), patience) => error,
                 Err(error) = self.check_length(&mut confirmed, output) => error,
                 better = self.find_better(&member.name) => {
                     session = better;
@@ -163,13 +165,28 @@ impl Upstream {
     }
 
     /// Reads the status of a member from time to time and on request, until it fails.
-    async fn keep_checking(&self, mut member: UpstreamMember) -> anyhow::Result<Infallible> {
+    async fn keep_checking(
+        &self,
+        mut member: UpstreamMember,
+        patience: Duration,
+    ) -> anyhow::Result<Infallible> {
         loop {
             let has_plan = self.node.plan().is_some_and(|plan| plan.view >= member.status.view);
             let interval = if has_plan { CHECK_INTERVAL } else { CHECK_INTERVAL_WITHOUT_PLAN };
-            drop(timeout(interval, self.check_wanted.notified()).await);
+            let is_wanted = timeout(interval, self.check_wanted.notified()).await.is_ok();
 
-            let status = usable_status(&mut member.calls).await?;
+            // A call that waits for the check needs the rest of its time for another member.
+            let delays_call = async {
+                if !is_wanted {
+                    self.check_wanted.notified().await;
+                }
+                sleep(ANSWER_TIMEOUT).await;
+            };
+            let status = tokio::select! {
+                biased;
+                status = usable_status(&mut member.calls, patience) => status?,
+                () = delays_call => anyhow::bail!("it does not answer"),
+            };
             anyhow::ensure!(status.group == member.status.group, "it is in another group now");
             if member.status.quorum && !status.quorum {
                 self.majority_lost.notify_one();
@@ -256,9 +273,18 @@ impl Upstream {
     }
 
     async fn open_first(&self, members: Vec<Member>, needs_majority: bool) -> Option<Session> {
+        let plan = self.node.plan();
+
         for member in members {
             let name = member.name.clone();
-            match Box::pin(self.open(member, needs_majority)).await {
+            let was_voter = plan.as_ref().is_some_and(|plan| plan.voter(&name).is_some());
+            let opened = tokio::select! {
+                biased;
+                _ = self.node.wait_plan(|plan| plan.voter(&name).is_none()), if was_voter => continue,
+                opened = Box::pin(self.open(member, needs_majority)) => opened,
+            };
+
+            match opened {
                 Ok(session) => return Some(session),
                 Err(error) => {
                     tracing::debug!(target: TARGET, %error, member = %name, "cannot use this member");
@@ -270,9 +296,10 @@ impl Upstream {
 
     /// Connects to a member, and asks for its ordered messages from the last known position on.
     async fn open(&self, member: Member, needs_majority: bool) -> anyhow::Result<Session> {
+        let patience = Candidates::of(&self.node).await.patience();
         let target = MemberTarget::new(&self.node, member.address);
-        let mut calls = timeout(ANSWER_TIMEOUT, Agent::reach_member(&target)).await??.calls;
-        let status = usable_status(&mut calls).await?;
+        let mut calls = timeout(patience, Agent::reach_member(&target)).await??.calls;
+        let status = usable_status(&mut calls, patience).await?;
         let checked = Instant::now();
 
         anyhow::ensure!(status.quorum || !needs_majority, "it has no majority");
@@ -283,14 +310,14 @@ impl Upstream {
         // The last known message comes again, and shows whether the group was restored from a backup.
         let from = if is_new { 1 } else { self.log.last().max(1) };
 
-        let mut messages = timeout(ANSWER_TIMEOUT, Agent::reach_member(&target)).await??.calls;
+        let mut messages = timeout(patience, Agent::reach_member(&target)).await??.calls;
         let order = messages.deliveries(v1::DeliveriesRequest { from });
-        let order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
+        let order = timeout(patience, order).await??.into_inner();
 
         let name = member.name;
         let opened = Instant::now();
         let member = UpstreamMember { name, target, calls, messages, status, checked, opened };
-        Ok(Session { member, order })
+        Ok(Session { member, order, patience })
     }
 
     /// Lets clients use this member with its latest status.
@@ -367,9 +394,11 @@ impl Upstream {
 
 /// Reads the status of a member. An error means that the observer should use another one. A member without a majority
 /// still knows the state of the group.
-async fn usable_status(calls: &mut Client) -> anyhow::Result<v1::StatusResponse> {
-    let status =
-        timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest::default())).await??.into_inner();
+async fn usable_status(
+    calls: &mut Client,
+    patience: Duration,
+) -> anyhow::Result<v1::StatusResponse> {
+    let status = timeout(patience, calls.status(v1::StatusRequest::default())).await??.into_inner();
     anyhow::ensure!(status.view > 0, "it is not in the group");
     anyhow::ensure!(!status.observer && status.through.is_empty(), "it is an observer itself");
     // An older member reports no clock, and would release a lock when it loses the observer.
