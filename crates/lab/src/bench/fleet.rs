@@ -16,7 +16,7 @@ use ledger::Counts;
 use roundelay_program::output::grouped;
 use rustix::process::Signal;
 use std::{
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, Write as _},
     process::ExitCode,
     time::Instant,
 };
@@ -31,7 +31,7 @@ pub(super) async fn run(args: BenchFleet) -> anyhow::Result<ExitCode> {
     let count = usize::from(count);
     let begun = Instant::now();
     let progress = |step: &str| {
-        if !report.quiet && io::stderr().is_terminal() {
+        if !report.quiet {
             let _ = writeln!(io::stderr(), "{:4} s  {step}…", begun.elapsed().as_secs());
         }
     };
@@ -90,15 +90,19 @@ async fn replace_all(
         if old.is_empty() {
             break;
         }
-        progress(&format!("replacing agents: {} to go", old.len()));
+        progress(&format!("{} agents to replace; checking the group and its clients", old.len()));
 
         let members = agents.wait_full_group().await?.members;
         let ending = next_round(&mut old, &members, part, signal);
         clients.set_ending(ending.iter().map(|name| agents.address(name)).collect());
         clients.wait_for_progress().await?;
 
+        let verb = if signal == Signal::KILL { "killing" } else { "stopping" };
+        progress(&format!("{verb} {} agents", ending.len()));
         agents.end(&ending, signal).await?;
         clients.set_agents(agents.addresses());
+
+        progress(&format!("starting {} agents", ending.len()));
         let new = agents.start(ending.len())?;
         agents.wait_for_locks(&new).await?;
         clients.set_agents(agents.addresses());

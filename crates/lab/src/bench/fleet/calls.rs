@@ -5,13 +5,15 @@ use roundelay_client::{
     api::v1::{self, lock_event::Kind},
     connection::{Agent, Client},
 };
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 
 /// The time limit of each step. It only detects a fleet that is stuck.
 const STEP_TIMEOUT: Duration = Duration::from_mins(3);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A long wait pauses for this part of its time so far. Its calls would otherwise delay the agents that it waits for.
+const PAUSES_PER_WAIT: u32 = 20;
 
 pub(super) async fn connect(address: &str) -> anyhow::Result<Client> {
     Ok(Box::pin(Agent::reach(address, None)).await?.calls)
@@ -28,13 +30,14 @@ pub(super) async fn eventually<T>(
     mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut reason = "there is no answer".to_owned();
+    let started = Instant::now();
     let attempts = async {
         loop {
             match attempt().await {
                 Ok(value) => return value,
                 Err(error) => reason = format!("{error:#}"),
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(RETRY_PAUSE.max(started.elapsed() / PAUSES_PER_WAIT)).await;
         }
     };
 

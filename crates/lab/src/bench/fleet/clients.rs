@@ -28,6 +28,8 @@ const JOB_CALLERS: usize = 3;
 const TOPIC: &str = "bench";
 /// The pause after a message, for each agent that receives it. All agents share the processors of one machine.
 const PAUSE_PER_RECEIVER: Duration = Duration::from_millis(3);
+/// The pause between two calls of a client, for each agent. Busy processors give a member no more time than an observer.
+const PAUSE_PER_AGENT: Duration = Duration::from_millis(2);
 
 /// All clients. They run on one thread.
 pub(super) struct Clients {
@@ -135,7 +137,9 @@ impl Clients {
                 // Agents end at any time. The ledger and the check for progress find real faults.
                 let _ = Box::pin(client(calls)).await;
             }
-            sleep(RETRY_PAUSE).await;
+
+            let agents = self.agents.borrow().len() as u32;
+            sleep(RETRY_PAUSE.max(PAUSE_PER_AGENT * agents)).await;
         }
     }
 

@@ -65,7 +65,10 @@ impl Figures {
         let idle_share = figures.measure_idle(agents, &view.members, scale * WINDOW).await?;
         figures.measure_joins(agents, idle_share, scale * WINDOW).await?;
 
-        progress("calling all agents");
+        let Self { join_cpu_ms, idle_ms_per_s, .. } = figures;
+        progress(&format!(
+            "a join takes {join_cpu_ms:.0} ms, an idle observer {idle_ms_per_s:.2} ms/s; calling all agents"
+        ));
         let clients = try_join_all(addresses.iter().map(|address| calls::connect(address))).await?;
         figures.job_s = in_time("a job", call_job(&clients)).await??.as_secs_f64();
         figures.read_s = in_time("messages", read_messages(&clients)).await??.as_secs_f64();
