@@ -6,10 +6,10 @@ mod stored;
 pub(crate) use stored::{AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp};
 
 use super::repetition::follows;
-use crate::group::GroupState;
+use crate::{group::GroupState, ticks};
 use futures_util::FutureExt as _;
 use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
-use roundelay_agent_core::readiness::{Need, PROGRESS_INTERVAL};
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -62,8 +62,8 @@ impl RumorLog {
     /// Fills the log until the node stops.
     pub(crate) async fn fill(&self) {
         let inputs = &mut *self.inputs.lock().await;
-        let [mut tick, mut start_tick] = [PROGRESS_INTERVAL, CATCH_UP_INTERVAL].map(interval);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = ticks::each_second();
+        let mut start_tick = interval(CATCH_UP_INTERVAL);
         start_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
         loop {
