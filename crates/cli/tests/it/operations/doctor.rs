@@ -69,6 +69,8 @@ fn failures_of_clients_reach_the_log_and_the_metrics() {
         wait_until(&line, || group.get(index, "/metrics").contains(&line));
     };
 
+    // An agent logs only the values that change after its start.
+    group.wait_ok(2, "lock started -- true");
     group.ok(1, "set config v7");
     let _subscriber = group.spawn(2, "subscribe config --as loader --state-dir state --exec false");
     group.wait_output(2, "doctor", "warn   subscriber loader: its handler fails");

@@ -85,6 +85,8 @@ fn service_manager_is_notified() {
 fn drain_extends_the_time_to_stop() {
     let group = Group::new(1);
     let (manager, mut agent) = Manager::start(&group, "--data-dir $NAME --drain 6h", &[]);
+    // A restart would not wait for a lock that has become a hold.
+    group.wait_ok(0, "holds off");
     let mut holder = group.hold(0, "x");
     agent.signal("TERM");
     let extension = manager.wait_for("EXTEND_TIMEOUT_USEC=");
