@@ -65,6 +65,11 @@ pub trait Listener {
         async {}
     }
 
+    /// Called if a stream of messages ends without a word from the agent, as after a crash.
+    fn on_broken_stream(&self) -> impl Future<Output = ()> {
+        async {}
+    }
+
     /// Runs as long as a message waits for its answer.
     fn while_waiting(&self, _: &Agent) -> impl Future<Output = Infallible> {
         pending()

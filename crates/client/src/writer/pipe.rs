@@ -80,6 +80,9 @@ impl Writer {
             never = self.backlog.forward(batches) => match never {},
         };
         let status = ended.inspect_err(|_| link.is_final = true)?;
+        if Failure::of(&status) == Failure::Disconnected {
+            listener.on_broken_stream().await;
+        }
 
         let under_way = self.backlog.under_way();
         if self.backlog.is_empty() {

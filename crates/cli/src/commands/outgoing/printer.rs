@@ -52,6 +52,14 @@ impl Listener for Printer {
         self.output.report_all(receipts.iter().map(|it| self.answer(it))).await;
     }
 
+    async fn on_broken_stream(&self) {
+        if self.has_answers.get() && matches!(self.channel, Channel::Topic { .. }) {
+            let warning = "warning: if the agent has crashed, the last lines that it answered may be lost; \
+                           `--wait 2` and `roundelay send` prevent that";
+            self.output.stderr_line(warning).await;
+        }
+    }
+
     async fn while_waiting(&self, agent: &Agent) -> Infallible {
         self.delay.explain(agent, &self.output).await
     }

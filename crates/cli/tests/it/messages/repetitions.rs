@@ -98,6 +98,17 @@ fn message_under_way_is_repeated_after_a_crash() {
 }
 
 #[test]
+fn publishing_pipe_warns_after_a_crash_of_its_agent() {
+    let mut group = Group::joined(2, "");
+    let mut pipe = group.spawn(1, "publish log");
+    pipe.say("answered");
+    pipe.line();
+
+    group.kill(&[1]);
+    pipe.wait_stderr("the last lines that it answered may be lost");
+}
+
+#[test]
 fn busy_pipe_of_a_member_survives_its_crash() {
     busy_pipe_survives(2, |_| 2);
 }
