@@ -308,6 +308,6 @@ fn send_error(error: SendError) -> Status {
         SendError::TooLarge { .. } => invalid(error),
         SendError::WindowFull => refused(Code::ResourceExhausted, error),
         SendError::NoOrder => refused(Code::FailedPrecondition, error),
-        SendError::Leaving => unavailable(error),
+        SendError::Leaving => unavailable("the agent is leaving the group, or only observes it"),
     }
 }

@@ -211,6 +211,7 @@ Examples:
   roundelay set config/workers 8
   roundelay set config/nginx < nginx.conf
   roundelay set config/workers 8 --wait all --timeout 5s
+  roundelay publish config/workers --remove
 
 `roundelay get` prints the value, and subscribers receive it. An empty input is refused, because it usually comes from a \
 command that has failed. `roundelay publish TOPIC --remove` removes a value.")]
