@@ -12,6 +12,7 @@ use roundelay::{Name, core::view::MEMBERS_MAX};
 use roundelay_client::address::{Address, DEFAULT_PORT};
 use std::{
     borrow::Cow,
+    collections::HashMap,
     fs::File,
     io::{self, Read as _},
     net::Ipv6Addr,
@@ -217,9 +218,13 @@ impl<'a> Mistake<'a> {
 /// Returns the peers, unless two of them have the same name or address.
 fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
     let mut peers: Vec<Peer> = Vec::new();
+    let mut by_name = HashMap::new();
+    let mut by_address = HashMap::new();
+
     for Entry { peer: Peer { name, address }, name_at, address_at } in entries {
-        let clashes = |other: &&Peer| other.name == name || other.address == address;
-        let Some(other) = peers.iter().find(clashes) else {
+        let with_name = *by_name.entry(name.clone()).or_insert(peers.len());
+        let with_address = *by_address.entry(address.to_string()).or_insert(peers.len());
+        let Some(other) = peers.get(with_name.min(with_address)) else {
             peers.push(Peer { name, address });
             continue;
         };
