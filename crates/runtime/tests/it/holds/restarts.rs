@@ -4,6 +4,7 @@ use super::*;
 use crate::{testing::until, trio::stopped};
 use futures_util::future::join_all;
 use rand_core::SeedableRng as _;
+use roundelay::Limits;
 use roundelay::core::{
     Context, Input, Protocol as _, Rng,
     holds::{self, NOTE_BYTES_MAX},
@@ -137,6 +138,13 @@ fn replay(path: &Path) -> Vec<HoldId> {
 #[tokio::test]
 async fn full_table_reaches_a_restarted_member() {
     let (_home, builders) = builders(&Group::of(NAMES).lease(Duration::from_secs(20)));
+    // All three nodes share a thread, which a full table can keep busy for seconds in a debug build.
+    let limits = Limits {
+        suspect_min: Duration::from_secs(15),
+        view_repeat: Duration::from_secs(3),
+        ..Limits::default()
+    };
+    let builders = builders.map(|builder| builder.limits(limits.clone()));
     let last = builders[2].clone();
     let [p1, p2, p3] = trio::start(builders).await;
 
