@@ -29,22 +29,26 @@ let isScheduled = false;
 /** The list of machines from which the chips have their labels. */
 let labeled = null;
 
+function drawPage() {
+  const { level, text } = group.facts.summary();
+  document.body.classList.toggle("silent", group.facts.isSilent);
+  set(health, { class: level, title: text });
+  setText(health, text);
+  story.update();
+  draw();
+  if (labeled !== group.facts.parts.machines) {
+    labeled = group.facts.parts.machines;
+    for (const chip of main.querySelectorAll(".chip")) setText(chip, group.label(chip.title));
+  }
+}
+
 /** Draws before the next frame, once for any number of changes. */
 function redraw() {
   if (isScheduled) return;
   isScheduled = true;
   requestAnimationFrame(() => {
     isScheduled = false;
-    const { level, text } = group.facts.summary();
-    document.body.classList.toggle("silent", group.facts.isSilent);
-    set(health, { class: level, title: text });
-    setText(health, text);
-    story.update();
-    draw();
-    if (labeled !== group.facts.parts.machines) {
-      labeled = group.facts.parts.machines;
-      for (const chip of main.querySelectorAll(".chip")) setText(chip, group.label(chip.title));
-    }
+    drawPage();
   });
 }
 
@@ -58,7 +62,8 @@ function open() {
   main.replaceChildren();
   main.className = name;
   draw = VIEWS[name].open(main, group, redraw);
-  redraw();
+  // Until it is drawn, a view has controls that may not apply, and they could take the focus.
+  drawPage();
 }
 
 for (const [name, view] of Object.entries(VIEWS)) {
