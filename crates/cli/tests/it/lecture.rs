@@ -346,7 +346,7 @@ fn animation_shows_the_token_on_its_way() {
            .observe(document.querySelector('#picture'), { childList: true })",
     );
     reader.click("#play");
-    reader.browser.wait_text("#place", "7 of");
+    reader.browser.wait("return parseInt(document.querySelector('#place').textContent) >= 7");
     reader.browser.wait("return places.size > 3");
 }
 

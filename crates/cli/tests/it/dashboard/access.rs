@@ -25,6 +25,8 @@ fn dashboard_is_accessible() {
     browser.prefer("prefers-reduced-motion", "reduce");
     browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 3 members are online");
+    browser.wait_text(".diagnosis", "passed");
+    browser.wait_feeds(&["web1", "web2", "web3"]);
 
     let mut holder = group.hold(1, "nightly");
     for line in ["send hello", "publish news hello", "lock backup --every 24h -- true"] {
@@ -37,7 +39,7 @@ fn dashboard_is_accessible() {
 
     for view in VIEWS {
         browser.show(view);
-        check_page(&browser, view);
+        browser.without_redraws(|| check_page(&browser, view));
     }
     keys_activate_focused_control(&browser);
     theme_is_remembered(&browser);
@@ -160,7 +162,7 @@ fn theme_is_remembered(browser: &Browser) {
     browser.run("document.querySelector('#theme').click()");
     assert_eq!(background(), light);
 
-    browser.run("location.reload()");
+    browser.reload();
     browser.wait_health("All 3 members are online");
     assert_eq!(background(), light);
 }

@@ -5,7 +5,6 @@ use crate::harness::{
     terminal::{Terminal, has_terminal},
     web::Browser,
 };
-use serde_json::json;
 
 #[test]
 fn browser_terminal_and_peer_chat() {
@@ -27,8 +26,10 @@ fn browser_terminal_and_peer_chat() {
     peers[2].say("from a peer");
     terminal.wait_text("    3   p3: from a peer");
     browser.wait_text("main", "from a peer");
-    let at = "return [...document.querySelectorAll('.talk .note')].map((note) => parseInt(note.textContent))";
-    assert_eq!(browser.run(at), json!([1, 2, 3]));
+    // The page lists its own message as pending until the agent has answered the request.
+    let at =
+        "[...document.querySelectorAll('.talk .note')].map((note) => parseInt(note.textContent))";
+    browser.wait(&format!("return {at}.join() === '1,2,3'"));
     for peer in &mut peers {
         for (position, text) in (1..).zip(["from the browser", "from the terminal", "from a peer"])
         {

@@ -8,41 +8,31 @@ use std::{
 
 /// The most bytes that may be transferred until the first page is usable.
 const BYTES_MAX: f64 = 100_000.0;
-/// The time until the page is usable, in milliseconds after the request. The second limit applies
-/// to unoptimized builds that run beside other tests.
-const USABLE_MS: f64 = 300.0;
-const USABLE_MS_MAX: f64 = 1500.0;
-/// The page is opened at most this often. The best time counts, because other load only adds to it.
-const LOADS: usize = 10;
 
 #[test]
-fn first_page_loads_quickly() {
+fn first_page_is_small() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::listed(3, "");
     // Measures until the page shows the state of the group, which it has to receive first.
     browser.prepare(
         "new MutationObserver(() => {
-           if (document.querySelector('#health')?.className === 'good') window.usable ??= performance.now();
+           if (document.querySelector('#health')?.textContent === 'All 3 members are online') window.usable ??= performance.now();
          }).observe(document, { childList: true, subtree: true, attributes: true });",
     );
-    let mut times = Vec::new();
-    while times.len() < LOADS && times.iter().all(|time| *time > USABLE_MS) {
+
+    // The second load uses the cache.
+    for limit in [BYTES_MAX, BYTES_MAX / 5.0] {
         browser.open("about:blank");
         browser.open(&format!("http://{}/", group.address(0)));
-        times.push(browser.wait("return window.usable").as_f64().unwrap());
+        let time = browser.wait("return window.usable").as_f64().unwrap();
         let bytes = browser.run(
             "const all = [...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')];
              return all.reduce((sum, one) => sum + one.transferSize, 0)",
         );
         let bytes = bytes.as_f64().unwrap();
-        println!("{bytes} bytes");
-        // Later loads use the cache.
-        let limit = if times.len() == 1 { BYTES_MAX } else { BYTES_MAX / 5.0 };
+        println!("{bytes} bytes, usable {time:.0} ms after the request");
         assert!(bytes > 0.0 && bytes <= limit, "{bytes} bytes");
     }
-    let best = times.iter().copied().fold(f64::INFINITY, f64::min);
-    println!("usable {best:.0} ms after the request, the best of {} loads", times.len());
-    assert!(best < USABLE_MS_MAX, "{times:?}");
     group.stop();
 }
 

@@ -77,7 +77,8 @@
       let [turn, delivered, rumors] = [0, [], []];
       this.timer = setInterval(() => {
         // The members report at different moments.
-        for (; turn < (performance.now() - since) / 100 * MEMBERS; turn += 1) {
+        const due = (performance.now() - since) / 100 * MEMBERS;
+        for (; turn < due; turn += 1) {
           const [at, round] = [turn % MEMBERS, Math.floor(turn / MEMBERS)];
           if (at === 0) {
             delivered = messages(2);

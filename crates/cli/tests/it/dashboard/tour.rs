@@ -40,6 +40,8 @@ fn pictures_agree_with_the_checker() {
     tour.begin("The network is whole again", "ring");
     tour.browser.wait_count(".wall[d^=M]", 0);
     tour.shows_online(&SURVIVORS);
+    tour.browser.wait_feeds(&SURVIVORS);
+    tour.browser.show("ring");
     tour.next();
 
     tour.begin("A rumor spreads", "gossip");
@@ -107,10 +109,12 @@ impl Tour {
             }
         }
 
-        let size =
-            "const page = document.documentElement; return [page.scrollWidth, page.scrollHeight]";
-        let (width, height): (u32, u32) = serde_json::from_value(browser.run(size)).unwrap();
-        assert!(width <= LAPTOP.0 && height <= LAPTOP.1, "{width} × {height}");
+        // While a reading is late, each card has an additional line that says so.
+        let (width, height) = LAPTOP;
+        browser.wait(&format!(
+            "const page = document.documentElement;
+             return page.scrollWidth <= {width} && page.scrollHeight <= {height}"
+        ));
     }
 
     /// Waits until the elements that match a selector have these texts.

@@ -59,8 +59,8 @@ impl Page {
         });
     }
 
-    /// Waits until the first row has the holders and waiters that `locks` reports for this lock, and returns those.
-    fn matches_locks(&self, group: &Group, name: &str) -> [Vec<String>; 2] {
+    /// Waits until both `locks` and the first row have these holders and waiters for this lock.
+    fn matches_locks(&self, group: &Group, name: &str, holders: &[&str], waiters: &[&str]) {
         let names = |list: &Value, key: &str| -> Vec<String> {
             let items = list.as_array().into_iter().flatten();
             items.map(|item| item[key].as_str().unwrap().to_owned()).collect()
@@ -70,7 +70,6 @@ impl Page {
             return row && [row.firstChild.textContent, names('.holders'), names('.waiters')]";
 
         self.browser.show("locks");
-        let mut clients = [Vec::new(), Vec::new()];
         wait_until("the clients of the lock on the page", || {
             let answer = group.run(self.index, "locks --output json").stdout;
             let answer: Value = serde_json::from_str(answer.lines().next().unwrap_or("0")).unwrap();
@@ -79,10 +78,10 @@ impl Page {
                 return false;
             };
 
-            clients = [names(&lock["holders"], "member"), names(&lock["waiters"], "machine")];
-            self.browser.run(shown) == json!([name, clients[0], clients[1]])
+            names(&lock["holders"], "member") == holders
+                && names(&lock["waiters"], "machine") == waiters
+                && self.browser.run(shown) == json!([name, holders, waiters])
         });
-        clients
     }
 
     fn see(&self, view: &str, text: &str) {
@@ -154,7 +153,7 @@ fn holders_and_waiters(page: &mut Page) {
     let mut writer = group.spawn(3, "lock report -- true");
     page.see("ring", "web1, web2 and web3 have the lock report; web4 is waiting.");
     page.browser.wait_count(".token.held", 3);
-    assert_eq!(page.matches_locks(&group, "report"), [vec!["web1", "web2", "web3"], vec!["web4"]]);
+    page.matches_locks(&group, "report", &["web1", "web2", "web3"], &["web4"]);
     page.matches_doctor(&group);
     page.inspect("healthy");
 
@@ -164,7 +163,7 @@ fn holders_and_waiters(page: &mut Page) {
     writer.expect_exit(0);
     let _holders = [1, 3].map(|index| hold_with(&group, index, "slots --permits 2"));
     page.see("locks", "2 of 2 permits");
-    assert_eq!(page.matches_locks(&group, "slots")[0], ["web2", "web4"]);
+    page.matches_locks(&group, "slots", &["web2", "web4"], &[]);
 }
 
 fn failed_jobs_and_drain(page: &mut Page) {
@@ -176,10 +175,10 @@ fn failed_jobs_and_drain(page: &mut Page) {
 
     page.see("jobs", "overdue");
     page.see("jobs", "on web2 failed with exit code 1");
-    let shown = page
-        .browser
-        .run("return [...document.querySelectorAll('.job .head')].map((it) => it.textContent)");
-    assert_eq!(shown, json!(["reportfailed", "syncoverdue", "backupsucceeded"]));
+    page.browser.wait(
+        "const heads = [...document.querySelectorAll('.job .head')].map((it) => it.textContent);
+         return heads.join() === 'reportfailed,syncoverdue,backupsucceeded'",
+    );
     assert_contains(&group.ok(0, "jobs"), "on web2 failed with exit code 1");
 
     let _holder = group.hold(1, "leader");
@@ -225,11 +224,19 @@ fn lease_and_lost_majority(page: &mut Page) {
     let file = group.dir.join("web1/local-holds.json");
     wait_until("the record", || fs::read_to_string(&file).is_ok_and(|it| it.contains("own")));
 
+    // The history of grants takes only the readings that the agent makes with a majority.
+    page.browser.wait(
+        "const rows = [...document.querySelectorAll('.card:not(.old) tr:has(.holders)')];
+         return rows.some((row) => row.firstChild.textContent === 'own')",
+    );
+
+    // Otherwise web1 and web3 could form a view between the two deaths.
+    group[2].signal("STOP");
     group.kill(&[1, 2]);
     page.browser.wait_health("No majority: locks and messages are waiting");
     let waiter = group.spawn(0, "lock other -- true");
     page.see("locks", "nobody gets it until the group has a majority again");
-    assert_eq!(page.matches_locks(&group, "other"), [vec![], vec!["web1"]]);
+    page.matches_locks(&group, "other", &[], &["web1"]);
     page.browser
         .wait_text(".old .doubt", "cannot reach a majority of the group (no answer from web2");
     assert_eq!(

@@ -138,6 +138,11 @@ impl Browser {
         self.call("POST", &format!("{}/url", self.session), &json!({ "url": address }));
     }
 
+    /// Loads the page again, and waits for the new document.
+    pub(crate) fn reload(&self) {
+        self.call("POST", &format!("{}/refresh", self.session), &json!({}));
+    }
+
     /// Sends a command of the developer tools.
     pub(crate) fn devtools(&self, command: &str, params: &Value) -> Value {
         let path = format!("{}/goog/cdp/execute", self.session);
@@ -197,10 +202,43 @@ impl Browser {
         self.wait(&format!("return document.querySelector('#health').textContent === {text:?}"));
     }
 
-    /// Switches to a view of the dashboard.
+    /// Switches to a view of the dashboard, and waits until it is drawn.
     pub(crate) fn show(&self, view: &str) {
-        self.run(&format!("location.hash = {view:?}"));
-        self.wait(&format!("return document.querySelector('main.{view}') !== null"));
+        // The page draws the view in its own listener, which runs before this one.
+        self.run(&format!(
+            "if (location.hash === '#{view}') return;
+             return new Promise((resolve) => {{
+               addEventListener('hashchange', () => resolve(), {{ once: true }});
+               location.hash = '{view}';
+             }})"
+        ));
+        self.wait_count(&format!("main.{view}"), 1);
+    }
+
+    /// Switches to the Order view, and waits until the dashboard has updates from these members.
+    /// A member reports only the rumors that it receives after its feed has started.
+    pub(crate) fn wait_feeds(&self, names: &[&str]) {
+        self.show("order");
+        self.wait(&format!(
+            "const clocks = [...document.querySelectorAll('.lanes .clock:not(:empty)')];
+             return {names:?}.every((name) => clocks.some((it) => it.previousSibling.textContent === name))"
+        ));
+    }
+
+    /// Postpones the drawing of updates during a check, so that all its steps see the same elements.
+    pub(crate) fn without_redraws(&self, check: impl FnOnce()) {
+        // The callbacks that are already scheduled run before the promise resolves.
+        self.run(
+            "window.postponed = [];
+             window.requestFrame = requestAnimationFrame;
+             window.requestAnimationFrame = (callback) => postponed.push(callback);
+             return new Promise((resolve) => requestFrame(resolve))",
+        );
+        check();
+        self.run(
+            "window.requestAnimationFrame = requestFrame;
+             for (const callback of postponed) requestAnimationFrame(callback)",
+        );
     }
 
     /// Emulates a preference of the operating system.
