@@ -52,3 +52,28 @@ pub fn ttl_for_grace(grace: Duration, lease: Duration) -> Option<Duration> {
 pub fn local_deadline(asked: Time, member_now: Time, member_deadline: Time) -> Time {
     asked + shortest_elsewhere(member_deadline.since(member_now))
 }
+
+/// How long ago a job was called (J4). The wall clocks of two machines cannot tell that, because they differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallAge {
+    /// A reading of the clock of the agent that has the call.
+    pub reading: Time,
+    /// The call was at most this old then.
+    pub age: Duration,
+}
+
+impl CallAge {
+    /// Returns the age at this time.
+    pub fn at(self, now: Time) -> Duration {
+        self.age.saturating_add(now.since(self.reading))
+    }
+
+    /// Converts the age to the clock of a member.
+    ///
+    /// The member has read its clock before `now`, when the call was younger. It counts on from that reading, so the time
+    /// counts that the call spends in the network, or in the socket of a suspended member.
+    #[must_use]
+    pub fn for_member(self, now: Time, reading: Time) -> Self {
+        Self { reading, age: self.at(now) }
+    }
+}

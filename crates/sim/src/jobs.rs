@@ -12,7 +12,9 @@ use caller::{Caller, DAY_MS, Kind, MINUTE_MS};
 use core::time::Duration;
 use ledger::{Duty, Ledger};
 use members::{COUNT, Members, name};
+use roundelay_agent_core::timing::CallAge;
 use roundelay_core::{
+    Time,
     jobs::Outcome,
     scheduler::{self, Answer, Command, Notice, Request},
     tokenring::{LockName, Ticket},
@@ -45,6 +47,8 @@ pub enum Omission {
     CatchUp,
     /// They do not wait for the lock.
     Lock,
+    /// They do not count the time that a call takes from an observer to its member.
+    Transit,
 }
 
 /// Runs the scenario of a seed.
@@ -92,6 +96,7 @@ struct Run {
 struct Call {
     at: usize,
     request: Request,
+    age: CallAge,
     duty: Duty,
     phase: Phase,
 }
@@ -99,6 +104,8 @@ struct Call {
 /// A call holds the lock from `Confirming` on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
+    /// The call is on its way from an observer, for any time.
+    InTransit,
     Announcing,
     Waiting,
     /// The call is announced again.
@@ -208,9 +215,19 @@ impl Run {
             other.duty.changes_late = false;
         }
 
-        let phase =
-            if self.announce(ticket, at, &request) { Phase::Announcing } else { Phase::Waiting };
-        self.calls.insert(ticket, Call { at, request, duty, phase });
+        // The observer has booted long before its member.
+        let called = Time::ZERO + Duration::from_millis(self.now_ms);
+        let age = CallAge { reading: called, age: Duration::ZERO };
+        let age = age.for_member(called, self.boot_clock());
+
+        let is_delayed = self.dice.chance(200);
+        let phase = if is_delayed { Phase::InTransit } else { self.arrive(ticket, at, &request) };
+        self.calls.insert(ticket, Call { at, request, age, duty, phase });
+    }
+
+    /// Gives a call to its member, and returns its next phase.
+    fn arrive(&mut self, ticket: Ticket, at: usize, request: &Request) -> Phase {
+        if self.announce(ticket, at, request) { Phase::Announcing } else { Phase::Waiting }
     }
 
     /// Returns false if the call needs no announcement.
@@ -256,6 +273,12 @@ impl Run {
         let Some(mut call) = self.calls.remove(&ticket) else { return };
 
         match call.phase {
+            Phase::InTransit => {
+                if self.omission == Some(Omission::Transit) {
+                    call.age.reading = self.boot_clock();
+                }
+                call.phase = self.arrive(ticket, call.at, &call.request);
+            }
             Phase::Waiting if is_free => {
                 let is_asking = self.announce(ticket, call.at, &call.request);
                 call.phase = if is_asking { Phase::Confirming } else { Phase::Confirmed };
@@ -266,7 +289,7 @@ impl Run {
                 call.phase = Phase::Beginning;
 
                 let fence = self.next_number();
-                let waited = Duration::from_millis(self.clock(call.at) - call.request.call.time_ms);
+                let waited = call.age.at(self.boot_clock());
                 let request = call.request.clone().into();
                 self.members.command(
                     call.at,
@@ -321,6 +344,11 @@ impl Run {
 
     fn clock(&self, at: usize) -> u64 {
         self.callers[at].clock(self.now_ms)
+    }
+
+    /// The time since the members were booted.
+    fn boot_clock(&self) -> Time {
+        Time::ZERO + Duration::from_millis(self.now_ms - EPOCH_MS)
     }
 
     fn next_number(&mut self) -> u64 {

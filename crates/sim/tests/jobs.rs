@@ -28,6 +28,7 @@ fn each_rule_of_callers_is_needed() {
         (Omission::Announcement, "before its schedule"),
         (Omission::CatchUp, "a settled time"),
         (Omission::Lock, "two successes"),
+        (Omission::Transit, "after the next time"),
     ] {
         let mut failures = (0..100).filter_map(|seed| run(seed, Some(omission)).err());
         assert!(failures.any(|why| why.contains(failure)), "{omission:?}");

@@ -3,18 +3,21 @@
 use super::{jobs, owner::Owner};
 use futures_util::Stream;
 use roundelay::{
-    Access, LockName, Name, Node,
+    Access, LockName, Name, Node, Time,
     holds::{HoldError, HoldId, TTLS},
     jobs::{Request, Skip},
 };
 use roundelay_agent_core::{
     attempt::Attempt,
     session::{Config, Take},
-    timing::{HOLD_DELAY, longest_grace, ttl_for_grace},
+    timing::{CallAge, HOLD_DELAY, longest_grace, ttl_for_grace},
 };
-use roundelay_client::api::{
-    Failure, grace, invalid, lock_name, random_id, refused, unavailable,
-    v1::{self, lock_event::Kind},
+use roundelay_client::{
+    api::{
+        Failure, grace, invalid, lock_name, random_id, refused, unavailable,
+        v1::{self, lock_event::Kind},
+    },
+    boot,
 };
 use std::{
     fmt::Display,
@@ -48,6 +51,7 @@ pub(crate) struct LockCall {
     /// Whether the client wants a detached hold.
     pub(crate) is_detached: bool,
     started: Instant,
+    age: CallAge,
     events: mpsc::Sender<Event>,
     closed_by_agent: ClosedByAgent,
 }
@@ -92,6 +96,7 @@ impl LockCall {
 
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         let started = Instant::now();
+        let age = age_of(request.job.as_ref());
         Ok((
             Self {
                 request,
@@ -101,6 +106,7 @@ impl LockCall {
                 job,
                 is_detached: false,
                 started,
+                age,
                 events,
                 closed_by_agent,
             },
@@ -116,8 +122,19 @@ impl LockCall {
 
     /// How long ago the job was called. The client may have waited for its agent, and that for a member.
     pub(crate) fn job_age(&self) -> Duration {
-        let before_ms = self.request.job.as_ref().map_or(0, |job| job.age_ms);
-        Duration::from_millis(before_ms).saturating_add(self.started.elapsed())
+        self.age.at(Time::ZERO + boot::now())
+    }
+
+    /// Returns the job for a member that has reported this time on its clock.
+    pub(crate) fn job_for_member(&self, clock_ns: u64) -> Option<v1::Job> {
+        let CallAge { reading, age } =
+            self.age.for_member(Time::ZERO + boot::now(), Time::from_nanos(clock_ns));
+
+        Some(v1::Job {
+            age_ms: age.as_millis() as u64,
+            age_clock_ns: Some(reading.as_nanos()),
+            ..self.request.job.clone()?
+        })
     }
 
     /// Whether this agent turns the lock into a hold. For a relayed call, the observer does.
@@ -267,6 +284,16 @@ impl FirstGrant {
 
     pub(crate) fn held_ms(self) -> u64 {
         self.since.elapsed().as_millis() as u64
+    }
+}
+
+/// Without a reading of the clock, the age is that at the arrival of the call.
+fn age_of(job: Option<&v1::Job>) -> CallAge {
+    let reading = job.and_then(|job| job.age_clock_ns).map(Time::from_nanos);
+
+    CallAge {
+        reading: reading.unwrap_or_else(|| Time::ZERO + boot::now()),
+        age: Duration::from_millis(job.map_or(0, |job| job.age_ms)),
     }
 }
 

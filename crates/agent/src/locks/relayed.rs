@@ -86,13 +86,12 @@ pub(super) async fn acquire(
         let wait_ms = call.wait().map(|left| (left.as_millis() as u64).max((!is_try).into()));
         // The member before may have begun the job, so each turn counts as an attempt.
         let attempt = call.request.attempt.saturating_add(turn as u32);
-        let age_ms = call.job_age().as_millis() as u64;
-        let job = call.request.job.clone().map(|job| v1::Job { age_ms, ..job });
-        let request = v1::LockRequest { wait_ms, attempt, job, ..relayed_request(call) };
         let limit = time_left(Duration::MAX).saturating_add(ANSWER_TIMEOUT);
 
         let attempt = async {
             let dialed = dial(&group.route, &member, turn).await?;
+            let job = call.job_for_member(dialed.status.answer.clock_ns);
+            let request = v1::LockRequest { wait_ms, attempt, job, ..relayed_request(call) };
             RelayedLock::attempt(dialed, request, call, || group.has(Need::Majority)).await
         };
         let error = match timeout(limit, attempt).await.map_err(|_| unavailable(SILENT))? {

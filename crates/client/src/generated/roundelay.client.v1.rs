@@ -273,6 +273,9 @@ pub struct Job {
     /// Set by an observer: the milliseconds since called_ms, which only its own clock can tell.
     #[prost(uint64, tag = "14")]
     pub age_ms: u64,
+    /// Set by an observer: a StatusResponse.clock_ns of the member, from before it has measured age_ms.
+    #[prost(uint64, optional, tag = "15")]
+    pub age_clock_ns: ::core::option::Option<u64>,
 }
 /// One run of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,4 +1,4 @@
-//! The invariant: no time has two successes, and no time that was reported as settled is made up for (J8, J17 to J19).
+//! The invariant: no time has two successes, and no time that was reported as settled is made up for (J4, J8, J17 to J19).
 
 use super::{
     Report,
@@ -83,9 +83,12 @@ impl Ledger {
         let Some(time_ms) = request.scheduled_ms() else { return Ok(()) };
         let delay_ms = clock_ms - time_ms;
         let is_too_late = request.max_delay_ms.is_some_and(|max_ms| delay_ms > max_ms);
+        // Even a call at the very end of its time may wait for a second.
+        let is_overtaken = delay_ms > request.call.period_ms + 1000;
 
         let fault = match answer {
             _ if self.settled_ms > self.reason_ms => Some("finds a time settled without a reason"),
+            Answer::Started { .. } if is_overtaken => Some("starts after the next time"),
             Answer::Started { .. } if is_too_late => Some("starts too late"),
             Answer::Started { .. } => self.on_start(duty, time_ms, delay_ms),
             Answer::Skipped(skip) => self.on_skip(duty, skip, is_too_late),

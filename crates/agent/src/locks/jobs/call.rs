@@ -34,6 +34,7 @@ pub(crate) fn complete(
     if !call.relayed {
         job.machine = node.name().to_string();
         job.age_ms = now_ms.saturating_sub(called_ms);
+        job.age_clock_ns = None;
     }
     if job.timezone.is_empty() {
         job.timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();

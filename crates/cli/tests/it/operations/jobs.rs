@@ -5,7 +5,9 @@ use crate::harness::{
     Group, assert_contains,
     calls::{connect, v1},
 };
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::time::sleep;
+use tonic::Code;
 use v1::lock_event::Kind;
 
 const JOB: &str = "lock nightly --every 1h -- sh -c echo started >> ran";
@@ -90,6 +92,33 @@ async fn call(port: u16, called_ms: u64) -> bool {
             _ => {}
         }
     }
+}
+
+#[tokio::test]
+async fn call_ages_on_its_way_to_a_member() {
+    let group = Group::joined(1, "");
+    group.ok(0, "lock ready -- true");
+    let mut calls = connect(group.ports[0]).await;
+
+    let status = calls.status(v1::StatusRequest::default()).await.unwrap().into_inner();
+    let job = v1::Job {
+        period_ms: 1000,
+        machine: "observer".into(),
+        age_clock_ns: Some(status.clock_ns),
+        ..<_>::default()
+    };
+    sleep(Duration::from_secs(1)).await;
+
+    let request =
+        v1::LockRequest { lock: "often".into(), job: Some(job), relayed: true, ..<_>::default() };
+    let mut events = calls.lock(request).await.unwrap().into_inner();
+    let error = loop {
+        match events.message().await {
+            Ok(event) => assert!(matches!(event.unwrap().kind, Some(Kind::Waiting(_)))),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(error.code(), Code::DeadlineExceeded, "{error}");
 }
 
 /// The lines for cron and systemd are the same job, and an agent remembers it in its directory.
