@@ -5,14 +5,17 @@ use roundelay_core::tokenring::LockName;
 use std::{collections::BTreeMap, sync::Mutex};
 use tokio::sync::watch;
 
-/// Dropping the sender of a job wakes its watchers.
 #[derive(Default)]
-pub(crate) struct JobWatchers(Mutex<BTreeMap<LockName, watch::Sender<()>>>);
+pub(crate) struct JobWatchers {
+    /// Dropping the sender of a job wakes its watchers.
+    by_job: Mutex<BTreeMap<LockName, watch::Sender<()>>>,
+    any: watch::Sender<()>,
+}
 
 impl JobWatchers {
     /// Returns a future that completes at the first change after this call.
     pub(crate) fn next_change(&self, job: &LockName) -> impl Future<Output = ()> + use<> {
-        let mut senders = lock(&self.0);
+        let mut senders = lock(&self.by_job);
         if !senders.contains_key(job) {
             senders.retain(|_, sender| !sender.is_closed());
         }
@@ -21,8 +24,16 @@ impl JobWatchers {
         async move { _ = receiver.changed().await }
     }
 
+    /// Like [`Self::next_change`], for any job.
+    pub(crate) fn next_change_of_any(&self) -> impl Future<Output = ()> + use<> {
+        let mut receiver = self.any.subscribe();
+        async move { _ = receiver.changed().await }
+    }
+
     pub(crate) fn wake(&self, jobs: &[LockName]) {
-        let mut senders = lock(&self.0);
+        self.any.send_replace(());
+
+        let mut senders = lock(&self.by_job);
         for job in jobs {
             senders.remove(job);
         }

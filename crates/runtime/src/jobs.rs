@@ -140,6 +140,12 @@ impl Node {
         .await
     }
 
+    /// Returns a future that completes at the first change of a job after this call.
+    #[doc(hidden)]
+    pub fn next_job_change(&self) -> impl Future<Output = ()> + use<> {
+        self.shared().job_watchers.next_change_of_any()
+    }
+
     /// Returns a job, if this node knows it.
     pub async fn job(&self, name: LockName) -> Option<Arc<Job>> {
         self.inspect(move |core| Some(core.scheduler()?.job(&name)).filter(|job| job.exists()))

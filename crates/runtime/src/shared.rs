@@ -49,6 +49,8 @@ pub(crate) struct Shared {
     /// The number of the last change of a value.
     pub(crate) values_end: watch::Sender<u64>,
     pub(crate) job_watchers: JobWatchers,
+    /// Whether the table of holds had an entry at the last timer.
+    pub(crate) has_holds: watch::Sender<bool>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -114,6 +116,7 @@ impl Shared {
             wants_fifo: AtomicBool::new(false),
             values_end: watch::Sender::new(0),
             job_watchers: JobWatchers::default(),
+            has_holds: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

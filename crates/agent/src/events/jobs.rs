@@ -24,6 +24,7 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
         let mut known = BTreeMap::<LockName, Arc<Job>>::new();
 
         while !node.observes() {
+            let changed = node.next_job_change();
             let jobs = node.job_histories().await;
             for job in &jobs {
                 let before = known.get(&job.name);
@@ -33,7 +34,12 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
             }
 
             known = jobs.into_iter().map(|job| (job.name.clone(), job)).collect();
+
             ticks.tick().await;
+            tokio::select! {
+                () = changed => {}
+                () = node.wait_role(true) => {}
+            }
         }
     }
 }

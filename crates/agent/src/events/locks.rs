@@ -10,11 +10,13 @@ use roundelay::{
     Node,
     holds::{Listed, State},
 };
-use std::{collections::BTreeSet, ops::Bound, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::sleep;
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// Each reading copies all holds.
+/// A hold is watched from this long before its expiry.
+const HORIZON: Duration = Duration::from_secs(2);
+/// Each reading copies the watched holds.
 const PAUSE_PER_HOLD: Duration = Duration::from_micros(200);
 /// The table does not say why a hold has ended. One that lasts until this close to its expiry was not released in time.
 const LAST_MOMENT: Duration = Duration::from_millis(200);
@@ -36,7 +38,7 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
 
     loop {
         node.wait_role(false).await;
-        let mut holds = node.known_holds(Bound::Unbounded, usize::MAX).await;
+        let mut holds = read_endangered(node, &before).await;
 
         // The holds of a node without a majority may have been renewed or released elsewhere.
         let has_holds = !before.is_empty() || !holds.is_empty();
@@ -48,11 +50,23 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
 
         if holds.is_empty() {
             ticks.tick().await;
+            node.wait_any_hold().await;
         } else {
             sleep(pause(&holds)).await;
         }
         before = if node.observes() { Vec::new() } else { holds };
     }
+}
+
+/// Reads the holds that have ended or are close to it, and those that were close to it `before`.
+async fn read_endangered(node: &Node, before: &[Listed]) -> Vec<Listed> {
+    let watched = before.iter().filter(|it| it.expires_in <= HORIZON);
+    let watched: BTreeSet<_> = watched.map(|it| it.hold.id).collect();
+
+    node.holds_where(move |hold, expires_in| {
+        hold.state != State::Held || expires_in <= HORIZON || watched.contains(&hold.id)
+    })
+    .await
 }
 
 async fn has_majority(node: &Node) -> bool {
@@ -77,7 +91,7 @@ fn record_changes(before: &[Listed], holds: &[Listed], log: &EventLog) {
 
     for Listed { hold, expires_in, .. } in before.iter().filter(is_held) {
         // A busy agent can miss the last moment, but the renewals of a dead holder have stopped long before.
-        let margin = if lacks_renewals(hold, *expires_in) { 2 * PAUSE } else { LAST_MOMENT };
+        let margin = if lacks_renewals(hold, *expires_in) { HORIZON } else { LAST_MOMENT };
         if *expires_in <= margin && !held.contains(&hold.id) {
             let reason = "it was not renewed in time";
             log.lock_lost(

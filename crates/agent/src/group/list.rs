@@ -4,11 +4,20 @@ use crate::args::{DNS_PREFIX, is_file};
 use futures_util::future::join_all;
 use roundelay_client::address::Address;
 use roundelay_program::files::Peers;
-use std::{future::pending, net::SocketAddr, path::Path, time::Duration};
+use std::{
+    fs,
+    future::pending,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 use tokio::{net::lookup_host, task::spawn_blocking, time::sleep};
 
 /// The pause between two looks at a list that may change.
 const POLL: Duration = Duration::from_secs(1);
+/// A long file is read less often.
+const POLL_PER_MACHINE: Duration = Duration::from_millis(10);
+const POLL_MAX: Duration = Duration::from_secs(5);
 
 /// The values of `--join`.
 #[derive(Clone, Debug, Default)]
@@ -56,8 +65,16 @@ impl JoinList {
             return pending().await;
         }
 
+        let bytes = self.file_bytes().await;
         let first = self.read().await;
-        let mut previous = first.clone();
+
+        // All machines of a new fleet wait here, and parsing their list costs far more than reading it.
+        let pause = (POLL_PER_MACHINE * first.len() as u32).clamp(POLL, POLL_MAX);
+        while bytes.is_some() && self.file_bytes().await == bytes {
+            sleep(pause).await;
+        }
+
+        let mut previous = self.read().await;
         loop {
             sleep(POLL).await;
             let current = self.read().await;
@@ -68,6 +85,12 @@ impl JoinList {
             }
             previous = current;
         }
+    }
+
+    /// Returns the content of a list that is a regular file.
+    async fn file_bytes(&self) -> Option<Vec<u8>> {
+        let path = PathBuf::from(self.file()?);
+        spawn_blocking(move || path.is_file().then(|| fs::read(&path).ok())?).await.ok()?
     }
 }
 

@@ -14,11 +14,12 @@ use roundelay_client::api::v1::CatchUp;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, mpsc, oneshot, watch},
-    time::{MissedTickBehavior, interval},
+    time::{Instant, sleep_until},
 };
 
-/// How often an agent that catches up checks whether it is done.
-const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
+/// An agent that catches up checks whether it is done after this time, and after a quarter more each time. A slow catch-up
+/// often means a busy processor, and frequent checks would prolong it.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 /// A version counts as one from the future if it is this far ahead. Each change within a millisecond adds one.
 const FUTURE_MS: u64 = 600_000;
 const FUTURE_TOPICS_MAX: usize = 100;
@@ -63,11 +64,16 @@ impl RumorLog {
     pub(crate) async fn fill(&self) {
         let inputs = &mut *self.inputs.lock().await;
         let mut tick = ticks::each_second();
-        let mut start_tick = interval(CATCH_UP_INTERVAL);
-        start_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut pause = CATCH_UP_PAUSE;
+        let mut next_check = Instant::now();
 
         loop {
-            let catch_up = self.stored.borrow().catch_up;
+            let catches_up = self.stored.borrow().catch_up == CatchUp::Running;
+            if !catches_up {
+                pause = CATCH_UP_PAUSE;
+                next_check = Instant::now();
+            }
+
             tokio::select! {
                 rumor = inputs.rumors.next() => {
                     let Some(rumor) = rumor else { break };
@@ -81,7 +87,11 @@ impl RumorLog {
                     // An error means that the subscriber is gone.
                     let _ = updated.send(());
                 }
-                _ = start_tick.tick(), if catch_up == CatchUp::Running => self.check_catch_up(inputs).await,
+                () = sleep_until(next_check), if catches_up => {
+                    self.check_catch_up(inputs).await;
+                    next_check = Instant::now() + pause;
+                    pause += pause / 4;
+                }
                 _ = tick.tick() => self.on_tick(inputs).await,
             }
         }

@@ -270,6 +270,7 @@ impl Executor {
         while let Some(timer) = self.timers.take_due(self.now) {
             self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
             self.input(Input::Timer(timer));
+            self.announce_holds();
         }
 
         if let Err(error) = self.data_dir.check(self.now) {
@@ -521,6 +522,11 @@ impl Executor {
         self.stack().values().map_or(0, |values| values.table().end())
     }
 
+    fn announce_holds(&self) {
+        let has_any = self.stack().holds().is_some_and(|holds| holds.count() > 0);
+        self.shared.has_holds.send_if_modified(|had| std::mem::replace(had, has_any) != has_any);
+    }
+
     fn announce_values(&self) {
         let end = self.values_end();
         self.shared.values_end.send_if_modified(|known| std::mem::replace(known, end) != end);
@@ -563,6 +569,7 @@ impl Executor {
         }
 
         let gossip::Member { name, address, state, .. } = member;
+        self.links.admission().note_member(&address, state == gossip::MemberState::Alive);
         self.shared.learn(&name);
         self.application.emit(&Event::Member { name: name.to_string(), address, state });
     }

@@ -3,7 +3,10 @@
 use super::{Hold, HoldError};
 use crate::node::Node;
 use roundelay_core::{Time, holds::Holds, tokenring::LockName};
-use std::{ops::Bound, time::Duration};
+use std::{
+    ops::Bound,
+    time::{Duration, Instant},
+};
 
 /// A summary of the holds at one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,6 +52,30 @@ impl Node {
     /// Returns all holds of up to this number of locks, in the order of their names.
     pub async fn known_holds(&self, from: Bound<LockName>, locks: usize) -> Vec<Listed> {
         self.list_holds(move |holds| page(holds, from.as_ref(), locks)).await
+    }
+
+    /// Waits until this member knows a hold. It notices that within one heartbeat.
+    #[doc(hidden)]
+    pub async fn wait_any_hold(&self) {
+        // The node keeps the sender.
+        let _ = self.shared().has_holds.subscribe().wait_for(|has_holds| *has_holds).await;
+    }
+
+    /// Returns the holds that a filter accepts, which also gets their [time left](Listed::expires_in). Others are not copied.
+    #[doc(hidden)]
+    pub async fn holds_where(
+        &self,
+        accepts: impl Fn(&Hold, Duration) -> bool + Send + 'static,
+    ) -> Vec<Listed> {
+        let asked = self.now();
+        let queued = Instant::now();
+
+        self.list_holds(move |holds| {
+            let now = asked + queued.elapsed();
+            let left = |hold: &Hold| holds.expiry(hold.id).unwrap_or(Time::ZERO).since(now);
+            holds.starting_at(None).filter(|hold| accepts(hold, left(hold))).cloned().collect()
+        })
+        .await
     }
 
     pub(crate) async fn holds_of(&self, lock: LockName) -> Vec<Listed> {

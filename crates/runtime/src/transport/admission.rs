@@ -3,7 +3,7 @@
 use crate::{plan::GroupOptions, stray::Strays, sync::lock, wire::Hello};
 use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -31,6 +31,8 @@ struct State {
     wants_group: bool,
     /// Whether this node has heard the plan of a group. An observer may never get a group of its own.
     has_plan: bool,
+    /// The addresses of the nodes that gossip has reported alive, while this one needs a group.
+    network: BTreeSet<String>,
     /// The peers that this node has dialed successfully.
     reached: BTreeMap<NodeId, Reached>,
 }
@@ -74,6 +76,24 @@ impl Admission {
     /// Notes that this node has heard the plan of a group, so that it needs no further contacts.
     pub(crate) fn note_plan(&self) {
         lock(&self.state).has_plan = true;
+    }
+
+    /// Notes that another node has arrived in the network, or is gone.
+    pub(crate) fn note_member(&self, address: &str, is_alive: bool) {
+        if is_alive && self.needs_group() {
+            lock(&self.state).network.insert(address.to_owned());
+        } else {
+            lock(&self.state).network.remove(address);
+        }
+    }
+
+    /// Returns the number of nodes that wait for a group together, this one included.
+    pub(crate) fn network_size(&self) -> u32 {
+        lock(&self.state).network.len() as u32 + 1
+    }
+
+    pub(crate) fn is_in_network(&self, address: &str) -> bool {
+        lock(&self.state).network.contains(address)
     }
 
     /// Waits until this node has a group. Only one task may wait.

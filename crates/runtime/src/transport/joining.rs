@@ -21,6 +21,8 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 const CONTACT_TIMEOUT_MAX: Duration = Duration::from_secs(16);
 /// A list of up to this many addresses is tried in order, and each failure is logged.
 const SHORT_LIST: usize = 8;
+/// About this many nodes of a network without a group dial further addresses at a time. One success connects all of them.
+const SEARCHERS: u32 = 16;
 
 /// The result of dialing a join address.
 enum Attempt {
@@ -61,7 +63,8 @@ impl Connector {
         // Without any other address, this node is the first one of the network.
         let mut pass = 0;
         while !addresses.is_empty() {
-            let order = if is_long { shuffled(&addresses, pass) } else { addresses.clone() };
+            let order =
+                if is_long { self.strangers_first(&addresses, pass) } else { addresses.clone() };
             pass += 1;
 
             for address in &order {
@@ -89,6 +92,13 @@ impl Connector {
         }
     }
 
+    /// Orders a long list. A node of the own network would have passed on any news of a group.
+    fn strangers_first(&self, addresses: &[String], pass: usize) -> Vec<String> {
+        let mut order = shuffled(addresses, pass);
+        order.sort_by_cached_key(|address| self.me.admission.is_in_network(address));
+        order
+    }
+
     /// Dials one address, and tells the driver the result. `reported` has the addresses whose failure was logged.
     async fn try_contact(&self, address: &str, reported: &mut BTreeSet<String>) -> Attempt {
         match self.introduce(address, None, false).await {
@@ -110,10 +120,15 @@ impl Connector {
 
     /// Returns whether the search has to continue, because the node that was found may be waiting to join, too.
     async fn stays_without_group(&self, patience: Duration) -> bool {
-        if self.me.admission.needs_group() {
+        let admission = &self.me.admission;
+
+        while admission.needs_group() {
             sleep(patience).await;
+            if getrandom::u32().unwrap_or(0) % admission.network_size() < SEARCHERS {
+                break;
+            }
         }
-        self.me.admission.needs_group()
+        admission.needs_group()
     }
 
     /// Returns whether a newer instance with the name of this node has answered.
