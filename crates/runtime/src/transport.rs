@@ -17,6 +17,7 @@ mod joining;
 pub(crate) mod listener;
 pub(crate) mod outbox;
 mod pacer;
+mod patience;
 pub(crate) mod queue;
 pub(crate) mod refusals;
 pub(crate) mod reverse;

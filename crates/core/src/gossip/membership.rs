@@ -476,7 +476,7 @@ impl Membership {
 
     /// Reports to the watcher, pings silent members, and declares those dead that never answer.
     pub(super) fn on_watch(&mut self, shared: &mut Shared, cx: &mut Cx<'_>) {
-        self.detector.set_patience(self.load.patience(cx.now()));
+        self.detector.set_patience(self.load.ping_patience(cx.now()));
 
         let is_report_due = self.detector.on_timer(cx.now());
         if is_report_due {
@@ -543,7 +543,10 @@ impl Membership {
         // If this check is late, messages from others are late as well.
         let delay = shared.comparison_delay(now);
         self.links.expire(delay, now);
-        self.load.on_timer(delay, self.members.live().len(), now);
+        let is_overloaded = self.load.on_timer(delay, self.members.live().len(), now);
+        if is_overloaded && self.is_frugal() {
+            self.load.on_overload(now);
+        }
 
         // A node without neighbours is probably cut off itself, so it reports no deaths.
         let is_alone = shared.neighbors.is_alone();
@@ -607,6 +610,10 @@ impl Membership {
     /// Whether news spreads slowly now, because a large network is under load.
     pub(super) fn is_rush(&self, now: Time) -> bool {
         self.load.is_rush(now)
+    }
+
+    pub(super) fn is_overloaded(&self, now: Time) -> bool {
+        self.load.is_overloaded(now)
     }
 
     /// Whether this node saves messages because its network is large. The replay of an earlier version does not.

@@ -220,6 +220,11 @@ impl Gossip {
         self.membership.as_ref().is_some_and(|membership| membership.is_rush(now))
     }
 
+    /// Whether the timers of this node are late, in a large network.
+    pub(crate) fn is_overloaded(&self, now: Time) -> bool {
+        self.membership.as_ref().is_some_and(|membership| membership.is_overloaded(now))
+    }
+
     /// Whether this node saves messages because its network is large.
     pub(crate) fn is_frugal(&self) -> bool {
         self.membership.as_ref().is_some_and(Membership::is_frugal)

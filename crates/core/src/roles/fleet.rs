@@ -26,6 +26,11 @@ impl<'a> Fleet<'a> {
         self.0.is_under_load(now)
     }
 
+    /// Whether the processor of this node is overloaded.
+    pub(super) fn is_overloaded(self, now: Time) -> bool {
+        self.0.is_overloaded(now)
+    }
+
     /// The number of live nodes.
     pub(super) fn len(self) -> usize {
         self.0.live_count()

@@ -31,7 +31,7 @@ const REPLACEMENT_DELAY: Duration = Duration::from_secs(10);
 /// Beyond this number of doublings, the chance is certain in any fleet.
 const DOUBLINGS_MAX: u32 = 20;
 /// Under load, the chance doubles only after this number of rounds, because observers learn late of other volunteers.
-const ROUNDS_UNDER_LOAD: u32 = 4;
+pub(super) const ROUNDS_UNDER_LOAD: u32 = 4;
 
 /// The places that are open to an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

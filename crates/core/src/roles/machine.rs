@@ -7,7 +7,7 @@ use super::{
     Command, Event, Message, Timer,
     departure::{Departure, Exit, Progress, Situation},
     fleet::Fleet,
-    lottery::{Candidate, Lottery, Opening, ROUND},
+    lottery::{Candidate, Lottery, Opening, ROUND, ROUNDS_UNDER_LOAD},
     places::Places,
     plan::{Plan, SIZE_MIN, Voter},
     spreading::Spreading,
@@ -447,8 +447,11 @@ impl Roles {
             return false;
         };
 
-        let wins = !self.is_round_set && lottery.draw(opening, plan, fleet, cx);
-        self.set_round(cx);
+        // Hundreds of observers that wake up for each round would starve the members on the same processor.
+        let rounds = if fleet.is_overloaded(cx.now()) { ROUNDS_UNDER_LOAD } else { 1 };
+        let wins =
+            !self.is_round_set && (0..rounds).any(|_| lottery.draw(opening, plan, fleet, cx));
+        self.set_rounds(rounds, cx);
         wins
     }
 
@@ -492,9 +495,13 @@ impl Roles {
     }
 
     fn set_round(&mut self, cx: &mut Cx<'_>) {
+        self.set_rounds(1, cx);
+    }
+
+    fn set_rounds(&mut self, count: u32, cx: &mut Cx<'_>) {
         if !self.is_round_set {
             self.is_round_set = true;
-            cx.set_timer(Timer::Round, ROUND);
+            cx.set_timer(Timer::Round, count * ROUND);
         }
     }
 

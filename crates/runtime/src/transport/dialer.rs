@@ -8,6 +8,7 @@ use super::{
     graceful::{GracefulStream, OpenSockets},
     handshake::{self, HandshakeError},
     outbox::{ANSWER_BYTES_MAX, Ended, Outbox},
+    patience,
     queue::Queues,
     socket,
 };
@@ -187,7 +188,7 @@ impl Connector {
         let hello = wire::encode_hello(&hello());
         let exchanging = exchange(&hello, &mut io, &mut answers);
         let answer =
-            timeout(HANDSHAKE_TIMEOUT, exchanging).await.map_err(|_| DialError::Timeout)??;
+            patience::timeout(HANDSHAKE_TIMEOUT, exchanging).await.ok_or(DialError::Timeout)??;
 
         let welcome = to_welcome(answer)?;
         if welcome.instance == self.me.instance {
@@ -225,8 +226,8 @@ impl Connector {
     async fn secure(&self, io: GracefulStream) -> Result<Channel, DialError> {
         let Some(tls) = &self.me.tls else { return Ok(io.into()) };
 
-        let secured = timeout(HANDSHAKE_TIMEOUT, handshake::dial(tls, io)).await;
-        Ok(secured.map_err(|_| DialError::Timeout)??)
+        let secured = patience::timeout(HANDSHAKE_TIMEOUT, handshake::dial(tls, io)).await;
+        Ok(secured.ok_or(DialError::Timeout)??)
     }
 
     async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
@@ -349,7 +350,7 @@ impl Dialer {
             Start::Now => None,
             Start::With(link) => Some(link),
             Start::After(delay) => tokio::select! {
-                () = sleep(delay) => None,
+                () = patience::sleep(delay) => None,
                 () = self.shared.dial_now.notified() => None,
                 _ = stopped.changed() => return,
             },

@@ -7,6 +7,7 @@ use super::{
     graceful::{GracefulStream, OpenSockets},
     handshake::{self, CallerKind, HandshakeError},
     inbound::{Inbound, refused},
+    patience,
     refusals::Refusals,
     reverse::ReverseLink,
     socket,
@@ -22,7 +23,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
-    time::{sleep, timeout},
+    time::sleep,
 };
 
 /// The pause after a failed attempt to accept a connection.
@@ -114,6 +115,10 @@ impl Listener {
         permit: Option<OwnedSemaphorePermit>,
         eviction: Eviction,
     ) {
+        // A flood of handshakes makes timers late, and must not gain time from that.
+        let free = permit.as_ref().map_or(0, |permit| permit.semaphore().available_permits());
+        let is_crowded = free < self.connections_max / 4 * 3;
+
         let io = GracefulStream::new(stream, &self.open, permit);
         if let Err(error) = socket::prepare_caller(io.socket()) {
             // The connection has ended already.
@@ -126,11 +131,10 @@ impl Listener {
         tokio::spawn(async move {
             let caller = Caller { listener: &listener, me: &listener.me, remote };
             tokio::select! {
-                identified = timeout(HANDSHAKE_TIMEOUT, caller.identify(io, eviction)) => {
-                    if identified.is_err() {
-                        listener.refusals.count_silent();
-                    }
-                }
+                biased;
+                () = caller.identify(io, eviction) => {}
+                () = sleep(HANDSHAKE_TIMEOUT), if is_crowded => listener.refusals.count_silent(),
+                () = patience::sleep(HANDSHAKE_TIMEOUT) => listener.refusals.count_silent(),
                 _ = closing.changed() => {}
             }
         });

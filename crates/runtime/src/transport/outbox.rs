@@ -5,6 +5,7 @@ use super::{
     channel::Channel,
     framing::{FrameError, Reader},
     pacer::Pacer,
+    patience,
     queue::Queues,
     sending::Sending,
 };
@@ -26,11 +27,11 @@ use std::{
     task::{Context, Poll, Waker, ready},
     time::{Duration, Instant},
 };
-use tokio::{io::AsyncWrite as _, time::sleep};
+use tokio::{io::AsyncWrite as _, sync::Notify, time::sleep};
 
 /// The maximum size of an answer, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;
-/// How often the peer is pinged. A router may keep a connection open although the peer is gone.
+/// How long after a message the peer is pinged. A router may keep a connection open although the peer is gone.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the peer may stay silent after a ping. Bulk data contains further pings, so a link that makes progress
 /// is never silent.
@@ -39,6 +40,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// The queues and the connection of a link.
 pub(crate) struct Outbox {
     state: Mutex<State>,
+    /// Signals the first use after a ping. Most links of a fleet are idle, and need no timer.
+    used: Notify,
 }
 
 struct State {
@@ -91,7 +94,7 @@ impl Outbox {
             closed: false,
         };
 
-        Self { state: Mutex::new(state) }
+        Self { state: Mutex::new(state), used: Notify::new() }
     }
 
     /// Returns whether to send a message: false if it repeats data that is still underway. An admitted message
@@ -105,8 +108,11 @@ impl Outbox {
     /// Sends or queues chunks. Returns how many were dropped, because the link is closed or full.
     pub(crate) fn put(&self, chunks: impl Iterator<Item = (Lane, Bytes)>) -> u64 {
         let mut state = lock(&self.state);
-        if let Some(connection) = &mut state.connection {
+        if let Some(connection) = &mut state.connection
+            && !connection.used
+        {
             connection.used = true;
+            self.used.notify_one();
         }
 
         let mut dropped = 0;
@@ -136,13 +142,10 @@ impl Outbox {
         state.send_now();
     }
 
-    /// Sends an empty frame for the peer to answer, unless the link was idle since the last ping.
+    /// Sends an empty frame for the peer to answer.
     fn ping(&self) {
         let mut state = lock(&self.state);
         let Some(connection) = &mut state.connection else { return };
-        if !connection.used {
-            return;
-        }
 
         connection.used = false;
         connection.answered = false;
@@ -171,10 +174,11 @@ impl Outbox {
 
     async fn ping_until_timeout(&self) {
         loop {
+            self.used.notified().await;
             sleep(PING_INTERVAL).await;
             self.ping();
 
-            sleep(PING_TIMEOUT).await;
+            patience::sleep(PING_TIMEOUT).await;
             if !self.is_answered() {
                 return;
             }

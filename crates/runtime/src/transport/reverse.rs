@@ -10,11 +10,12 @@ use super::{
     framing::Reader,
     inbound::Inbound,
     outbox::{Ended, Outbox},
+    patience,
 };
 use crate::wire::Welcome;
 use roundelay_core::{InstanceId, Name, NodeId};
 use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
-use tokio::{sync::watch, time::timeout};
+use tokio::sync::watch;
 
 /// How long to wait for a peer to dial this node: the first time, and each later time.
 const DIAL_BACK_FIRST: Duration = Duration::from_secs(1);
@@ -47,8 +48,9 @@ impl Connector {
                 return pending().await;
             }
 
-            let has_dialed =
-                timeout(wait, has_incoming.wait_for(|has_incoming| *has_incoming)).await.is_ok();
+            let dial_back =
+                async { drop(has_incoming.wait_for(|has_incoming| *has_incoming).await) };
+            let has_dialed = patience::timeout(wait, dial_back).await.is_some();
             wait = DIAL_BACK_LATER;
             if has_dialed {
                 continue;

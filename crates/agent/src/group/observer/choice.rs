@@ -15,6 +15,9 @@ const SPREAD_PER_NODE: Duration = Duration::from_millis(2);
 /// A member gets this many spreads for an answer, between [`ANSWER_TIMEOUT`] and [`PATIENCE_MAX`].
 const PATIENCE_SPREADS: u32 = 10;
 const PATIENCE_MAX: Duration = Duration::from_secs(10);
+/// The observers that a member has not answered in time spread their next attempts over this many spreads.
+const BACK_OFF_SPREADS: u32 = 30;
+const BACK_OFF_MAX: Duration = Duration::from_secs(30);
 
 /// The nodes that may be members, each list with the best first.
 pub(super) struct Candidates {
@@ -51,6 +54,12 @@ impl Candidates {
     /// their handshakes would overload the next member, too. A new plan shows a failed member earlier.
     pub(super) fn patience(&self) -> Duration {
         (PATIENCE_SPREADS * self.spread).clamp(ANSWER_TIMEOUT, PATIENCE_MAX)
+    }
+
+    /// How long this observer waits after several members were too slow. They are probably busy with other observers.
+    pub(super) fn back_off(&self) -> Duration {
+        let share = self.delay.div_duration_f64(self.spread.max(SPREAD_PER_NODE));
+        BACK_OFF_MAX.min(BACK_OFF_SPREADS * self.spread).mul_f64(share)
     }
 
     pub(super) fn is_voter(&self, name: &Name) -> bool {

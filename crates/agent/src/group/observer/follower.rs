@@ -274,10 +274,12 @@ impl Upstream {
 
     async fn open_first(&self, members: Vec<Member>, needs_majority: bool) -> Option<Session> {
         let plan = self.node.plan();
+        let mut slow_members = 0;
 
         for member in members {
             let name = member.name.clone();
             let was_voter = plan.as_ref().is_some_and(|plan| plan.voter(&name).is_some());
+            let started = Instant::now();
             let opened = tokio::select! {
                 biased;
                 _ = self.node.wait_plan(|plan| plan.voter(&name).is_none()), if was_voter => continue,
@@ -289,6 +291,13 @@ impl Upstream {
                 Err(error) => {
                     tracing::debug!(target: TARGET, %error, member = %name, "cannot use this member");
                 }
+            }
+
+            // All observers of a new fleet call at once. One that has had a member never waits, because it may have holders.
+            let is_slow = started.elapsed() >= ANSWER_TIMEOUT;
+            slow_members += u32::from(is_slow);
+            if is_slow && slow_members > 1 && self.last_origin().is_none() {
+                sleep(Candidates::of(&self.node).await.back_off()).await;
             }
         }
         None

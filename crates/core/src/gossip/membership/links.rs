@@ -156,13 +156,13 @@ impl Links {
         }
     }
 
-    /// Removes new links that `may_wait` from the needed ones, so that at most `dials_max` are dialled at once. Until
-    /// all are up, the working links stay, so that this node remains connected.
+    /// Removes new links that `may_wait` from the needed ones, beyond what `further_dials` allows beside the pending ones.
+    /// Until all are up, the working links stay, so that this node remains connected.
     pub(super) fn defer(
         &mut self,
         needed: &mut BTreeSet<NodeId>,
         me: NodeId,
-        dials_max: usize,
+        further_dials: impl Fn(usize) -> usize,
         may_wait: impl Fn(NodeId) -> bool,
         is_linked: impl Fn(NodeId) -> bool,
     ) {
@@ -176,7 +176,7 @@ impl Links {
         let in_turn = new[start..].iter().chain(&new[..start]);
 
         self.has_deferred = false;
-        for id in in_turn.skip(dials_max.saturating_sub(dialled)) {
+        for id in in_turn.skip(further_dials(dialled)) {
             needed.remove(id);
             self.has_deferred = true;
         }
@@ -363,7 +363,13 @@ mod tests {
             let is_linked = |id: NodeId| up.contains(&id.raw());
             let mut needed = needed.iter().copied().map(NodeId::from_raw).collect();
 
-            links.defer(&mut needed, NodeId::from_raw(5), 2, |id| !is_linked(id), is_linked);
+            links.defer(
+                &mut needed,
+                NodeId::from_raw(5),
+                |pending| 2 - pending,
+                |id| !is_linked(id),
+                is_linked,
+            );
             links.change(needed, is_linked, 1, Time::ZERO);
             links.wanted().map(NodeId::raw).collect()
         };

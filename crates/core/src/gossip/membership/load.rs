@@ -26,6 +26,14 @@ const PATIENCE: u32 = 8;
 const PATIENT: Duration = Duration::from_secs(20);
 /// In that time, it dials this many new links at once. More handshakes would share the processor until all time out.
 const DIALS_MAX: usize = 3;
+/// An overloaded node dials one new link in this time. If many nodes share a processor, that leaves some of it to those
+/// that all others wait for: the contacts, and the members of the group.
+const OVERLOAD_DIAL: Duration = Duration::from_secs(20);
+/// It also compares less often than in a rush, and gives pings more time.
+const OVERLOAD_COMPARISON: Duration = Duration::from_secs(3);
+const OVERLOAD_PATIENCE: u32 = 32;
+/// How long a node counts as overloaded after its last late timer.
+const OVERLOAD: Duration = Duration::from_secs(8);
 
 /// How long after the last arrival the measured latency may still show the load.
 const AFTERMATH: Duration = Duration::from_secs(20);
@@ -37,6 +45,9 @@ pub(super) struct Load {
     window_began: Time,
     /// Until when another late timer begins a rush.
     late_until: Time,
+    overloaded_until: Time,
+    /// When an overloaded node may dial the next link.
+    dial_at: Time,
     rush_until: Time,
     patient_until: Time,
     /// When the next comparison may begin during a rush.
@@ -72,17 +83,23 @@ impl Load {
         }
     }
 
-    /// A timer has fired with this delay, in a network of this size.
-    pub(super) fn on_timer(&mut self, delay: Duration, size: usize, now: Time) {
+    /// A timer has fired with this delay, in a network of this size. Returns whether that shows an overload.
+    pub(super) fn on_timer(&mut self, delay: Duration, size: usize, now: Time) -> bool {
         if size <= LARGE || delay < LATE {
-            return;
+            return false;
         }
 
-        if now < self.late_until {
+        let is_repeated = now < self.late_until;
+        if is_repeated {
             self.quiet_from = now + AFTERMATH;
             self.begin_rush(now);
         }
         self.late_until = now + LATE_WINDOW;
+        is_repeated
+    }
+
+    pub(super) fn on_overload(&mut self, now: Time) {
+        self.overloaded_until = now + OVERLOAD;
     }
 
     /// A member of a network of this size has refuted its death, or this node is about to change most of its links.
@@ -94,7 +111,7 @@ impl Load {
 
     /// Whether many nodes are joining, or this one is overloaded.
     pub(super) fn is_rush(&self, now: Time) -> bool {
-        now < self.rush_until
+        now < self.rush_until || self.is_overloaded(now)
     }
 
     /// Whether the measured latency may come from busy processors, and not from the distance.
@@ -107,9 +124,23 @@ impl Load {
         if now < self.patient_until { PATIENCE } else { 1 }
     }
 
+    /// The same for a round of pings. Unlike the deadline of a link, that ends together with an overload.
+    pub(super) fn ping_patience(&self, now: Time) -> u32 {
+        if self.is_overloaded(now) { OVERLOAD_PATIENCE } else { self.patience(now) }
+    }
+
     /// The number of new links that may be dialled at the same time.
     pub(super) fn dials_max(&self, now: Time) -> usize {
         if now < self.patient_until { DIALS_MAX } else { usize::MAX }
+    }
+
+    /// The number of dials that may begin now, for a node that has enough links to wait until its overload has passed.
+    pub(super) fn new_dials_max(&self, now: Time) -> usize {
+        if self.is_overloaded(now) { (now >= self.dial_at).into() } else { usize::MAX }
+    }
+
+    pub(super) fn on_dial(&mut self, now: Time) {
+        self.dial_at = now + OVERLOAD_DIAL;
     }
 
     /// Returns whether a comparison of the member table may begin now. During a rush, any two tables differ.
@@ -118,8 +149,13 @@ impl Load {
             return false;
         }
 
-        self.compare_at = now + RUSH_COMPARISON;
+        let pause = if self.is_overloaded(now) { OVERLOAD_COMPARISON } else { RUSH_COMPARISON };
+        self.compare_at = now + pause;
         true
+    }
+
+    pub(super) fn is_overloaded(&self, now: Time) -> bool {
+        now < self.overloaded_until
     }
 
     fn begin_rush(&mut self, now: Time) {
@@ -172,6 +208,27 @@ mod tests {
             load.on_timer(delay, size, Time::ZERO + gap);
             assert_eq!(load.is_rush(Time::ZERO + gap), is_rush);
         }
+    }
+
+    #[test]
+    fn overloaded_node_dials_rarely_but_never_stops() {
+        let mut load = Load::default();
+        load.on_timer(LATE, LARGE + 1, Time::ZERO);
+
+        let mut now = Time::ZERO;
+        let mut dials = 0;
+        while now < Time::ZERO + 3 * OVERLOAD_DIAL {
+            assert!(load.on_timer(LATE, LARGE + 1, now));
+            load.on_overload(now);
+            for _ in 0..load.new_dials_max(now) {
+                load.on_dial(now);
+                dials += 1;
+            }
+            now = now + Duration::from_secs(1);
+        }
+
+        assert_eq!(dials, 3);
+        assert_eq!(load.new_dials_max(now + OVERLOAD), usize::MAX);
     }
 
     #[test]

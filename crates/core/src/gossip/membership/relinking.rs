@@ -4,9 +4,13 @@ use super::Membership;
 use crate::{
     gossip::{Event, Message, Timer, effects::Cx, neighbors::NeighborTable, shared::Shared},
     id::NodeId,
+    time::Time,
 };
 use alloc::collections::BTreeSet;
 use core::time::Duration;
+
+/// With this many links, a node stays connected and gets all rumors, although some come only by repair.
+const LINKS_MIN: usize = 3;
 
 impl Membership {
     /// A link is up: both ends compare their member tables.
@@ -70,8 +74,8 @@ impl Membership {
                 && !is_of_group
                 && self.contact.id() != Some(id)
         };
-        let dials_max = self.load.dials_max(cx.now());
-        self.links.defer(&mut needed, self.members.me(), dials_max, may_wait, is_linked);
+        let further_dials = self.further_dials(neighbors, cx.now());
+        self.links.defer(&mut needed, self.members.me(), further_dials, may_wait, is_linked);
 
         let change = self.links.change(needed, is_linked, self.load.patience(cx.now()), cx.now());
         self.delegation.reset();
@@ -80,6 +84,10 @@ impl Membership {
             cx.emit(Event::LinkUnwanted(id));
         }
         for id in change.added {
+            if self.members.is_live(id) && !is_linked(id) {
+                self.load.on_dial(cx.now());
+            }
+
             // For the contact, the table may be out of date.
             let known = self.contact.address(id).or_else(|| self.members.address(id));
             let (name, address) = known.expect("links lead to known members");
@@ -90,6 +98,18 @@ impl Membership {
             self.relink_soon(cx);
         }
         self.detector.choose_watcher(&self.members, neighbors, cx);
+    }
+
+    /// Returns the number of links that may be dialled now, beside those that are `pending`.
+    fn further_dials(
+        &self,
+        neighbors: &NeighborTable,
+        now: Time,
+    ) -> impl Fn(usize) -> usize + use<> {
+        let can_wait = neighbors.active_ids().count() >= LINKS_MIN;
+        let new_max = if can_wait { self.load.new_dials_max(now) } else { usize::MAX };
+        let total_max = self.load.dials_max(now);
+        move |pending| total_max.saturating_sub(pending).min(new_max)
     }
 
     fn needed_links(&self, neighbors: &NeighborTable) -> BTreeSet<NodeId> {

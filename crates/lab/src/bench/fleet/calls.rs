@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 
 /// The time limit of each step. It only detects a fleet that is stuck.
-const STEP_TIMEOUT: Duration = Duration::from_mins(3);
+const STEP_TIMEOUT: Duration = Duration::from_mins(5);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A long wait pauses for this part of its time so far. Its calls would otherwise delay the agents that it waits for.
 const PAUSES_PER_WAIT: u32 = 20;
