@@ -7,7 +7,10 @@ use super::{
     POLL,
     message_log::{ID_WINDOW, MessageLog},
 };
-use crate::group::{GroupState, route::GROUP_TIMEOUT};
+use crate::{
+    group::{GroupState, route::GROUP_TIMEOUT},
+    ticks,
+};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use roundelay::{MessageId, Node, core::view::Member, file};
@@ -18,15 +21,11 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
 };
 use tokio::{
     sync::Notify,
     time::{sleep, timeout},
 };
-
-/// The interval between checks for new members to ask.
-const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct EarlierIds {
     node: Node,
@@ -79,6 +78,7 @@ impl EarlierIds {
         // Each member has at most one open request, so that repetitions do not compete for a slow link.
         let mut asked = HashSet::new();
         let mut requests = FuturesUnordered::new();
+        let mut ticks = ticks::each_second();
         loop {
             let members = self.update_members().await;
             let due = self.known().survey.take_due(self.node.now());
@@ -93,7 +93,8 @@ impl EarlierIds {
                 Some(instance) = requests.next() => {
                     asked.remove(&instance);
                 }
-                _ = timeout(INTERVAL, self.wanted.notified()) => {}
+                () = self.wanted.notified() => {}
+                _ = ticks.tick() => {}
             }
         }
     }
