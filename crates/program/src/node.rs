@@ -33,6 +33,8 @@ use tokio::{
 
 /// How long leaving may take. With the output before and after it, this stays below 5 s.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(4500);
+/// A leaving node that its group has needed gets this much longer to say whether that is still so.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this time, a message says that the node is leaving.
 const LEAVE_NOTICE: Duration = Duration::from_millis(500);
 /// How long the resolver may take for a warning.
@@ -93,12 +95,14 @@ impl Context {
         sleep(LEAVE_NOTICE).await;
         self.output.note("leaving…").await;
 
-        let mut is_explained = false;
+        let mut was_needed = false;
         while Instant::now() < deadline {
-            if timeout_at(deadline, node.has_slow_transfers()).await == Ok(true) {
+            // The last members of a fleet are busy with all its observers. If they gave up, no group would be left.
+            let answer_by = if was_needed { deadline + BUSY_TIMEOUT } else { deadline };
+            if timeout_at(answer_by, node.has_slow_transfers()).await == Ok(true) {
                 deadline = Instant::now() + LEAVE_TIMEOUT;
-                if !is_explained {
-                    is_explained = true;
+                if !was_needed {
+                    was_needed = true;
                     let text = "waiting for ordered messages on a slow link, or for observers to take over";
                     self.output.note(text).await;
                 }
