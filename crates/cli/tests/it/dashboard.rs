@@ -245,7 +245,7 @@ fn check_causes(browser: &Browser) {
 }
 
 #[test]
-fn page_is_smooth_for_large_groups() {
+fn page_keeps_drawing_for_large_groups() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::listed(1, "");
     browser.prepare(include_str!("dashboard/crowd.js"));
