@@ -85,7 +85,6 @@ SHORT = {
     "idle": Benchmark(
         workloads.idle,
         [Row("ms_per_s", "processor time of 3 idle agents", "ms/s"), Row("mb", "memory of one", "MB")],
-        rounds=1,
     ),
     "values-large": _values(64),
     "values-small": _values(2048),
