@@ -130,6 +130,11 @@ impl Holds {
         self.table.starting_at(lock)
     }
 
+    /// Returns all holds in the order of their ids, which is the fastest way to read them.
+    pub fn all(&self) -> impl Iterator<Item = &Hold> {
+        self.table.holds()
+    }
+
     /// Returns the number of holds.
     pub fn count(&self) -> usize {
         self.table.len()

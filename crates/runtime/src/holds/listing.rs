@@ -73,7 +73,7 @@ impl Node {
         self.list_holds(move |holds| {
             let now = asked + queued.elapsed();
             let left = |hold: &Hold| holds.expiry(hold.id).unwrap_or(Time::ZERO).since(now);
-            holds.starting_at(None).filter(|hold| accepts(hold, left(hold))).cloned().collect()
+            holds.all().filter(|hold| accepts(hold, left(hold))).cloned().collect()
         })
         .await
     }
