@@ -2,11 +2,13 @@
 
 mod event_loop;
 mod fleet;
+mod leave_limit;
 mod monitor;
 mod peers;
 mod timer;
 
 pub use event_loop::Program;
+pub use leave_limit::BUSY_TIMEOUT;
 pub use monitor::{Monitor, refusing_link};
 pub use peers::{PeerBook, member_names};
 pub use timer::{Timer, maybe};
@@ -18,6 +20,7 @@ use crate::{
     log::TARGET,
     output::{Output, Report},
 };
+use leave_limit::LeaveLimit;
 use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError};
 use roundelay_client::address::{Address, is_loopback};
 use std::{
@@ -31,10 +34,6 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 
-/// How long leaving may take. With the output before and after it, this stays below 5 s.
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(4500);
-/// A leaving node that its group has needed gets this much longer to say whether that is still so.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this time, a message says that the node is leaving.
 const LEAVE_NOTICE: Duration = Duration::from_millis(500);
 /// How long the resolver may take for a warning.
@@ -91,23 +90,23 @@ impl Context {
 
     /// Waits for as long as leaving may take, and says why it takes long.
     async fn leave_timeout(&self, node: &Node) {
-        let mut deadline = Instant::now() + LEAVE_TIMEOUT;
+        let mut limit = LeaveLimit::new(Instant::now());
         sleep(LEAVE_NOTICE).await;
         self.output.note("leaving…").await;
 
-        let mut was_needed = false;
-        while Instant::now() < deadline {
-            // The last members of a fleet are busy with all its observers. If they gave up, no group would be left.
-            let answer_by = if was_needed { deadline + BUSY_TIMEOUT } else { deadline };
-            if timeout_at(answer_by, node.has_slow_transfers()).await == Ok(true) {
-                deadline = Instant::now() + LEAVE_TIMEOUT;
-                if !was_needed {
-                    was_needed = true;
-                    let text = "waiting for ordered messages on a slow link, or for observers to take over";
-                    self.output.note(text).await;
-                }
+        let mut is_explained = false;
+        while Instant::now() < limit.deadline {
+            let asking = timeout_at(limit.answer_deadline(), node.has_slow_transfers());
+            let Ok(is_needed) = asking.await else { return };
+            limit.on_answer(is_needed, Instant::now());
+
+            if is_needed && !is_explained {
+                is_explained = true;
+                let text =
+                    "waiting for ordered messages on a slow link, or for observers to take over";
+                self.output.note(text).await;
             }
-            sleep_until(deadline.min(Instant::now() + LEAVE_NOTICE)).await;
+            sleep_until(limit.deadline.min(Instant::now() + LEAVE_NOTICE)).await;
         }
     }
 }

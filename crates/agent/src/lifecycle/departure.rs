@@ -8,7 +8,7 @@ use roundelay::{
 };
 use roundelay_agent_core::readiness::{DATA_TIMEOUT, DISCOVERY_TIME};
 use roundelay_program::{
-    node::Context,
+    node::{BUSY_TIMEOUT, Context},
     output::{counted, first_names},
 };
 use std::{convert::Infallible, pin::pin, time::Duration};
@@ -121,7 +121,7 @@ pub(super) async fn postpone_kill(node: &Node) -> Infallible {
     loop {
         sleep(POSTPONE_INTERVAL).await;
         if node.has_slow_transfers().await {
-            extend_stop_timeout(POSTPONE_INTERVAL);
+            extend_stop_timeout(POSTPONE_INTERVAL + BUSY_TIMEOUT);
         }
     }
 }
