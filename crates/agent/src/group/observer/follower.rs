@@ -293,7 +293,8 @@ impl Upstream {
                 }
             }
 
-            // All observers of a new fleet call at once. One that has had a member never waits, because it may have holders.
+            // All observers of a new fleet call at once. One that has had a member never waits, because its ordinary locks
+            // need another one. Holds are renewed at any member meanwhile.
             let is_slow = started.elapsed() >= ANSWER_TIMEOUT;
             slow_members += u32::from(is_slow);
             if is_slow && slow_members > 1 && self.last_origin().is_none() {

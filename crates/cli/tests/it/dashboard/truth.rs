@@ -170,7 +170,8 @@ fn failed_jobs_and_drain(page: &mut Page) {
     let group = Group::joined(2, "");
     page.open(&group, 0);
     group.ok(0, "lock backup --schedule @yearly -- true");
-    group.ok(0, "lock sync --every 1s -- true");
+    // On a busy machine, a call can be too late for so short a period.
+    wait_until("a run", || group.run(0, "lock sync --every 1s -- echo done").stdout == "done\n");
     group.run(1, "lock report --every 1h -- false");
 
     page.see("jobs", "overdue");
