@@ -9,7 +9,7 @@ use roundelay::{
     Delivered, Gossip, Group, Node, StartError, StorageError, Trigger,
     core::{protocol::Input, recording, view::Record},
 };
-use std::{fs, path::Path};
+use std::{fs, io, path::Path};
 use tempfile::tempdir;
 
 /// Starts a group of one. `recording` lets the test see the saved state.
@@ -98,6 +98,13 @@ async fn node_without_data_directory_forgets() {
     assert_eq!(files, [recording]);
 }
 
+/// Repeats a change of a directory in which a node may be creating or renaming a file.
+fn retry(change: impl Fn() -> io::Result<()>) {
+    if (0..10).all(|_| change().is_err()) {
+        change().unwrap();
+    }
+}
+
 /// A process can still write to deleted files that it has open.
 #[tokio::test]
 async fn lost_data_directory_stops_node() {
@@ -105,18 +112,16 @@ async fn lost_data_directory_stops_node() {
     let dir = home.path().join("p1");
     let away = home.path().join("away");
 
-    let delete: fn(&Path, &Path) = |dir, _| fs::remove_dir_all(dir).unwrap();
+    let delete: fn(&Path, &Path) = |dir, _| retry(|| fs::remove_dir_all(dir));
     let empty: fn(&Path, &Path) = |dir, _| {
-        for file in fs::read_dir(dir).unwrap() {
-            fs::remove_file(file.unwrap().path()).unwrap();
-        }
+        retry(|| fs::read_dir(dir)?.try_for_each(|file| fs::remove_file(file?.path())));
     };
     let replace: fn(&Path, &Path) = |dir, away| {
         fs::rename(dir, away).unwrap();
         fs::create_dir(dir).unwrap();
-        for file in fs::read_dir(away).unwrap().map(Result::unwrap) {
-            fs::copy(file.path(), dir.join(file.file_name())).unwrap();
-        }
+
+        let copy = |file: fs::DirEntry| fs::copy(file.path(), dir.join(file.file_name())).map(drop);
+        retry(|| fs::read_dir(away)?.try_for_each(|file| copy(file?)));
     };
 
     for lose in [delete, empty, replace] {
