@@ -98,7 +98,7 @@ async fn node_without_data_directory_forgets() {
     assert_eq!(files, [recording]);
 }
 
-/// Repeats a change of a directory in which a node may be creating or renaming a file.
+/// Retries a file operation, because the running node may create or rename a file at the same time.
 fn retry(change: impl Fn() -> io::Result<()>) {
     if (0..10).all(|_| change().is_err()) {
         change().unwrap();
