@@ -38,6 +38,11 @@ def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) 
     )
 
 
+def _single_sender(nodes: int) -> Benchmark:
+    row = Row("p50us", f"latency of a single sender among {nodes} members", "µs")
+    return Benchmark(partial(workloads.single_sender, nodes=nodes), [row], rounds=3)
+
+
 def _lock(nodes: int) -> Benchmark:
     return Benchmark(
         partial(workloads.hand_offs, nodes=nodes),
@@ -49,6 +54,16 @@ def _lock(nodes: int) -> Benchmark:
 def _pipe(measure: Callable[[Trial], Figures]) -> Benchmark:
     row = Row("s", f"100,000 lines through `{measure.__name__}`", "s")
     return Benchmark(measure, [row], {"`redis-cli --pipe`": peers.redis_pipe})
+
+
+def _jobs(count: int) -> Benchmark:
+    rows = [Row("run", f"one of {count:,} jobs runs", "ms"), Row("skip", "it is skipped", "ms")]
+    return Benchmark(partial(workloads.jobs, count=count), rows, rounds=1)
+
+
+def _subscribers(count: int) -> Benchmark:
+    row = Row("ms", f"processor time of an agent for a message to {count:,} subscribers", "ms")
+    return Benchmark(partial(workloads.subscribers, count=count), [row], rounds=1)
 
 
 def _values(count: int) -> Benchmark:
@@ -63,6 +78,8 @@ SHORT = {
     "order-3": _order("ordered messages, 3 members send", 3, 256, 200_000, 15_000),
     "order-5": _order("ordered messages, 5 members send", 5, 256, 70_000, 6_000),
     "order-single": _order("3 members with one message each in flight", 3, 1, 3_000, 2_000),
+    "sender-16": _single_sender(16),
+    "sender-33": _single_sender(33),
     "lock-3": _lock(3),
     "lock-5": _lock(5),
     "gossip": Benchmark(
@@ -72,11 +89,15 @@ SHORT = {
     ),
     "send": _pipe(workloads.send),
     "publish": _pipe(workloads.publish),
+    "subscribers-100": _subscribers(100),
+    "subscribers-1000": _subscribers(1000),
     "command": Benchmark(
         workloads.command,
         [Row("lock", "`roundelay lock x -- true`", "ms"), Row("version", "`roundelay --version`", "ms")],
         {"`flock f true`": peers.flock},
     ),
+    "jobs-10": _jobs(10),
+    "jobs-1000": _jobs(1000),
     "python": Benchmark(
         partial(workloads.python, operation="locks"),
         [Row("ms", '`with roundelay.lock("x")` in a loop', "ms")],

@@ -9,6 +9,8 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+import grpc
+
 import roundelay
 
 from .agents import Agent, Group
@@ -19,11 +21,18 @@ ROOT = Path(__file__).resolve().parents[1]
 LINES = 100_000
 FLEET = 500
 JOINS = 5
+SUBSCRIBE = "/roundelay.client.v1.Agent/Subscribe"
+CALLS_PER_CONNECTION = 100
 
 
 def order(trial: Trial, nodes: int, count: int, window: int) -> Figures:
     flags = f"--nodes {nodes} --window {window} --count {trial.count(count)}"
     return _built_in(trial, f"multicast {flags}")
+
+
+def single_sender(trial: Trial, nodes: int) -> Figures:
+    sizes = f"--nodes {max(trial.count(nodes), 3)} --count {trial.count(1000)}"
+    return _built_in(trial, f"multicast --senders 1 --window 1 {sizes}")
 
 
 def hand_offs(trial: Trial, nodes: int) -> Figures:
@@ -53,6 +62,18 @@ def command(trial: Trial) -> Figures:
     }
 
 
+def jobs(trial: Trial, count: int) -> Figures:
+    Group(trial, 3)
+    lock = [trial.setup.program, "lock", "--every", "24h", "--quiet"]
+    for number in range(trial.count(count)):
+        trial.run(*lock, f"job{number}", "--", "true")
+
+    return {
+        "run": command_ms(trial, *lock, "job0", "--now", "--", "true"),
+        "skip": command_ms(trial, *lock, "job0", "--", "false"),
+    }
+
+
 def python(trial: Trial, operation: str) -> Figures:
     Group(trial, 3)
     trial.env["PYTHONPATH"] = f"{trial.setup.client}:{ROOT}"
@@ -69,6 +90,33 @@ def publish(trial: Trial) -> Figures:
     numbers, seconds = _pipe(trial, ["publish", "t"], ["subscribe", "t", "--last", "1"])
     verify(sorted(numbers) == list(range(trial.count(LINES))), "a line is missing or repeated")
     return {"s": seconds}
+
+
+def subscribers(trial: Trial, count: int) -> Figures:
+    """Uses bare gRPC calls, because the client would start a thread for each."""
+    group = Group(trial, 1)
+    address = group.agents[0].address
+    streams = []
+    for number in range(trial.count(count)):
+        if number % CALLS_PER_CONNECTION == 0:
+            options = [("grpc.use_local_subchannel_pool", 1)]
+            channel = trial.enter_context(grpc.insecure_channel(address, options))
+            subscribe: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SUBSCRIBE)
+        streams.append(subscribe(b""))
+
+    # The agent sends these headers when the subscription has begun.
+    for stream in streams:
+        stream.initial_metadata()
+
+    payloads = [b"message %d." % number for number in range(trial.count(50))]
+
+    def publish_each() -> None:
+        for payload in payloads:
+            roundelay.publish("t", payload, agent=address)
+            verify(all(payload in next(stream) for stream in streams), "a subscriber has missed a message")
+
+    used, _ = group.meter(publish_each)
+    return {"ms": 1e3 * used / len(payloads)}
 
 
 def values(trial: Trial, count: int, size: int) -> Figures:

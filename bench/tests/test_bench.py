@@ -17,7 +17,16 @@ from processes import PROGRAM, ROOT
 PROBES = Path(os.environ.get("PROBES", ROOT / "target/debug/examples/probes")).resolve()
 SETUP = Setup(PROGRAM, ROOT / "python/src", PROBES, 1)
 #: `make fleet` runs the command of the first one. The others differ from a tested one only in their sizes.
-LEFT_OUT = {"turnover", "order-5", "order-single", "lock-5", "values-small"}
+LEFT_OUT = {
+    "turnover",
+    "order-5",
+    "order-single",
+    "sender-33",
+    "lock-5",
+    "subscribers-100",
+    "jobs-10",
+    "values-small",
+}
 
 
 def bench(home: Path, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
