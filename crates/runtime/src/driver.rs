@@ -143,9 +143,9 @@ impl Driver {
         requests: RequestHandler,
         executor: Executor,
         clock: Clock,
+        alarm: Alarm,
         shared: Arc<Shared>,
     ) -> Self {
-        let alarm = Alarm::new(clock, &shared.driver);
         Self { peers, requests, executor, clock, alarm, first_source: 0, shared }
     }
 

@@ -132,7 +132,7 @@ pub enum StartError {
         /// The error of the system.
         source: io::Error,
     },
-    /// The system provided no thread or no random numbers.
+    /// The system provided no thread, timer or random numbers.
     #[error("cannot get resources from the system: {0}")]
     System(io::Error),
 }

@@ -2,6 +2,10 @@
 //!
 //! The crates of Roundelay share this module. It is not part of the library's API.
 
+mod timer;
+
+pub(crate) use timer::Timer;
+
 use socket2::Socket;
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},

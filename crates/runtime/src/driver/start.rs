@@ -10,6 +10,7 @@ use super::{
     recording::Recording,
     requests::RequestHandler,
     sockets::{self, Sockets},
+    timers::Alarm,
 };
 use crate::{
     bounded_queue::DriverWaker,
@@ -116,6 +117,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
 
     let clock = Clock::new();
+    let alarm = Alarm::new(clock, &waker).map_err(StartError::System)?;
     let contacts = data_dir.roster().map_or(&[][..], |roster| &roster.contacts);
     let config = plan.core(instance, advertised.clone(), contacts);
     let recording = begin_recording(&plan, &config, seed, clock)?;
@@ -136,7 +138,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let (requests, incoming) = Requests::new(&shared.driver);
     let handler = RequestHandler::new(incoming, Arc::clone(&shared));
     let peers = Peers::new(link_events, Arc::clone(&shared));
-    let driver = Driver::new(peers, handler, executor, clock, Arc::clone(&shared));
+    let driver = Driver::new(peers, handler, executor, clock, alarm, Arc::clone(&shared));
 
     let node = Node::new(Arc::clone(&shared), requests);
     let role_settings = plan.role_settings();

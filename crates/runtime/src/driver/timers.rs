@@ -1,14 +1,13 @@
 //! Named timers. Setting a timer again replaces it, and a timer of zero fires at the end of the batch.
 
-use crate::{bounded_queue::DriverWaker, clock::Clock, ready_flag::ReadyFlag};
+use crate::{bounded_queue::DriverWaker, clock::Clock, os, ready_flag::ReadyFlag};
 use roundelay_core::Time;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    pin::Pin,
+    io,
     task::Poll,
     time::{Duration, Instant},
 };
-use tokio::time::{Sleep, sleep_until};
 
 /// The active timers. Each name has at most one.
 #[derive(Debug)]
@@ -72,31 +71,31 @@ impl<T: Copy + Ord> Timers<T> {
 /// Wakes the driver at its next deadline.
 pub(crate) struct Alarm {
     clock: Clock,
-    sleep: Pin<Box<Sleep>>,
+    timer: os::Timer,
     is_ready: ReadyFlag,
-    /// An expired `Sleep` would be ready forever, so it is only polled while this is true.
-    is_set: bool,
+    /// The deadline of the timer, until it has fired.
+    deadline: Option<Instant>,
 }
 
 impl Alarm {
-    pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> Self {
-        let sleep = Box::pin(sleep_until(Instant::now().into()));
-        Self { clock, sleep, is_ready: ReadyFlag::new(driver), is_set: false }
+    pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> io::Result<Self> {
+        let timer = os::Timer::new()?;
+        Ok(Self { clock, timer, is_ready: ReadyFlag::new(driver), deadline: None })
     }
 
-    /// Fires by `deadline`. A spurious wake-up costs less than resetting the `Sleep` each time.
+    /// Fires by `deadline`. A spurious wake-up costs less than setting the timer each time.
     pub(crate) fn set(&mut self, deadline: Time) {
         let deadline = self.clock.instant(deadline);
-        if !self.is_set || deadline < self.sleep.deadline().into_std() {
-            self.sleep.as_mut().reset(deadline.into());
-            self.is_set = true;
+        if self.deadline.is_none_or(|set| deadline < set) {
+            self.timer.set(deadline);
+            self.deadline = Some(deadline);
             self.is_ready.set();
         }
     }
 
     pub(crate) fn poll(&mut self) -> Poll<()> {
-        if self.is_set && self.is_ready.poll(|cx| self.sleep.as_mut().poll(cx)).is_ready() {
-            self.is_set = false;
+        if self.deadline.is_some() && self.is_ready.poll(|cx| self.timer.poll(cx)).is_ready() {
+            self.deadline = None;
             return Poll::Ready(());
         }
         Poll::Pending

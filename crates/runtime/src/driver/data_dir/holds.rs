@@ -126,7 +126,7 @@ mod tests {
 
     async fn prepared(dir: &Path) -> (Node, Task) {
         let plan = local("p1").group(Group::of(["p1"])).data_dir(dir).check().unwrap();
-        prepare(plan).await.unwrap()
+        Box::pin(prepare(plan)).await.unwrap()
     }
 
     /// Takes a hold on a node whose saver is defective, and returns the failure of the node.
