@@ -4,11 +4,17 @@ use roundelay_agent_core::readiness::PROGRESS_INTERVAL;
 use std::sync::LazyLock;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-static FIRST_TICK: LazyLock<Instant> = LazyLock::new(|| Instant::now() + PROGRESS_INTERVAL);
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Returns the ticks that all checks have in common. They thus share one wake-up, which costs more than they do.
 pub(crate) fn each_second() -> Interval {
-    let mut ticks = interval_at(*FIRST_TICK, PROGRESS_INTERVAL);
+    each_nth(1)
+}
+
+/// Like [`each_second`], for a check that needs only some of the ticks.
+pub(crate) fn each_nth(n: u32) -> Interval {
+    let period = n * PROGRESS_INTERVAL;
+    let mut ticks = interval_at(*START + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks
 }

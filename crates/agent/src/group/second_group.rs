@@ -1,6 +1,7 @@
 //! Looks for a second group among the machines that `--join` lists. Both groups would grant the same locks.
 
 use super::list::JoinList;
+use crate::ticks;
 use futures_util::future::join_all;
 use roundelay::{Node, Standing};
 use roundelay_client::{
@@ -13,12 +14,9 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 
-const PAUSE: Duration = Duration::from_secs(5);
+const SECONDS_PER_LOOK: u32 = 5;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of unknown machines that one round asks, and the most that are reported.
 const ASKED_MAX: usize = 16;
@@ -43,8 +41,9 @@ impl SecondGroup {
 
     /// Looks again and again while this agent is a member, and logs when it finds a group. Never returns.
     pub(super) async fn watch(&self, output: &Output) {
+        let mut ticks = ticks::each_nth(SECONDS_PER_LOOK);
         loop {
-            sleep(PAUSE).await;
+            ticks.tick().await;
             // Observers may be thousands. They report what their members find.
             let grants = self.node.view().is_some() && self.node.standing() == Standing::Clear;
             let found = if grants { self.look().await } else { Vec::new() };
