@@ -95,7 +95,7 @@ impl Context {
         self.output.note("leaving…").await;
 
         let mut is_explained = false;
-        while Instant::now() < limit.deadline {
+        while Instant::now() < limit.answer_deadline() {
             let asking = timeout_at(limit.answer_deadline(), node.has_slow_transfers());
             let Ok(is_needed) = asking.await else { return };
             limit.on_answer(is_needed, Instant::now());
