@@ -2,7 +2,7 @@
 
 use roundelay_agent::health::obstacle;
 use roundelay_client::{
-    api::v1,
+    api::{readiness::Subject, v1, versions::doubt},
     calls::{CHECK_DELAY, CHECK_DELAY_MAX, members, status},
     connection::Agent,
     writer::{Channel, Retention},
@@ -16,6 +16,7 @@ const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB
 const UNCONFIRMED: &str =
     "the other agents have not yet received all data of this one; a link may be slow";
 const SEARCHING: &str = "the agent has just started, and is still looking for its group";
+const BEHIND: &str = "the agent is still fetching the messages that it has missed";
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
     "too few agents have received it; `roundelay members` shows the agents that are up";
@@ -77,14 +78,29 @@ impl Delay {
             },
             Awaited::Value => is_long.then_some(UNSAVED),
             Awaited::Audience => is_long.then_some(TOO_FEW),
-            Awaited::Room if status(agent).await?.provisional => is_long.then_some(SEARCHING),
-            Awaited::Room => {
-                let members = members(agent).await?.members;
-                let connected = members.iter().filter(|it| it.state() == v1::member::State::Up);
-                // The agent lists itself.
-                if connected.count() > 1 { is_long.then_some(UNCONFIRMED) } else { Some(ALONE) }
-            }
+            Awaited::Room => reason_to_publish_late(agent, is_long).await?,
         };
         Ok(reason.map(String::from))
     }
+}
+
+async fn reason_to_publish_late(
+    agent: &Agent,
+    is_long: bool,
+) -> anyhow::Result<Option<&'static str>> {
+    let status = status(agent).await?;
+    if status.provisional {
+        return Ok(is_long.then_some(SEARCHING));
+    }
+
+    let members = members(agent).await?.members;
+    let connected = members.iter().filter(|it| it.state() == v1::member::State::Up);
+    // The agent lists itself.
+    if connected.count() <= 1 {
+        return Ok(Some(ALONE));
+    }
+
+    // An id can only be checked against the stored messages once the agent has fetched them.
+    let is_behind = doubt(&status, Subject::Values) == Some(v1::Reason::Behind);
+    Ok(is_long.then_some(if is_behind { BEHIND } else { UNCONFIRMED }))
 }
