@@ -70,7 +70,7 @@ def _values(count: int) -> Benchmark:
     return Benchmark(
         partial(workloads.values, count=count, size=(64 << 20) // count),
         [Row("mb", f"memory for 64 MiB in {count:,} values", "MB"), Row("peak_mb", "its peak", "MB")],
-        rounds=1,
+        rounds=3,
     )
 
 
