@@ -79,7 +79,7 @@ c.request(\"GET\", \"{path}\"); print(c.getresponse().status)"
     // Makes a call, and returns the number of refused calls of this kind from the metrics.
     let refused_after = |kind: &str, call: &str| {
         python(&format!(
-            "import http.client as h, socket, ssl
+            "import http.client as h, select, socket, ssl
 place = (\"10.0.0.4\", 7464)
 {call}
 c = h.HTTPConnection(*place)
@@ -93,9 +93,12 @@ print(*(line[len(kind):] for line in c.getresponse().read().decode().splitlines(
 try: s.recv(1)
 except OSError: pass";
     assert_eq!(refused_after("refused", no_key), "1");
+    // The agent admits a burst in any order, and keeps the last 64. The request for the metrics
+    // waits for that, or it could be among those that are closed.
     let many = "all = [socket.create_connection(place) for _ in range(70)]
-for one in all: one.send(b\"G\")";
-    // The first metrics may be read before any connection was closed.
+for one in all: one.send(b\"G\")
+while len(all) > 64: all.remove(select.select(all, [], [])[0][0])";
+    // On a busy machine, the first connections may expire before the last ones arrive.
     assert!((0..10).any(|_| refused_after("crowded", many) != "0"));
     let leave = "import grpc
 channel = grpc.insecure_channel(\"10.0.0.4:7464\")
