@@ -20,6 +20,12 @@ match($0, /^test .* \.\.\. /) {
 /FAILED( <[0-9.]+s>)?$/ && test != "" { result[test] = "failed" }
 match($0, /<[0-9.]+s>$/) { took[name] = substr($0, RSTART + 1) + 0 }
 
+# The first panic of a failed test, for readers who see only the end of the output.
+/^---- .* stdout ----$/ { failed_test = $2 }
+/^thread .* panicked at / && !(failed_test in panic) { panic_lines = 6 }
+/^$|^note: run with / { panic_lines = 0 }
+panic_lines-- > 0 { panic[failed_test] = panic[failed_test] "    " substr($0, 1, 300) "\n" }
+
 # A Rust test that lacks a tool says so and returns, and its runner calls that a pass.
 match($0, /skipped in [^ ]+: /) { lacks[program, substr($0, RSTART + 11, RLENGTH - 13)] = substr($0, RSTART + RLENGTH) }
 
@@ -44,7 +50,8 @@ END {
     for (test in result) {
         if (result[test] == "failed") {
             failed++
-            failures = failures "  " substr(test, index(test, SUBSEP) + 1) "\n"
+            name = substr(test, index(test, SUBSEP) + 1)
+            failures = failures "  " name "\n" panic[name]
         } else if (test in lacks) skip(1, lacks[test])
         else if (result[test] == "passed") passed++
         else skip(1, result[test])
