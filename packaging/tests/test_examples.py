@@ -72,7 +72,8 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
             assert block.mark in ("", "keeps running", "output of", "eventually")
         elif block.mark != "file":
             # test_samples.py and the documentation tests cover these.
-            assert (name, block.language) in [("python", "python"), ("library", "rust")], block.text
+            tested = [("python", "python"), ("library", "rust"), ("rust", "rust")]
+            assert (name, block.language) in tested, block.text
 
 
 @pytest.mark.parametrize("name", GUIDES)

@@ -67,3 +67,8 @@ pub mod writer;
 /// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.
 #[doc(hidden)]
 pub const LOG_TARGET: &str = "roundelay::agent";
+
+/// Compiles the example of the manual. The file is a link, so that the package contains it.
+#[cfg(doctest)]
+#[doc = include_str!("../rust.md")]
+struct Manual;
