@@ -214,7 +214,7 @@ fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {
 
 fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
     if *lacking == 0 {
-        return format!("; received by all {heard} agents");
+        return format!("; received by all {heard} live agents");
     }
 
     let more = lacking.saturating_sub(missing.len() as u64);

@@ -16,7 +16,8 @@ const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB
 const UNCONFIRMED: &str =
     "the other agents have not yet received all data of this one; a link may be slow";
 const SEARCHING: &str = "the agent has just started, and is still looking for its group";
-const BEHIND: &str = "the agent is still fetching the messages that it has missed";
+const BEHIND: &str =
+    "the agent is still fetching the messages that it has missed, or a link is slow";
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
     "too few agents have received it; `roundelay members` shows the agents that are up";
