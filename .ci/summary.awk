@@ -20,11 +20,13 @@ match($0, /^test .* \.\.\. /) {
 /FAILED( <[0-9.]+s>)?$/ && test != "" { result[test] = "failed" }
 match($0, /<[0-9.]+s>$/) { took[name] = substr($0, RSTART + 1) + 0 }
 
-# The first panic of a failed test, for readers who see only the end of the output.
-/^---- .* stdout ----$/ { failed_test = $2 }
-/^thread .* panicked at / && !(failed_test in panic) { panic_lines = 6 }
-/^$|^note: run with / { panic_lines = 0 }
-panic_lines-- > 0 { panic[failed_test] = panic[failed_test] "    " substr($0, 1, 300) "\n" }
+# The panic of a test, for readers who see only the end of the output. Its thread has the name of the test.
+/^thread '.*' .*panicked at / {
+    thread = substr($2, 2, length($2) - 2)
+    panic_lines = 6
+}
+/^$|^note: run with |^stack backtrace:/ { panic_lines = 0 }
+panic_lines-- > 0 { panic[thread] = panic[thread] "    " substr($0, 1, 300) "\n" }
 
 # A Rust test that lacks a tool says so and returns, and its runner calls that a pass.
 match($0, /skipped in [^ ]+: /) { lacks[program, substr($0, RSTART + 11, RLENGTH - 13)] = substr($0, RSTART + RLENGTH) }
