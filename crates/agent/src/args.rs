@@ -95,7 +95,8 @@ pub struct Agent {
     #[arg(long, value_name = "HOST[:PORT]", value_parser = Address::parse)]
     pub advertise: Option<Address>,
 
-    /// How long an unreachable member keeps its locks; the agent that creates the group decides
+    /// Half the default time to live of a lock, so a shorter lease frees the locks of a dead machine sooner; the
+    /// agent that creates the group decides
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = LeaseParser)]
     pub lease: Lease,
 

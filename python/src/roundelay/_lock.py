@@ -398,7 +398,7 @@ class Session:
                     is_confirmed = True
                 case "granted" if not is_confirmed:
                     # Such an agent ignores `resume`, so another client may have had the lock in between.
-                    return "the agent has returned with a version that has no holds"
+                    return "the agent has returned with a version that cannot store locks"
                 case "granted" if self._lock:
                     self._lock._deadline = event.granted.deadline_ns / 1e9
                     self._lock._ticket = event.granted.ticket

@@ -154,7 +154,7 @@ impl RelayedLock {
                 Ok(Ok(hold)) => Ok(hold.into_inner()),
                 Ok(Err(error)) if Failure::of(&error) == Failure::Unsupported => Err(refused(
                     Code::FailedPrecondition,
-                    "the member that this observer uses has no holds; upgrade it first",
+                    "the member that this observer uses cannot store locks; upgrade it first",
                 )),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(unknown(SILENT)),

@@ -262,7 +262,7 @@ Examples:
   roundelay subscribe reports --save inbox         one file per message
 
 The command begins with the values of its topics. It survives a restart of its agent of up to 30 seconds, with \
---as of any length. A restarted agent gets the messages of the last 24 hours from the others. The command reports \
+--as of any length. A restarted agent gets the messages that the others still store. The command reports \
 messages that are no longer stored.
 
 The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
@@ -411,6 +411,8 @@ be two groups, and both grant the same locks.
 Start all other machines, and run it on any of them; `roundelay doctor` prints the command. They continue as a new \
 group with the newest data that one of them has, in which recent changes may be missing. If no member is left, that \
 is the data of a former member.
+
+Move the data directory of a lost machine away before it starts again, or the work of the new group can be lost.
 
 Examples:
   roundelay force --dead web3,web4,web5
