@@ -300,6 +300,14 @@ impl Stack {
                 state => state,
             };
         }
+
+        // The detector does not know a member that has been dead since before this instance started.
+        if let Some(gossip) = self.gossip().filter(|_| self.view().is_some()) {
+            let unseen =
+                gossip.dead_of_group().filter(|id| self.detector.machine.state(*id).is_none());
+            peers.extend(unseen.map(|id| (id, detector::State::Down)));
+            peers.sort_by_key(|(id, _)| *id);
+        }
         peers
     }
 

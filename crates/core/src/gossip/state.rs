@@ -191,6 +191,12 @@ impl Gossip {
         self.table().into_iter().flat_map(Members::others_of_group)
     }
 
+    /// The last members of the group that were reported dead.
+    pub(crate) fn dead_of_group(&self) -> impl Iterator<Item = NodeId> {
+        let gone = self.table().into_iter().flat_map(Members::gone_of_group);
+        gone.filter(|member| member.state == MemberState::Dead).map(Member::id)
+    }
+
     /// The record of a member or former member.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.table()?.get(id)

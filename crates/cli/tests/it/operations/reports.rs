@@ -81,6 +81,25 @@ fn replaced_member_is_not_missed() {
 }
 
 #[test]
+fn member_that_stays_away_after_a_power_failure_is_missed() {
+    let mut group = Group::joined(3, "");
+    group.kill(&[0, 1, 2]);
+    for index in [1, 2] {
+        group.start(index, "--data-dir $NAME");
+    }
+
+    for index in [1, 2] {
+        group.wait_output(index, "doctor", "WRONG  web1: gone; the group works without it");
+        assert_contains(&group.ok(index, "members"), "web1 is down");
+        assert_contains(&group.get(index, "/metrics"), r#"roundelay_link_up{peer="web1"} 0"#);
+    }
+
+    group.ok(1, "forget web1");
+    group.wait_ok(2, "doctor");
+    group.stop();
+}
+
+#[test]
 fn fleet_with_one_member_is_reported() {
     let mut group = Group::new(3);
     group.join(0, "--data-dir $NAME");
