@@ -9,8 +9,10 @@ use core::{mem::take, time::Duration};
 pub(super) const STOP_WINDOW: Duration = Duration::from_secs(1);
 /// An observer that outlasts all other machines has found a member within this time.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
-/// A member waits at most this long for its successor, and as long again for the members that stop with it.
-pub const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
+/// A member waits this long for each step: until a successor joins, until it catches up, and until the others stop.
+const STEP_TIMEOUT: Duration = Duration::from_secs(8);
+/// A member waits at most this long until its successor has joined and caught up.
+pub const HAND_OVER_TIMEOUT: Duration = STEP_TIMEOUT.saturating_mul(2);
 
 /// The departure of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -19,8 +21,9 @@ pub(super) struct Departure {
     since: Option<Time>,
     /// When it began to wait for the common end. Its application drains only then.
     draining_since: Option<Time>,
-    /// The view, and since when its members can be found by the observers that remain.
-    search: (u64, Time),
+    /// The current view, and since when this node has been waiting in it.
+    view: u64,
+    view_since: Time,
     wait: Option<Wait>,
     /// Whether [`Event::HandedOver`] is still to be emitted.
     pub(super) owes_answer: bool,
@@ -111,15 +114,16 @@ impl Departure {
     ) -> Option<Exit> {
         let now = cx.now();
         let since = self.since?;
-        let deadline = self.draining_since.unwrap_or(since) + HAND_OVER_TIMEOUT;
+        let deadline = self.deadline(since);
         let is_left_behind =
             self.draining_since.is_some() && situation.is_some_and(|it| !it.progress.has_quorum);
         let situation = situation.filter(|_| now < deadline);
 
         if let Some(Situation { plan, .. }) = situation
-            && plan.view != self.search.0
+            && plan.view != self.view
         {
-            self.search = (plan.view, now);
+            self.view = plan.view;
+            self.view_since = now;
         }
         self.wait = situation.and_then(|situation| self.next_wait(situation, now.since(since), cx));
         if self.wait == Some(Wait::CommonEnd) {
@@ -139,6 +143,16 @@ impl Departure {
         }
     }
 
+    /// A new view starts a new step, so that a successor that joins late still has time to catch up.
+    fn deadline(&self, since: Time) -> Time {
+        if let Some(draining_since) = self.draining_since {
+            return draining_since + STEP_TIMEOUT;
+        }
+
+        let end_of_step = since.max(self.view_since) + STEP_TIMEOUT;
+        end_of_step.min(since + HAND_OVER_TIMEOUT)
+    }
+
     fn next_wait(&self, situation: Situation<'_>, waited: Duration, cx: &Cx<'_>) -> Option<Wait> {
         let Situation { progress, plan, spreading, fleet, .. } = situation;
         let leavers = &spreading.leavers;
@@ -149,7 +163,7 @@ impl Departure {
             && plan.voters.len() > 1
             && !cx.omits(RestartMutation::LeavesOneByOne);
         // When a whole fleet stops, nobody is left to pass the goodbyes on, and gossip still lists some of its nodes.
-        let is_searched = cx.now().since(self.search.1) < SEARCH_TIME;
+        let is_searched = cx.now().since(self.view_since) < SEARCH_TIME;
         let remains = |outsider| is_searched || spreading.is_linked(outsider);
         if can_stop && staying.voters.is_empty() && !fleet.outsiders(plan, leavers).any(remains) {
             // This needs no quorum: the first members may have stopped already.

@@ -109,6 +109,48 @@ fn observer_behind_a_firewall_is_promoted_last() {
 }
 
 #[test]
+fn late_successor_has_time_to_catch_up() {
+    let mut fleet = fleet(3, 1);
+    fleet.resize(3);
+    (1..=3).for_each(|ticket| fleet.send(0, ticket));
+
+    // The application of the successor reads nothing, so it never catches up.
+    let mut successor = automatic(3, 1, 3, Storage::DataDir);
+    successor.group.as_mut().unwrap().order.as_mut().unwrap().unread_bytes_max = 1;
+    fleet.replace(successor);
+    fleet.run(3000 * MS);
+
+    fleet.command(2, Command::Leave);
+    fleet.run_until(|fleet| fleet.members(2).contains(&3));
+    fleet.run(7500 * MS);
+    assert!(!fleet.events.contains(&(2, Event::LeaveDone)));
+
+    fleet.run(2000 * MS);
+    assert!(fleet.events.contains(&(2, Event::LeaveDone)));
+}
+
+#[test]
+fn member_that_does_not_return_is_down() {
+    let mut fleet = fleet(3, 1);
+    for i in 0..3 {
+        fleet.command(i, Command::Holds(crate::holds::Command::Load(<_>::default())));
+    }
+    fleet.shut_down(&[0, 1, 2]);
+
+    for i in [1, 2] {
+        let mut config = automatic(i, 1, 100 + i as u128, Storage::DataDir);
+        let known = vec![(name(0), "0".into())];
+        config.gossip.as_mut().unwrap().neighbors =
+            gossip::Neighbors::Joined { address: format!("{i}"), in_group: true, known };
+        fleet.restart(config);
+    }
+    fleet.run(30_000 * MS);
+
+    assert_eq!(fleet.members(1).len(), 2);
+    assert!(fleet.node(1).status().peers.contains(&(id(0), detector::State::Down)));
+}
+
+#[test]
 fn only_the_last_member_hands_over_to_less_storage() {
     let mut fleet = fleet(3, 1);
     fleet.resize(3);
