@@ -58,7 +58,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         // With a member of an earlier version, the group may need all of its machines.
-        let needs_all = self.has_old_machine();
+        let needs_all = self.has_old_machine()
+            || (shutdown == Shutdown::PowerFailure && self.only_fixed_members_lack_logs());
         let members = self.members();
         self.send_last_messages();
 
@@ -208,6 +209,19 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.expect(ONE_VIEW, "a machine does not stop", |run| {
             nodes.iter().all(|node| !run.sim.runs(*node))
         })
+    }
+
+    /// A fixed member does not announce its storage. To durable members, it looks as if it had lost its log, and they
+    /// have to wait for an absent member that may have the messages (V5).
+    fn only_fixed_members_lack_logs(&self) -> bool {
+        let has_log = |node: &NodeId| {
+            let group = self.scenario.node(*node).config.group.as_ref();
+            group.and_then(|group| group.order.as_ref()).is_some_and(|order| order.durable)
+        };
+        let (durable, others): (Vec<_>, Vec<_>) = self.members().into_iter().partition(has_log);
+
+        let is_mixed = !durable.is_empty() && !others.is_empty();
+        is_mixed && others.iter().all(|node| self.scenario.machine(*node) == Machine::Fixed)
     }
 
     fn all_have_disks(&self) -> bool {
