@@ -58,8 +58,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         // With a member of an earlier version, the group may need all of its machines.
-        let needs_all = self.has_old_machine()
-            || (shutdown == Shutdown::PowerFailure && self.only_fixed_members_lack_logs());
+        let needs_all = self.has_old_machine();
         let members = self.members();
         self.send_last_messages();
 
@@ -73,10 +72,16 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let mut listed = dice.shuffled(last.members.iter().map(|member| member.id));
         listed.retain(|node| !self.sim.runs(*node));
         listed.truncate(last.majority());
-        for node in machines {
-            if !self.sim.runs(node) && (listed.contains(&node) || needs_all || dice.chance(500)) {
-                self.restart(node, true);
-            }
+        let stopped = machines.into_iter().filter(|node| !self.sim.runs(*node));
+        let (mut returning, others): (Vec<_>, Vec<_>) =
+            stopped.partition(|node| listed.contains(node) || needs_all || dice.chance(500));
+
+        if shutdown == Shutdown::PowerFailure && self.waits_for_logs(&last, &returning) {
+            self.sim.heal();
+            returning.extend(others);
+        }
+        for node in returning {
+            self.restart(node, true);
         }
 
         self.expect(CONTINUES, "a majority of the disks does not continue", |run| {
@@ -211,17 +216,20 @@ impl<P: SystemUnderTest> Run<'_, P> {
         })
     }
 
-    /// A fixed member does not announce its storage. To durable members, it looks as if it had lost its log, and they
-    /// have to wait for an absent member that may have the messages (V5).
-    fn only_fixed_members_lack_logs(&self) -> bool {
+    /// Whether these machines have to wait for absent members that may have the messages (V5). A fixed member does not
+    /// announce its storage, so one without a log looks like a durable member that has lost it.
+    fn waits_for_logs(&self, view: &View, returning: &[NodeId]) -> bool {
         let has_log = |node: &NodeId| {
             let group = self.scenario.node(*node).config.group.as_ref();
             group.and_then(|group| group.order.as_ref()).is_some_and(|order| order.durable)
         };
-        let (durable, others): (Vec<_>, Vec<_>) = self.members().into_iter().partition(has_log);
+        let members = || view.members.iter().map(|member| member.id);
+        let looks_durable = |node| has_log(&node) || self.scenario.machine(node) == Machine::Fixed;
 
-        let is_mixed = !durable.is_empty() && !others.is_empty();
-        is_mixed && others.iter().all(|node| self.scenario.machine(*node) == Machine::Fixed)
+        let logs = members().filter(|node| returning.contains(node) && has_log(node)).count();
+        let absent = members().filter(|node| !returning.contains(node)).count();
+        let needed = view.len().div_ceil(2);
+        members().all(looks_durable) && logs < needed && logs + absent >= needed
     }
 
     fn all_have_disks(&self) -> bool {
