@@ -119,11 +119,14 @@ impl<'a> Fleet<'a> {
     }
 
     /// Returns what is left of a plan if only members of earlier versions remain. They send no further plans.
-    pub(super) fn remains_of(self, plan: &Plan) -> Option<Plan> {
+    pub(super) fn remains_of(self, plan: &Plan, own: &Name) -> Option<Plan> {
         // A node that has started since has no records of the dead.
         let runs = |voter: &&Voter| {
-            // After its clock was set back, the next instance of a voter has a smaller id.
-            let is_replaced = |known: &Member| known.life != voter.instance && !known.in_group;
+            // After its clock was set back, the next instance of a voter has a smaller id. Such a record may also be
+            // out of date, unless it is that of an observer, or of this node.
+            let is_replaced = |known: &Member| {
+                known.life != voter.instance && (!known.in_group || known.name == *own)
+            };
             let known = self.0.member(voter.name.id());
             known.is_some_and(|known| !is_replaced(known)) && !self.has_ended(voter)
         };

@@ -173,7 +173,7 @@ impl Roles {
         let plan = self.plan().filter(|plan| is_joiner && !Fleet(gossip).has_outlived(plan))?;
 
         // Members of earlier versions send no plan after a recovery, which changes the id.
-        Fleet(gossip).remains_of(plan).is_none().then_some(plan.group_id)
+        Fleet(gossip).remains_of(plan, &self.me.name).is_none().then_some(plan.group_id)
     }
 
     /// Returns whether an observer could take the group over from this node.
@@ -394,7 +394,8 @@ impl Roles {
         }
 
         let is_accepted = plan.accepts(self.me.instance);
-        let plan = fleet.remains_of(&plan).filter(|_| is_accepted).map_or(plan, Arc::new);
+        let remains = fleet.remains_of(&plan, &self.me.name).filter(|_| is_accepted);
+        let plan = remains.map_or(plan, Arc::new);
         let wants_place = match self.phase {
             // The rest of the table only matters while the known nodes fit.
             Phase::Starting if fleet.is_incomplete() && fleet.fits(&plan) => return,
