@@ -2,7 +2,7 @@
 
 use super::{
     connectivity::Links,
-    state::{Cx, Local, MemberState, Outside, Role, ViewChange},
+    state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
@@ -115,6 +115,12 @@ impl ViewChange {
     }
 
     pub(super) fn install(&mut self, value: Value, cx: &mut Cx<'_>) {
+        // A stopped node no longer knows its view, so any late decision looks new to it. Saving that one would replace
+        // the votes and the report that bind its next instance (V1).
+        if self.node.leaving == Leaving::Stopped {
+            return;
+        }
+
         if let Some(recovery) = value.lineage {
             // Members count as reachable only after they have sent a message in the new group.
             if self.node.group_id != recovery.cluster {

@@ -239,7 +239,7 @@ impl ViewChange {
 
     /// Whether this node has asked to leave, and the group no longer needs it.
     pub(crate) fn has_left(&self) -> bool {
-        self.node.leaving == Leaving::Done
+        self.node.leaving >= Leaving::Done
     }
 
     /// Whether this node and a quorum could hear each other at the last check.

@@ -2,7 +2,7 @@
 
 use super::{
     joiners::Joiner,
-    state::{Cx, Local, MemberState, Outside, Role, ViewChange},
+    state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, JoinRefusal},
 };
 use crate::{
@@ -82,6 +82,7 @@ impl ViewChange {
 
         self.role = Role::Outside(Outside::default());
         self.node.finish_leaving(cx);
+        self.node.leaving = Leaving::Stopped;
     }
 
     /// Whether this node asks for a place, but has no link with one of the members (V4).

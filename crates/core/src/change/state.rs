@@ -99,6 +99,8 @@ pub(super) enum Leaving {
     No,
     Asked,
     Done,
+    /// Done, but the view still lists this node (R11).
+    Stopped,
 }
 
 /// The state of a member in the installed view.
@@ -268,7 +270,7 @@ impl Local {
 
     /// Reports that the group no longer needs this node.
     pub(super) fn finish_leaving(&mut self, cx: &mut Cx<'_>) {
-        if self.leaving != Leaving::Done {
+        if self.leaving < Leaving::Done {
             self.leaving = Leaving::Done;
             cx.emit(Event::Out { left: true, slow: false });
         }

@@ -74,6 +74,27 @@ fn any_majority_continues_after_a_common_stop() {
 }
 
 #[test]
+fn late_decision_does_not_change_the_record_of_a_stopped_member() {
+    let mut fleet = fleet(3, 1);
+    let newcomer = fleet.members(0)[2];
+    let admission = fleet.records[&newcomer].clone();
+    fleet.resize(3);
+
+    for i in 0..3 {
+        fleet.command(i, Command::Holds(crate::holds::Command::Load(<_>::default())));
+        fleet.command(i, Command::Leave);
+    }
+    fleet.run_until(|fleet| fleet.events.contains(&(newcomer, Event::LeaveDone)));
+    let last = fleet.records[&newcomer].clone();
+
+    let view = admission.installed.view.number - 1;
+    let body = change::Body::Decided { value: admission.installed.into() };
+    let message = Message::Change(change::Message { cluster: admission.cluster, view, body });
+    fleet.input(newcomer, Input::Message { from: id(0), message });
+    assert_eq!(fleet.records[&newcomer], last);
+}
+
+#[test]
 fn members_stop_together_although_they_miss_the_goodbye_of_an_observer() {
     let mut fleet = fleet(4, 1);
     fleet.resize(3);
