@@ -53,8 +53,8 @@ fn thousand_seeds_pass_and_cover_all_faults() {
 #[test]
 fn rare_runs_pass() {
     for seed in [
-        11_278, 27_959, 35_549, 72_119, 84_769, 303_009, 316_619, 334_660, 436_579, 459_835,
-        468_509, 476_216, 493_552,
+        11_278, 27_959, 35_549, 72_119, 84_769, 97_219, 303_009, 316_619, 334_660, 436_579,
+        459_835, 468_509, 476_216, 493_552,
     ] {
         let ended = attempt(&Scenario::of_sweep(seed, Selection::ALL), &mut |_| ());
         assert!(ended.is_ok(), "seed {seed}: {ended:?}");

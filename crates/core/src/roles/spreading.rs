@@ -55,8 +55,18 @@ impl Spreading {
 
         // The peers of a node without a plan have just started as well, and wait for one.
         let fanout = if self.plan.is_none() { usize::MAX } else { FANOUT };
-        self.replace(Arc::clone(plan), cx);
+        let plan = self.with_remembered_size(plan).map_or_else(|| Arc::clone(plan), Arc::new);
+        self.replace(plan, cx);
         self.send(fanout, fleet, cx);
+    }
+
+    /// Returns a later plan with the size of the own one, if it has none: all members that knew the size are gone (R2).
+    fn with_remembered_size(&self, later: &Plan) -> Option<Plan> {
+        let own = self.plan.as_deref().filter(|own| own.group_id == later.group_id)?;
+        let is_dropped = own.size.is_some() && later.size.is_none();
+
+        let size_age = later.view.checked_sub(own.view)?.saturating_add(own.size_age);
+        is_dropped.then(|| Plan { size: own.size, size_age, ..later.clone() })
     }
 
     /// Returns the own plan with the size of another member, if that remembers a later resize (R2).
@@ -153,6 +163,20 @@ fn recency(plan: &Plan) -> (u64, Option<Reverse<u64>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn observer_remembers_a_size_that_was_dropped() {
+        let own = Plan { size_age: 1, ..Plan::new(1, 1, 9, Some(3), Vec::new()) };
+        let spreading = Spreading { plan: Some(own.into()), ..Spreading::default() };
+        let remembered = |group, size| {
+            let plan = spreading.with_remembered_size(&Plan::new(group, 1, 11, size, Vec::new()));
+            plan.map(|plan| (plan.view, plan.size, plan.size_age))
+        };
+
+        assert_eq!(remembered(1, None), Some((11, Some(3), 3)));
+        assert_eq!(remembered(1, Some(5)), None);
+        assert_eq!(remembered(2, None), None);
+    }
 
     #[test]
     fn member_takes_the_size_that_was_stored_last() {
