@@ -11,6 +11,7 @@ use crate::{
     stack::Message,
     time::Time,
     trace::TraceHasher,
+    values,
 };
 use alloc::collections::{BTreeMap, VecDeque};
 use core::{
@@ -49,6 +50,10 @@ impl Lane {
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent
             }
+            // The holder of a lock waits for these. Equal tables need no other message.
+            Message::Values(
+                values::Message::Exchange { .. } | values::Message::Exchanged { .. },
+            ) => Self::Urgent,
             Message::Gossip(_) | Message::Values(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
             Message::Scheduler(message) if message.jobs.len() > 1 => Self::State,

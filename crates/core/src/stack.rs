@@ -362,6 +362,7 @@ impl Protocol for Stack {
             }
             self.update_role(cx);
             self.inform_member(cx);
+            self.show_view_to_values(cx);
         }
 
         if cx.checks_invariants()
@@ -401,7 +402,7 @@ impl Stack {
             }
             Message::Gossip(message) => self.on_gossip_message(from, message, cx),
             Message::Roles(message) => self.drive_roles(Input::Message { from, message }, cx),
-            Message::Values(message) => self.drive_values(Input::Message { from, message }, cx),
+            Message::Values(message) => self.on_values_message(from, message, cx),
             Message::Holders(holders::Message::Ask { ticket, lock }) => {
                 let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
                 cx.send(from, Message::Holders(holders::Message::Answer(clients)));

@@ -6,6 +6,7 @@
 //! | part | job |
 //! | --- | --- |
 //! | `machine` | takes changes, and tells each neighbour the summary of the table until it confirms |
+//! | `machine::exchange` | levels the tables of all members, for the holder of a lock |
 //! | `fetch` | reads the changes of one neighbour, and answers such requests |
 //! | `peer` | notes how far this node and one neighbour have read each other |
 //! | `hand_over` | tracks which values of a leaving node another one keeps |

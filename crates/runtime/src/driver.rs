@@ -63,7 +63,7 @@ use bytes::Bytes;
 use executor::Executor;
 use peers::Peers;
 use requests::RequestHandler;
-use roundelay_core::{Input, holds, multicast, roles, scheduler, stack::Command};
+use roundelay_core::{Input, holds, multicast, roles, scheduler, stack::Command, values};
 use sockets::Sockets;
 use std::{
     future::poll_fn,
@@ -132,6 +132,8 @@ enum Wakeup {
     HoldsSaved(Result<u64, StorageError>),
     /// The last change of a job in a save, and whether the save has succeeded.
     JobsSaved((u64, bool)),
+    /// The last change of a value that is on disk.
+    ValuesSaved(u64),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -219,6 +221,9 @@ impl Driver {
                 let saved = if_ready(data_dir.poll_holds_saved(cx)).map(Wakeup::HoldsSaved);
                 let saved = saved
                     .or_else(|| if_ready(data_dir.jobs()?.poll_saved(cx)).map(Wakeup::JobsSaved));
+                let saved = saved.or_else(|| {
+                    if_ready(data_dir.values()?.poll_saved(cx)).map(Wakeup::ValuesSaved)
+                });
                 saved.or_else(|| if_ready(data_dir.poll_appended(cx)).map(Wakeup::Appended))
             }
             Source::Snapshot => {
@@ -246,6 +251,9 @@ impl Driver {
             }
             Wakeup::JobsSaved((change, is_ok)) => {
                 executor.command(Command::Scheduler(scheduler::Command::Saved { change, is_ok }));
+            }
+            Wakeup::ValuesSaved(change) => {
+                executor.command(Command::Values(values::Command::Saved(change)));
             }
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);

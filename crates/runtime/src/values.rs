@@ -31,7 +31,7 @@ use roundelay_core::{
     stack::{Progress, Stack},
     values::{Command, Refusal},
 };
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 use tokio::sync::{oneshot, watch};
 
 /// The reason why a value was not changed, or not saved.
@@ -147,6 +147,20 @@ impl Node {
     /// Reads the values of all neighbors again. After an outage, [`Progress::has_compared`] then tells when this node has them.
     pub fn compare_values(&self) {
         self.requests().send_now(Request::Values(Command::Compare));
+    }
+
+    /// Waits until this node has the values that the other members have now, and until they have its own, with a
+    /// majority of them on disk. It waits for as long as this node is no member, or keeps no values.
+    ///
+    /// If a member runs a version without [exchanges](roundelay_core::rules::EXCHANGES), this returns at once.
+    pub async fn exchange_values(&self) {
+        let shared = self.shared();
+        let ticket = shared.exchange_ticket.fetch_add(1, Ordering::SeqCst) + 1;
+        self.requests().send_now(Request::Values(Command::Exchange(ticket)));
+
+        let mut exchanged = shared.exchanged.subscribe();
+        let finished = exchanged.wait_for(|finished| *finished >= ticket).await;
+        drop(finished.expect("this handle keeps the sender"));
     }
 
     /// Asks the neighbors to keep the values and job records of this node, or takes that back. See [`Progress::owes_values`].

@@ -5,6 +5,7 @@
 //! of each topic, and then fall silent.
 
 pub mod agents;
+pub mod holders;
 mod ledger;
 mod machines;
 

@@ -2,7 +2,7 @@
 
 use roundelay_sim::values::{
     agents::{self, Omission},
-    run,
+    holders, run,
 };
 use std::env;
 
@@ -50,5 +50,23 @@ fn each_rule_of_agents_is_needed() {
     ] {
         let mut failures = (0..100).filter_map(|seed| agents::run(seed, Some(omission)).err());
         assert!(failures.any(|why| why.contains(failure)), "{omission:?}");
+    }
+}
+
+#[test]
+fn holder_reads_what_earlier_holders_have_confirmed() {
+    let seeds = env::var("HOLDER_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    let run = |seed| holders::run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+    let changes: u64 = (0..seeds).map(run).sum();
+
+    println!("{seeds} runs: {changes} confirmed changes");
+    assert!(changes > 10 * seeds);
+}
+
+#[test]
+fn each_exchange_of_a_holder_is_needed() {
+    for omission in [holders::Omission::BeforeRead, holders::Omission::AfterChange] {
+        let mut failures = (0..100).filter_map(|seed| holders::run(seed, Some(omission)).err());
+        assert!(failures.any(|why| why.contains("older")), "{omission:?}");
     }
 }

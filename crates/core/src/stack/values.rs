@@ -1,9 +1,9 @@
 //! Connects the values of a node to gossip, which carries their changes, and to the group, which has the earlier ones.
 
-use super::{Child, ChildEvent, Command, Cx, Stack};
+use super::{Child, ChildEvent, Command, Cx, Message, Stack};
 use crate::{
     gossip,
-    id::InstanceId,
+    id::{InstanceId, NodeId},
     protocol::{Input, InputOf},
     rules, scheduler,
     values::{self, Values},
@@ -47,7 +47,37 @@ impl Stack {
         self.drive_values(Input::Command(command), cx);
     }
 
+    pub(super) fn on_values_message(
+        &mut self,
+        from: NodeId,
+        message: values::Message,
+        cx: &mut Cx<'_>,
+    ) {
+        match message {
+            // A member that uses the library may keep no values. An exchange must not wait for it.
+            values::Message::Exchange { request, .. } if self.values.is_none() => {
+                let answer = values::Message::Exchanged {
+                    request,
+                    summary: None,
+                    is_saved: true,
+                    is_complete: false,
+                };
+                cx.send(from, Message::Values(answer));
+            }
+            message => self.drive_values(Input::Message { from, message }, cx),
+        }
+    }
+
+    /// Tells the values the current view, in which their exchanges take place.
+    pub(super) fn show_view_to_values(&mut self, cx: &mut Cx<'_>) {
+        let view = self.group.as_ref().and_then(|group| group.change.machine.view());
+        if let Some(values) = &mut self.values {
+            values.step(cx, |values, cx| values.on_view(view, self.id, cx));
+        }
+    }
+
     pub(super) fn drive_values(&mut self, input: InputOf<Values>, cx: &mut Cx<'_>) {
+        self.show_view_to_values(cx);
         let Some(values) = &mut self.values else { return };
         values.handle(input, cx);
 

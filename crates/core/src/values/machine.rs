@@ -1,5 +1,7 @@
 //! The state machine: takes changes, and keeps the neighbours up to date.
 
+mod exchange;
+
 use super::{
     Command, Cx, Event, LIST_MAX, Message, Summary, Table, Timer, Value, Version,
     fetch::{self, Fetch},
@@ -16,6 +18,7 @@ use crate::{
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::{mem, time::Duration};
+use exchange::{Answer, Exchanges};
 
 /// The time from a change to its announcement. The rumor with the value is usually faster.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(200);
@@ -49,6 +52,7 @@ pub struct Values {
     unshared: Option<u64>,
     /// The last change that is on disk. None without a disk.
     saved: Option<u64>,
+    exchanges: Exchanges,
 }
 
 impl Values {
@@ -68,6 +72,7 @@ impl Values {
             missing: BTreeMap::new(),
             unshared: None,
             saved: None,
+            exchanges: Exchanges::default(),
         }
     }
 
@@ -192,6 +197,7 @@ impl Protocol for Values {
                     self.fetch_after(peer, cx);
                 }
             }
+            Input::Timer(Timer::Exchange) => self.send_exchange(cx),
             Input::Command(Command::Load(saved)) => {
                 for value in saved {
                     self.table.merge(value);
@@ -203,6 +209,7 @@ impl Protocol for Values {
             }
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
+            Input::Command(Command::Exchange(ticket)) => self.request_exchange(ticket),
             Input::Command(Command::HandOver) => self.begin_hand_over(cx),
             Input::Command(Command::Stay) => {
                 self.has_stayed = true;
@@ -213,6 +220,7 @@ impl Protocol for Values {
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Start(_) | Input::Appended(_) => {}
         }
+        self.advance_exchanges(cx);
 
         if cx.checks_invariants() {
             self.check_invariants();
@@ -391,7 +399,7 @@ impl Values {
 
         // The peer repeats its request, so this only has to remember which save it waits for.
         let (promised, end) = *peer.promise.get_or_insert((summary, self.table.end()));
-        if self.saved.is_none_or(|saved| saved >= end) {
+        if is_saved(self.saved, end) {
             peer.promise = None;
             cx.send(id, Message::Kept(promised));
         }
@@ -468,6 +476,13 @@ impl Values {
             }
             Message::Confirm(summary) => self.on_confirm(from, summary, false),
             Message::Kept(summary) => self.on_confirm(from, summary, true),
+
+            Message::Exchange { request, view, summary } => {
+                self.on_exchange(from, request, view, summary, cx);
+            }
+            Message::Exchanged { request, summary, is_saved, is_complete } => {
+                self.on_exchanged(from, request, Answer { summary, is_saved, is_complete }, cx);
+            }
 
             Message::Ask { request, instance, after } if instance == self.instance => {
                 cx.send(from, fetch::changes(request, after, &self.table));
@@ -556,4 +571,9 @@ impl Values {
         let source = self.fetch.as_ref().map(|fetch| fetch.peer);
         assert!(source.is_none_or(|peer| self.peers.contains_key(&peer)), "a request has a link");
     }
+}
+
+/// Whether a disk that has saved so far has this change. A node without a disk has nothing to wait for.
+fn is_saved(saved: Option<u64>, change: u64) -> bool {
+    saved.is_none_or(|saved| saved >= change)
 }

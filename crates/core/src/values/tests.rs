@@ -1,5 +1,7 @@
 //! Step tests of the rules. The simulator checks whole stacks (`sim/src/values.rs`).
 
+mod exchanges;
+
 use super::*;
 use crate::{
     gossip::{Stamp, Topic},

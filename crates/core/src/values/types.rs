@@ -138,9 +138,29 @@ pub enum Message {
     Leaving(Summary),
     /// Answers [`Message::Leaving`] once the sender has saved those values, unless it is leaving itself.
     Kept(Summary),
+    /// Asks another member to read the table of the sender (K10).
+    Exchange {
+        /// The number of the request.
+        request: u64,
+        /// The number of the view. Only its members answer.
+        view: u64,
+        /// The table.
+        summary: Summary,
+    },
+    /// Answers [`Message::Exchange`] once the sender has those values, and again once it has saved them.
+    Exchanged {
+        /// The number of the request.
+        request: u64,
+        /// The table of the sender. None if it keeps no values.
+        summary: Option<Summary>,
+        /// Whether the values are on its disk, or it has none.
+        is_saved: bool,
+        /// Whether it has all confirmed values (K11).
+        is_complete: bool,
+    },
 }
 
-/// The timers of the protocol. Neither runs while all neighbours have the same values.
+/// The timers of the protocol. None runs while all neighbours have the same values, and no exchange is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -149,6 +169,8 @@ pub enum Timer {
     Announce,
     /// Give up a request that has no answer.
     Fetch,
+    /// Repeat the request of an exchange.
+    Exchange,
 }
 
 /// What the application can request.
@@ -176,6 +198,8 @@ pub enum Command {
     Stay,
     /// The changes up to this number are on disk. A driver with a disk says so first after [`Command::Load`].
     Saved(u64),
+    /// Exchange the values with all other members, as soon as this node is one (K10). The tickets grow from 1.
+    Exchange(u64),
 }
 
 /// What the protocol reports.
@@ -203,6 +227,8 @@ pub enum Event {
         /// The payload.
         payload: Bytes,
     },
+    /// The exchanges up to this ticket are finished.
+    Exchanged(u64),
 }
 
 /// Why a value was refused.

@@ -296,7 +296,7 @@ impl Executor {
         for timer in self.timers.take_end_of_batch() {
             self.input(Input::Timer(timer));
         }
-        self.note_saved_values();
+        self.mark_values();
         self.inputs = 0;
         self.labels.trim(self.machine.stack().order());
 
@@ -504,17 +504,18 @@ impl Executor {
                 let error = RetainError::from_refusal(reason);
                 self.application.replies().on_value_refused(ticket, error);
             }
+            values::Event::Exchanged(ticket) => _ = self.shared.exchanged.send_replace(ticket),
             // The stack consumes this event itself.
             values::Event::Publish { .. } => {}
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
     }
 
-    /// Only a peer that leaves waits for this, and its repetitions wake the driver.
-    fn note_saved_values(&mut self) {
+    /// Asks the disk to report when it has the values of this batch.
+    fn mark_values(&mut self) {
         let end = self.values_end();
-        if let Some(saved) = self.data_dir.values().and_then(|file| file.mark(end)) {
-            self.command(Command::Values(values::Command::Saved(saved)));
+        if let Some(file) = self.data_dir.values() {
+            file.mark(end);
         }
     }
 

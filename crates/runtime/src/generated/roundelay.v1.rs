@@ -428,7 +428,7 @@ pub struct Values {
     /// The number of a request, which its answer repeats.
     #[prost(fixed64, tag = "1")]
     pub request: u64,
-    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub body: ::core::option::Option<values::Body>,
 }
 /// Nested message and enum types in `Values`.
@@ -457,7 +457,31 @@ pub mod values {
         /// Answers "leaving" like "confirm", if the sender is not leaving itself.
         #[prost(message, tag = "9")]
         Kept(super::ValueSummary),
+        #[prost(message, tag = "10")]
+        Exchange(super::ValueExchange),
+        /// Answers "exchange" once the sender has those values, and again once it has saved them.
+        #[prost(message, tag = "11")]
+        Exchanged(super::ValuesExchanged),
     }
+}
+/// Asks another member of this view to read the table of the sender.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValueExchange {
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    #[prost(message, optional, tag = "2")]
+    pub summary: ::core::option::Option<ValueSummary>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValuesExchanged {
+    /// Not set if the sender keeps no values.
+    #[prost(message, optional, tag = "1")]
+    pub summary: ::core::option::Option<ValueSummary>,
+    #[prost(bool, tag = "2")]
+    pub is_saved: bool,
+    /// Whether the sender has all values that were confirmed under a lock.
+    #[prost(bool, tag = "3")]
+    pub is_complete: bool,
 }
 /// Describes the table of values of one instance.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

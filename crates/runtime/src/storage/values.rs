@@ -22,11 +22,10 @@ use roundelay_core::{gossip::Topic, values::Value};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
+    task::{Context, Poll, ready},
 };
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The file exists once a topic has had a value. Earlier versions ignore it.
 pub(super) const FILE: &str = "values.redb";
@@ -35,9 +34,9 @@ pub(super) const FILE: &str = "values.redb";
 pub(crate) struct ValueFile {
     /// The values of the previous instance, until the driver takes them.
     saved: Vec<Arc<Value>>,
-    /// The last mark that was set, and the last one that is on disk, until the driver takes it.
+    /// The last mark that was set, and those that have reached the disk.
     marked: u64,
-    durable: Arc<AtomicU64>,
+    durable: UnboundedReceiver<u64>,
     writer: BatchWriter<Job>,
 }
 
@@ -57,8 +56,9 @@ struct Writer {
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
-    mark: u64,
-    durable: Arc<AtomicU64>,
+    /// The last mark, until it is on disk.
+    mark: Option<u64>,
+    durable: UnboundedSender<u64>,
     waiting: Vec<Reply<(), String>>,
 }
 
@@ -73,14 +73,14 @@ impl ValueFile {
             loaded => loaded?,
         };
 
-        let durable = Arc::<AtomicU64>::default();
+        let (reports, durable) = unbounded_channel();
         let writer = Writer {
             path: path.clone(),
             dir_check,
             database: None,
             unsaved: BTreeMap::new(),
-            mark: 0,
-            durable: Arc::clone(&durable),
+            mark: None,
+            durable: reports,
             waiting: Vec::new(),
         };
 
@@ -102,12 +102,16 @@ impl ValueFile {
         self.writer.send(Job::Change(topic, None));
     }
 
-    /// Takes the number of the last change so far. Returns an earlier such number if that has reached the disk since.
-    pub(crate) fn mark(&mut self, change: u64) -> Option<u64> {
+    /// Takes the number of the last change so far.
+    pub(crate) fn mark(&mut self, change: u64) {
         if std::mem::replace(&mut self.marked, change) != change {
             self.writer.send(Job::Mark(change));
         }
-        Some(self.durable.swap(0, Ordering::Relaxed)).filter(|durable| *durable > 0)
+    }
+
+    /// Returns a mark that has reached the disk.
+    pub(crate) fn poll_saved(&mut self, cx: &mut Context<'_>) -> Poll<u64> {
+        ready!(self.durable.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Answers when all earlier changes are on disk.
@@ -124,7 +128,7 @@ impl Store for Writer {
     fn add(&mut self, job: Job) {
         match job {
             Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
-            Job::Mark(change) => self.mark = change,
+            Job::Mark(change) => self.mark = Some(change),
             Job::Confirm(reply) => self.waiting.push(reply),
         }
     }
@@ -147,8 +151,9 @@ impl Store for Writer {
     }
 
     fn report(&mut self, written: &Result<(), StorageError>) {
-        if written.is_ok() {
-            self.durable.store(self.mark, Ordering::Relaxed);
+        if let Some(mark) = self.mark.take_if(|_| written.is_ok()) {
+            // An error means that the node has stopped.
+            let _ = self.durable.send(mark);
         }
         for reply in self.waiting.drain(..) {
             drop(reply.send(written.as_ref().copied().map_err(ToString::to_string)));

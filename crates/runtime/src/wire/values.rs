@@ -34,6 +34,14 @@ pub(super) fn from_values(message: &Message) -> v1::Values {
             let values = values.iter().map(|value| from_value(value)).collect();
             (request, Body::List(v1::ValueList { covered, values }))
         }
+        Message::Exchange { request, view, summary } => {
+            let summary = Some(from_summary(summary, false));
+            (request, Body::Exchange(v1::ValueExchange { view, summary }))
+        }
+        Message::Exchanged { request, summary, is_saved, is_complete } => {
+            let summary = summary.map(|summary| from_summary(summary, false));
+            (request, Body::Exchanged(v1::ValuesExchanged { summary, is_saved, is_complete }))
+        }
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -59,6 +67,15 @@ pub(super) fn to_values(message: v1::Values) -> IfKnown<Message> {
         }
         Body::List(v1::ValueList { covered, values }) => {
             Message::Values { request, covered, values: to_list(&values, to_value)? }
+        }
+        Body::Exchange(v1::ValueExchange { view, summary }) => Message::Exchange {
+            request,
+            view,
+            summary: to_summary(&required(summary, "summary")?)?,
+        },
+        Body::Exchanged(v1::ValuesExchanged { summary, is_saved, is_complete }) => {
+            let summary = summary.as_ref().map(to_summary).transpose()?;
+            Message::Exchanged { request, summary, is_saved, is_complete }
         }
     }))
 }

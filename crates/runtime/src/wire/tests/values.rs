@@ -13,11 +13,18 @@ impl Random {
         let instance = self.instance();
         let summary = Summary::new(instance, number, hash, self.flag());
 
-        match self.below(8) {
+        match self.below(10) {
             0 => values::Message::Summary { summary, answer: self.flag() },
             1 => values::Message::Confirm(summary),
             6 => values::Message::Leaving(summary),
             7 => values::Message::Kept(summary),
+            8 => values::Message::Exchange { request, view: number, summary },
+            9 => values::Message::Exchanged {
+                request,
+                summary: self.maybe(|_| summary),
+                is_saved: self.flag(),
+                is_complete: self.flag(),
+            },
             2 => values::Message::Ask { request, instance, after: number },
             3 => {
                 let versions = self.list(0..=5, |random| (random.topic(), random.version()));

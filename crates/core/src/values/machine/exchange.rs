@@ -1,0 +1,260 @@
+//! Exchanges the table of a member with those of all other members (K10), so that a lock can carry values.
+//!
+//! A holder confirms a change after an exchange, and the next holder reads after one of its own. The first exchange has
+//! brought the change to all members of its view. The second one reads all members of that view or a later one, so it
+//! finds the change as long as one of them has kept it or has got it since.
+
+use super::{Values, is_saved};
+use crate::{
+    id::NodeId,
+    rules,
+    values::{Cx, Event, Message, Summary, Timer, peer::Peer},
+    view::View,
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::time::Duration;
+
+/// The pause between two requests of a round.
+const REPEAT: Duration = Duration::from_millis(250);
+
+/// The exchanges of one node: its own, and those that it answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Exchanges {
+    members: Option<Members>,
+    /// The highest ticket that was requested, and the highest one that is finished.
+    requested: u64,
+    finished: u64,
+    round: Option<Round>,
+    /// The requests of other members that have no final answer yet.
+    owed: BTreeMap<NodeId, Owed>,
+    /// Whether this node has had all confirmed values at some time since it has become a member (K11).
+    is_complete: bool,
+}
+
+/// The view of this node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Members {
+    view: u64,
+    others: Vec<NodeId>,
+    know_exchanges: bool,
+}
+
+/// One attempt to exchange values with the members of one view. It serves all tickets from before its start.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Round {
+    request: u64,
+    ticket: u64,
+    /// The own table at the start. Later changes do not prolong the round.
+    summary: Summary,
+    answers: BTreeMap<NodeId, Answer>,
+}
+
+/// The fields of [`Message::Exchanged`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Answer {
+    pub(super) summary: Option<Summary>,
+    pub(super) is_saved: bool,
+    pub(super) is_complete: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Owed {
+    request: u64,
+    /// The table that this node has to read.
+    summary: Summary,
+    /// The last own change at the time when it had read that table.
+    read_at: Option<u64>,
+    is_asked: bool,
+}
+
+impl Values {
+    /// Takes the view of the node with this id, or None while it is no member.
+    pub(crate) fn on_view(&mut self, view: Option<&View>, id: NodeId, cx: &mut Cx<'_>) {
+        let exchanges = &mut self.exchanges;
+        if exchanges.members.as_ref().map(|it| it.view) == view.map(|it| it.number) {
+            return;
+        }
+
+        exchanges.members = view.map(|view| Members {
+            view: view.number,
+            others: view.members.iter().map(|it| it.id).filter(|other| *other != id).collect(),
+            know_exchanges: rules::known_to_all(view.members.iter().map(|it| it.life))
+                >= rules::EXCHANGES,
+        });
+        exchanges.is_complete &= view.is_some();
+
+        // Answers count for one view. The members that remain are asked again.
+        exchanges.round = None;
+        exchanges.owed.clear();
+        self.advance_exchanges(cx);
+    }
+
+    pub(super) fn request_exchange(&mut self, ticket: u64) {
+        self.exchanges.requested = self.exchanges.requested.max(ticket);
+    }
+
+    /// Sends the request of the open round to all other members.
+    pub(super) fn send_exchange(&self, cx: &mut Cx<'_>) {
+        let Exchanges { members: Some(members), round: Some(round), .. } = &self.exchanges else {
+            return;
+        };
+
+        let Round { request, summary, .. } = *round;
+        for member in &members.others {
+            cx.send(*member, Message::Exchange { request, view: members.view, summary });
+        }
+        cx.set_timer(Timer::Exchange, REPEAT);
+    }
+
+    pub(super) fn on_exchange(
+        &mut self,
+        from: NodeId,
+        request: u64,
+        view: u64,
+        summary: Summary,
+        cx: &mut Cx<'_>,
+    ) {
+        // The sender may have been removed without knowing it. If this node answered from a later view, the sender could
+        // confirm a change that the newcomers lack, or miss one that only they have.
+        let members = self.exchanges.members.as_ref();
+        if !members.is_some_and(|it| it.view == view && it.others.contains(&from)) {
+            return;
+        }
+
+        let owed = self.exchanges.owed.remove(&from).filter(|owed| owed.request == request);
+        let read_at = owed.and_then(|owed| owed.read_at);
+        self.exchanges.owed.insert(from, Owed { request, summary, read_at, is_asked: true });
+        self.read_member(from, summary, cx);
+    }
+
+    pub(super) fn on_exchanged(
+        &mut self,
+        from: NodeId,
+        request: u64,
+        answer: Answer,
+        cx: &mut Cx<'_>,
+    ) {
+        // Only an answer to this request is newer than the tickets. Any other summary may have waited in a stalled link.
+        let round = self.exchanges.round.as_mut().filter(|round| round.request == request);
+        let Some(round) = round else { return };
+
+        let known = round.answers.entry(from).or_insert(answer);
+        known.is_saved |= answer.is_saved;
+        known.is_complete |= answer.is_complete;
+
+        if let Some(summary) = answer.summary {
+            self.read_member(from, summary, cx);
+        }
+    }
+
+    /// Answers other members, and finishes and begins rounds. Any input may allow that.
+    pub(super) fn advance_exchanges(&mut self, cx: &mut Cx<'_>) {
+        let Some(members) = &self.exchanges.members else { return };
+        if !self.exchanges.is_complete && self.missing.is_empty() {
+            self.exchanges.is_complete = members.others.iter().all(|it| self.has_read(*it));
+        }
+        self.answer_exchanges(cx);
+
+        while self.exchanges.finished < self.exchanges.requested {
+            if self.exchanges.round.is_none() {
+                self.begin_round(cx);
+            }
+            if !self.finish_round(cx) {
+                break;
+            }
+        }
+    }
+
+    /// Reads the table of a member before that of any observer, which an exchange must not wait for.
+    fn read_member(&mut self, member: NodeId, summary: Summary, cx: &mut Cx<'_>) {
+        self.on_summary(member, summary, false, cx);
+
+        let members = self.exchanges.members.as_ref();
+        let is_member = |peer| members.is_some_and(|it| it.others.contains(&peer));
+        let reads_observer = self.fetch.as_ref().is_some_and(|fetch| !is_member(fetch.peer));
+        if reads_observer && self.peers.get(&member).is_some_and(Peer::is_ahead) {
+            self.fetch = None;
+            self.follow(member, cx);
+        }
+    }
+
+    /// Answers a request when this node has the table of its sender, and again when that is on disk.
+    fn answer_exchanges(&mut self, cx: &mut Cx<'_>) {
+        let mut all_owed = core::mem::take(&mut self.exchanges.owed);
+
+        all_owed.retain(|member, owed| {
+            if owed.read_at.is_none() && self.has_table(*member, owed.summary) {
+                owed.read_at = Some(self.table.end());
+            }
+            let Some(read_at) = owed.read_at else { return true };
+
+            let is_saved = is_saved(self.saved, read_at);
+            if core::mem::take(&mut owed.is_asked) || is_saved {
+                let answer = Message::Exchanged {
+                    request: owed.request,
+                    summary: Some(self.summary()),
+                    is_saved,
+                    is_complete: self.exchanges.is_complete,
+                };
+                cx.send(*member, answer);
+            }
+            !is_saved
+        });
+        self.exchanges.owed = all_owed;
+    }
+
+    fn begin_round(&mut self, cx: &mut Cx<'_>) {
+        self.exchanges.round = Some(Round {
+            request: cx.random(),
+            ticket: self.exchanges.requested,
+            summary: self.summary(),
+            answers: BTreeMap::new(),
+        });
+
+        if self.exchanges.members.as_ref().is_some_and(|it| it.know_exchanges) {
+            self.send_exchange(cx);
+        }
+    }
+
+    /// Finishes the open round if it can. Beside a member without exchanges, it does so at once.
+    fn finish_round(&mut self, cx: &mut Cx<'_>) -> bool {
+        let Some(members) = &self.exchanges.members else { return false };
+        let Some(round) = &self.exchanges.round else { return false };
+        if members.know_exchanges && !self.is_finished(round, &members.others) {
+            return false;
+        }
+
+        self.exchanges.is_complete |= members.know_exchanges;
+        self.exchanges.finished = round.ticket;
+        self.exchanges.round = None;
+
+        cx.cancel_timer(Timer::Exchange);
+        cx.emit(Event::Exchanged(self.exchanges.finished));
+        true
+    }
+
+    fn is_finished(&self, round: &Round, others: &[NodeId]) -> bool {
+        let answers = || others.iter().filter_map(|it| Some((*it, round.answers.get(it)?)));
+        let is_read = |(member, answer): &(NodeId, &Answer)| {
+            answer.summary.is_none_or(|summary| self.has_table(*member, summary))
+        };
+        let has_read_all = answers().filter(is_read).count() == others.len();
+
+        // After a power failure, the group continues with any majority. One of its disks has to have the change.
+        let own_disk = usize::from(is_saved(self.saved, round.summary.end));
+        let disks = own_disk + answers().filter(|(_, answer)| answer.is_saved).count();
+        let is_durable = 2 * disks > others.len() + 1;
+
+        // K11: if all members are new, a missing value may have been confirmed before they came. A complete member has
+        // taken part in each exchange since, so a value that it lacks was never confirmed.
+        let has_witness =
+            self.exchanges.is_complete || answers().any(|(_, answer)| answer.is_complete);
+        has_read_all && is_durable && (has_witness || self.missing.is_empty())
+    }
+
+    /// Whether this node has all values of a peer's table with this summary.
+    fn has_table(&self, peer: NodeId, summary: Summary) -> bool {
+        let Some(peer) = self.peers.get(&peer) else { return false };
+        peer.summary.is_some_and(|it| it.instance == summary.instance) && peer.read >= summary.end
+    }
+}
