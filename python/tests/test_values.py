@@ -1,13 +1,15 @@
 """Topics have a current value, and subscriptions cover several topics."""
 
 import asyncio
+import signal
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 import roundelay
-from processes import PROGRAM, Agent, Machine, released_program, reserved, run, wait_until
+from processes import PROGRAM, Agent, Machine, group, released_program, reserved, run, wait_until
 from roundelay import aio
 
 
@@ -100,3 +102,20 @@ def test_released_agent_refuses_what_it_would_ignore(stack: ExitStack) -> None:
     for call in calls:
         with pytest.raises(roundelay.Refused, match="upgrade it"):
             call()
+
+
+def test_lock_carries_values_to_other_threads() -> None:
+    with group(2) as (first, second), ThreadPoolExecutor() as threads:
+        with roundelay.lock("state", agent=first.address):
+            roundelay.set("state", "v1", agent=first.address)
+            assert not roundelay.get("state", agent=first.address).may_be_old
+
+            second.send_signal(signal.SIGSTOP)
+            with pytest.raises(roundelay.Error):
+                threads.submit(roundelay.get, "state", timeout=1, agent=first.address).result()
+            with pytest.raises(roundelay.OutcomeUnknown):
+                threads.submit(roundelay.set, "state", "v2", timeout=1, agent=first.address).result()
+            second.send_signal(signal.SIGCONT)
+
+        second.kill()
+        wait_until(lambda: roundelay.get("state", agent=first.address).may_be_old)

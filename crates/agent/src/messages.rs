@@ -2,6 +2,7 @@
 
 mod batch;
 mod earlier_ids;
+mod exchange;
 pub(crate) mod message_log;
 mod payloads;
 pub(crate) mod publishing;

@@ -75,9 +75,13 @@ pub(crate) enum Answer {
         reach: Option<Reach>,
     },
     /// Answers `get` for one topic.
-    Value(ValueLine),
+    Value {
+        #[serde(flatten)]
+        value: ValueLine,
+        may_be_old: bool,
+    },
     /// Answers `get` for a pattern.
-    Values { values: Vec<ValueLine> },
+    Values { values: Vec<ValueLine>, may_be_old: bool },
     /// Answers `send`: the message has this position.
     Sent {
         position: u64,
@@ -165,8 +169,8 @@ impl Printable for Answer {
                 let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
                 format!("published{value}{reach}")
             }
-            Self::Value(value) => value.describe(),
-            Self::Values { values } => values::table(values),
+            Self::Value { value, .. } => value.describe(),
+            Self::Values { values, .. } => values::table(values),
             Self::Sent { position, .. } => position.to_string(),
             Self::Saved { path, .. } => escape(path),
             Self::Handled(handled) => describe_handled(handled),

@@ -15,7 +15,7 @@ use crate::{
     address::DEFAULT_PORT,
     calls::{set_paused, within},
     connection::Agent,
-    link::{Link, Patience, Target},
+    link::{Link, Patience, Target, runs_under_lock},
     writer::Retention,
 };
 use bytes::Bytes;
@@ -133,6 +133,8 @@ impl Client {
     }
 
     /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.
+    ///
+    /// While this client or a clone has a [`Guard`](crate::Guard), the call returns when all members have the value.
     pub fn set(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
         PublishBuilder::new(self.clone(), topic, payload.into(), Retention::Retain)
     }
@@ -156,6 +158,9 @@ impl Client {
     }
 
     /// Returns the value of a topic. Fails if the agent has none, but cannot know that its group has none.
+    ///
+    /// While this client or a clone has a [`Guard`](crate::Guard), the call sees each value that an earlier holder has
+    /// set, or it fails.
     pub async fn get(&self, topic: &str) -> Result<Option<Value>, Error> {
         Ok(self.call(|link| Box::pin(read::values(link, topic.into(), false))).await?.pop())
     }
@@ -203,7 +208,14 @@ impl Client {
     }
 
     fn link(&self) -> Link {
-        Link::over(self.agent().clone(), self.target.clone(), Patience::within(self.timeout), log)
+        let patience = Patience::within(self.timeout);
+        let mut link = Link::over(self.agent().clone(), self.target.clone(), patience, log);
+        link.is_under_lock = self.is_under_lock();
+        link
+    }
+
+    fn is_under_lock(&self) -> bool {
+        self.guards.receiver_count() > 0 || runs_under_lock()
     }
 
     /// Lets later calls use the connection of a link, which is a new one after a restart.

@@ -5,7 +5,7 @@ use crate::{
     connection::{Agent, NoAgent, is_unreachable},
 };
 use roundelay::Credentials;
-use std::{fmt, future::pending, time::Duration};
+use std::{env, fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
 
@@ -44,6 +44,8 @@ pub struct Link {
     pub agent: Agent,
     /// Whether the next error ends the work, because repeating it would be wrong.
     pub is_final: bool,
+    /// Whether the caller holds a lock, which then carries the values that it reads and changes.
+    pub is_under_lock: bool,
     target: Target,
     patience: Patience,
     /// Whether the agent has ever answered, so that even a brief patience waits for it.
@@ -123,6 +125,7 @@ impl Link {
         Self {
             agent,
             is_final: false,
+            is_under_lock: runs_under_lock(),
             target,
             patience,
             has_answered: true,
@@ -244,6 +247,11 @@ impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Link").field("agent", &self.agent).finish_non_exhaustive()
     }
+}
+
+/// Whether this process was started by `roundelay lock`, directly or not.
+pub fn runs_under_lock() -> bool {
+    env::var_os("ROUNDELAY_LOCK").is_some_and(|lock| !lock.is_empty())
 }
 
 /// Tries to connect until the deadline, and then fails with `cause`.

@@ -1,7 +1,10 @@
 //! Reads values, and finds out whether they are current.
 
 use crate::{
-    api::v1::{self, CatchUp, Reason},
+    api::{
+        Failure,
+        v1::{self, CatchUp, Reason},
+    },
     calls::{self, POLL},
     doubt::{doubt_in, settle},
     link::{Link, Patience, Target},
@@ -52,7 +55,8 @@ async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result
 
 async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
     let mut page = first_page(link, request).await?;
-    let doubt = doubt_in(page.catch_up(), page.doubt, link).await?;
+    let doubt =
+        if page.is_exchanged { None } else { doubt_in(page.catch_up(), page.doubt, link).await? };
     let mut values = page.values;
 
     while page.more {
@@ -76,7 +80,8 @@ async fn first_page(
     let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
 
     loop {
-        let page = ask(link, request.clone()).await?;
+        let request = v1::ValuesRequest { under_lock: link.is_under_lock, ..request.clone() };
+        let page = ask(link, request).await?;
         let is_running = page.catch_up() == CatchUp::Running
             || page.doubt.is_some_and(|it| it.wait_ms.is_some());
         let is_overdue = page.catch_up() == CatchUp::Overdue
@@ -95,6 +100,16 @@ async fn first_page(
 
 async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::ValuesResponse> {
     let mut calls = link.agent.calls.clone();
-    let answer = link.agent.promptly(calls.values(request)).await?;
-    Ok(link.check(answer)?.into_inner())
+    if !request.under_lock {
+        let answer = link.agent.promptly(calls.values(request)).await?;
+        return Ok(link.check(answer)?.into_inner());
+    }
+
+    // The holder waits for the members, and for a restart of its agent, as long as it would for a change.
+    let answer = calls::long_call(&link.agent, calls.values(request)).await?;
+    link.is_final = false;
+    match answer {
+        Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
+        answer => Ok(link.check(answer)?.into_inner()),
+    }
 }

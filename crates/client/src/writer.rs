@@ -204,7 +204,8 @@ impl Writer {
             self.write(link, listener, calls.publish(message)).await?
         } else {
             let remove = *retention == Retention::Remove;
-            let request = v1::RetainRequest { message: Some(message), remove };
+            let under_lock = link.is_under_lock;
+            let request = v1::RetainRequest { message: Some(message), remove, under_lock };
             self.write(link, listener, calls.retain(request)).await?
         };
 

@@ -171,7 +171,10 @@ def publish(
 
 
 def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
-    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet."""
+    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet.
+
+    While this process holds a lock, the call sees each value that an earlier holder has set, or it fails.
+    """
     return run(_values.get(topic, timeout, agent))
 
 

@@ -115,6 +115,13 @@ class Lock:
 
 #: The locks that the current thread or task has acquired, with the addresses of their agents.
 _acquired: ContextVar[tuple[tuple[str, Lock], ...]] = ContextVar("acquired", default=())
+#: The sessions whose blocks run, in any thread. The work of a block often runs in further threads.
+_running: set["Session"] = set()
+
+
+def is_under_lock() -> bool:
+    """Whether this process holds a lock, which then carries the values that it reads and changes."""
+    return bool(_running or os.environ.get("ROUNDELAY_LOCK"))
 
 
 def _still_held() -> list[tuple[str, Lock]]:
@@ -202,6 +209,7 @@ class Session:
         """Calls `on_lost` in another thread if the granted lock is lost."""
         lock = self._granted.result()
         _acquired.set((*_still_held(), (self._address, lock)))
+        _running.add(self)
 
         def run() -> None:
             while lock.held:
@@ -247,6 +255,7 @@ class Session:
     def close(self) -> None:
         """Withdraws the request. Only the first call counts, because the channel may serve another lock."""
         self._is_over = True
+        _running.discard(self)
         if not self._closed.acquire(blocking=False):
             return
 

@@ -35,6 +35,8 @@ class Rumor(_Content):
     """Whether it reports that the value of its topic was removed. Its payload is then empty."""
     reset: bool = field(default=False, compare=False, repr=False)
     """Whether it takes back a value that the group no longer has, as after a restore from a backup."""
+    may_be_old: bool = field(default=False, compare=False, repr=False)
+    """Set by `get` and `values` if the agent is cut off or behind, so that its group may have a newer value."""
 
 
 @dataclass(frozen=True)

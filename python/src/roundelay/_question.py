@@ -18,12 +18,15 @@ class Question:
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
         return _calls.read(self.address, method, self.deadline.after_loss().limit(), fields)
 
-    def repeat(self, attempt: Callable[[], Steps[T]]) -> Steps[T]:
-        """Repeats an attempt that raises `Unavailable`, or that finds no agent."""
+    def repeat(self, attempt: Callable[[], Steps[T]], patience: float = SETTLE_TIMEOUT) -> Steps[T]:
+        """Repeats an attempt that raises `Unavailable`, or that finds no agent.
+
+        Without a timeout, it does so for `patience` seconds.
+        """
         deadline = self.deadline
         if deadline.timeout is None:
             # The question then waits for the group, but not for the start of the agent.
             yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
-            deadline = Deadline(SETTLE_TIMEOUT)
+            deadline = Deadline(patience)
 
         return (yield from _calls.repeat(attempt, deadline))

@@ -1,13 +1,15 @@
 """Reads the retained values of topics."""
 
 import logging
+from dataclasses import replace
 
 from . import _api, _calls
 from ._calls import Deadline, Steps
 from ._errors import Refused, Unavailable
+from ._lock import is_under_lock
 from ._messages import Rumor, to_rumor
 from ._question import Question
-from ._status import CatchUp, Doubt, doubt_in, doubt_of
+from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
 
 _log = logging.getLogger("roundelay")
 
@@ -26,9 +28,11 @@ def read(
     patience = Deadline((timeout or 0) / 2)
     # The last quarter of the time is for reading the values that the agent has by then.
     catching_up = Deadline(timeout and timeout * 3 / 4)
+    under_lock = is_under_lock()
 
     def page(after: str) -> Steps[_api.Proto]:
-        return question.ask("Values", {"topic": topic, "is_pattern": is_pattern, "after": after})
+        fields = {"topic": topic, "is_pattern": is_pattern, "after": after}
+        return question.ask("Values", {**fields, "under_lock": under_lock and not after})
 
     def attempt() -> Steps[list[Rumor]]:
         status = yield from question.ask("Status", {"local": True})
@@ -42,6 +46,7 @@ def read(
             yield _calls.RETRY
             answer = yield from page("")
         doubt = doubt_in(answer, "doubt") if answer.catch_up == CatchUp.COMPLETE else Doubt.BEHIND
+        is_exchanged = answer.is_exchanged
 
         values = [to_rumor(value.message) for value in answer.values]
         while answer.more:
@@ -49,14 +54,16 @@ def read(
             values += [to_rumor(value.message) for value in answer.values]
 
         # Earlier versions have a part of the doubt only in their status.
-        doubt = doubt or doubt_of((yield from question.ask("Status")), "values")
+        if not (doubt or is_exchanged):
+            doubt = doubt_of((yield from question.ask("Status")), "values")
         if doubt and not values:
             raise Unavailable(f"the agent at {address} {doubt}")
         if doubt:
             _log.warning("the agent at %s %s", address, doubt)
+            return [replace(value, may_be_old=True) for value in values]
         return values
 
-    return (yield from question.repeat(attempt))
+    return (yield from question.repeat(attempt, _calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT))
 
 
 def _is_awaited(catch_up: int, patience: Deadline) -> bool:

@@ -14,6 +14,7 @@ import grpc
 from . import _api, _calls
 from ._calls import Deadline, Frozen, Steps
 from ._errors import Error, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
+from ._lock import is_under_lock
 from ._messages import Receipt, encode
 
 Fields = Mapping[str, object]
@@ -169,8 +170,9 @@ class _Write:
             }
             limit = self._deadline.with_margin()
 
-        request = {"message": message, "remove": self._is_removal} if self._method == "Retain" else message
-        return _calls.ask(self._address, self._method, request, limit, _explained)
+        if self._method == "Retain":
+            message = {"message": message, "remove": self._is_removal, "under_lock": is_under_lock()}
+        return _calls.ask(self._address, self._method, message, limit, _explained)
 
     def _receipt(self, answer: _api.Proto, is_first: bool) -> Receipt:
         """Converts an answer. If a later attempt is a repetition, it may only have repeated the first one."""

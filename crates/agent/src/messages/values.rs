@@ -1,15 +1,18 @@
 //! Answers questions about the retained values.
 
-use super::rumor_log::RumorLog;
+use super::{Messages, rumor_log::RumorLog};
 use roundelay::{
     Topic,
+    core::values::Table,
     values::{Value, Version},
 };
+use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
     cursor::version_bytes,
     invalid, topic,
     v1::{self, listen_request::Topics},
 };
+use std::sync::Arc;
 use tonic::Status;
 
 /// A page ends with the value that brings it to this size, in bytes.
@@ -17,24 +20,47 @@ const PAGE_BYTES: usize = 2 << 20;
 /// The most bytes that a value takes in a page, apart from topic and payload.
 const VALUE_BYTES: usize = 128;
 
-/// One page of the values on some topics.
-pub(crate) async fn page(
-    log: &RumorLog,
-    request: v1::ValuesRequest,
-) -> Result<v1::ValuesResponse, Status> {
-    let v1::ValuesRequest { topic: name, is_pattern, after, sizes_only } = request;
-    let wanted = topic(&name).map_err(invalid)?;
-    let after = Topic::new(&after);
+impl Messages {
+    /// Returns one page of the values on some topics, with the reason why they may be old.
+    pub(crate) async fn values(
+        &self,
+        request: v1::ValuesRequest,
+    ) -> Result<v1::ValuesResponse, Status> {
+        if request.under_lock && self.catch_up(request.topic.clone(), request.is_pattern).await? {
+            let page = page(&self.rumors, &request).await?;
+            let catch_up = v1::CatchUp::Complete.into();
+            return Ok(v1::ValuesResponse { catch_up, is_exchanged: true, ..page });
+        }
 
+        self.group.route.upstream().refreshed().await;
+        self.group.refresh().await;
+
+        let doubt = self.group.doubt(Need::Values);
+        Ok(v1::ValuesResponse { doubt, ..page(&self.rumors, &request).await? })
+    }
+}
+
+/// Returns the value or removal of a topic, or those that match a pattern and come after a topic.
+pub(super) fn matching<'a>(
+    table: &'a Table,
+    name: &str,
+    is_pattern: bool,
+    after: Option<&'a Topic>,
+) -> Result<Box<dyn Iterator<Item = &'a Arc<Value>> + 'a>, Status> {
+    let wanted = topic(name).map_err(invalid)?;
+    if !is_pattern {
+        return Ok(Box::new(table.get(&wanted).into_iter()));
+    }
+
+    let pattern = Topics::Pattern(name.into());
+    Ok(Box::new(table.after(after).filter(move |value| pattern.matches(value.topic.as_str()))))
+}
+
+async fn page(log: &RumorLog, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
     let stored = log.open().await;
     let stored = stored.borrow();
-    let pattern = Topics::Pattern(name);
-    let found: Box<dyn Iterator<Item = _>> = if is_pattern {
-        let later = stored.values.after(after.as_ref());
-        Box::new(later.filter(|value| pattern.matches(value.topic.as_str())))
-    } else {
-        Box::new(stored.values.get(&wanted).into_iter())
-    };
+    let after = Topic::new(&request.after);
+    let found = matching(&stored.values, &request.topic, request.is_pattern, after.as_ref())?;
 
     let mut page = v1::ValuesResponse { catch_up: stored.catch_up.into(), ..<_>::default() };
     let mut bytes = 0;
@@ -45,7 +71,7 @@ pub(crate) async fn page(
         }
 
         let mut message = to_rumor(value);
-        if sizes_only {
+        if request.sizes_only {
             message.payload.clear();
         }
         bytes += VALUE_BYTES + message.topic.len() + message.payload.len();

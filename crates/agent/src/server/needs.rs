@@ -10,7 +10,7 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "SwitchHolds"
         | "TakeHold" | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob"
         | "PauseJob" | "Resize" => Need::Write,
-        "Publish" | "PublishStream" => Need::Publish,
+        "Publish" | "PublishStream" | "ExchangeValues" => Need::Publish,
         "Retain" => Need::Retain,
         "Values" | "Listen" | "Subscribe" => Need::Values,
         "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,

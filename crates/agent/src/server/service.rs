@@ -21,9 +21,7 @@ use crate::{
         stuck,
         table::LockTable,
     },
-    messages::{
-        Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription, values,
-    },
+    messages::{Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription},
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
@@ -494,24 +492,30 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
-        let v1::RetainRequest { message, remove } = request.into_inner();
+        let v1::RetainRequest { message, remove, under_lock } = request.into_inner();
         let message = message.ok_or_else(|| invalid("the request has no message"))?;
         if remove && !message.payload.is_empty() {
             return Err(invalid("a removal cannot have a payload"));
         }
 
         let retention = if remove { Retention::Remove } else { Retention::Retain };
-        self.calls.messages.publish_one(message, retention).await.map(Response::new)
+        let messages = &self.calls.messages;
+        if under_lock {
+            Box::pin(messages.retain_under_lock(message, retention)).await.map(Response::new)
+        } else {
+            messages.publish_one(message, retention).await.map(Response::new)
+        }
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
-        let Calls { group, messages, .. } = &*self.calls;
-        group.route.upstream().refreshed().await;
-        group.refresh().await;
+        self.calls.messages.values(request.into_inner()).await.map(Response::new)
+    }
 
-        let doubt = group.doubt(Need::Values);
-        let page = values::page(&messages.rumors, request.into_inner()).await?;
-        Ok(Response::new(v1::ValuesResponse { doubt, ..page }))
+    async fn exchange_values(
+        &self,
+        request: Request<v1::ExchangeValuesRequest>,
+    ) -> Reply<v1::ExchangeValuesResponse> {
+        self.calls.messages.exchange_here(request.into_inner()).await.map(Response::new)
     }
 
     async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {

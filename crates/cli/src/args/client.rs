@@ -236,7 +236,8 @@ Examples:
   roundelay get                 list all topics with a value
 
 `roundelay set` sets a value. Every agent has all values, so the command needs no majority. It \
-warns if the value may be out of date.
+warns if the value may be out of date. Under `roundelay lock`, it waits for the members instead, and gets every \
+value that an earlier holder has set.
 
 Exit codes: 0 found; 5 no value; 1 the agent cannot know yet; 3 no agent; 4 timeout.")]
 pub(crate) struct Get {

@@ -14,8 +14,7 @@ use std::{io::IsTerminal as _, process::ExitCode};
 pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitCode> {
     let topic = topic.to_string();
     let is_pattern = topic.contains('*') && !exact;
-    let request =
-        v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, after: String::new() };
+    let request = v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, ..<_>::default() };
 
     let patience = Patience::within(call.timeout);
     with_link(&call.client, call.timeout, patience, async |link, output| {
@@ -30,11 +29,12 @@ pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitC
             anyhow::bail!(NoValue(format!("{place} \"{}\"", request.topic)));
         };
 
+        let may_be_old = doubt.is_some();
         if is_pattern {
             let values = values.iter().map(ValueLine::listed).collect();
-            output.report(Answer::Values { values }).await;
+            output.report(Answer::Values { values, may_be_old }).await;
         } else {
-            print(first, output).await;
+            print(first, may_be_old, output).await;
         }
         Ok(())
     })
@@ -42,12 +42,13 @@ pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitC
 }
 
 /// Writes the exact bytes, unless a person reads them.
-async fn print(value: &v1::Value, output: &Output) {
+async fn print(value: &v1::Value, may_be_old: bool, output: &Output) {
     let payload: Bytes = value.message.as_ref().map(|it| it.payload.clone()).unwrap_or_default();
 
     if output.is_human() && !std::io::stdout().is_terminal() {
         output.bytes(payload).await;
     } else {
-        output.report(Answer::Value(ValueLine::listed(value).with_content(&payload))).await;
+        let value = ValueLine::listed(value).with_content(&payload);
+        output.report(Answer::Value { value, may_be_old }).await;
     }
 }

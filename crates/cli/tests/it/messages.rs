@@ -7,6 +7,7 @@ mod repetitions;
 mod resume;
 mod senders;
 mod streams;
+mod under_lock;
 mod values;
 
 use crate::harness::{Group, Process, wait_until};

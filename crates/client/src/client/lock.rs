@@ -9,7 +9,6 @@ use crate::{
 };
 use futures_util::future::BoxFuture;
 use std::{
-    env,
     future::pending,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -96,10 +95,11 @@ impl LockBuilder {
     }
 
     pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
-        let Self { client: Client { target, timeout, guards, .. }, mut message } = self;
+        let Self { client, mut message } = self;
         // An agent that drains waits for the outer lock, so it has to grant this one.
-        message.nested = guards.receiver_count() > 0 || env::var_os("ROUNDELAY_LOCK").is_some();
+        message.nested = client.is_under_lock();
 
+        let Client { target, timeout, guards, .. } = client;
         let options = Options { message, timeout, has_answered: true, ..Options::default() };
         Ok(Guard::new(
             Request::new(target, options, ())?.until_granted().await?,

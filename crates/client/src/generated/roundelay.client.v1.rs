@@ -1171,6 +1171,11 @@ pub struct RetainRequest {
     /// Remove the value instead. The payload must be empty.
     #[prost(bool, tag = "2")]
     pub remove: bool,
+    /// The caller holds a lock. The change outranks all that were answered with this field before, and the agent answers
+    /// when all members have it. After 10 seconds, the call fails, and may be repeated with its id. This field has no
+    /// effect while the agent or a member runs version 0.1.3 or earlier.
+    #[prost(bool, tag = "3")]
+    pub under_lock: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ValuesRequest {
@@ -1185,6 +1190,10 @@ pub struct ValuesRequest {
     /// Omit the payloads.
     #[prost(bool, tag = "4")]
     pub sizes_only: bool,
+    /// The caller holds a lock. The agent first gets all changes that were answered with RetainRequest.under_lock, or
+    /// fails with UNAVAILABLE after 10 seconds. Only the first page needs this.
+    #[prost(bool, tag = "5")]
+    pub under_lock: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ValuesResponse {
@@ -1199,6 +1208,37 @@ pub struct ValuesResponse {
     /// As "values" in Readiness, just before the values were read.
     #[prost(message, optional, tag = "4")]
     pub doubt: ::core::option::Option<Doubt>,
+    /// Whether "under_lock" has had its effect. The answer is then current.
+    #[prost(bool, tag = "5")]
+    pub is_exchanged: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeValuesRequest {
+    /// As in ValuesRequest.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_pattern: bool,
+    /// The member waits for this change before the exchange.
+    #[prost(message, optional, tag = "3")]
+    pub changed: ::core::option::Option<TopicVersion>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExchangeValuesResponse {
+    /// False if a member runs a version without exchanges.
+    #[prost(bool, tag = "1")]
+    pub is_exchanged: bool,
+    /// The values and removals on the topics, after the exchange.
+    #[prost(message, repeated, tag = "2")]
+    pub versions: ::prost::alloc::vec::Vec<TopicVersion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopicVersion {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// As in Rumor.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub version: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Value {
@@ -2964,6 +3004,31 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
+        pub async fn exchange_values(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExchangeValuesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ExchangeValues",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ExchangeValues"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3309,6 +3374,14 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::SentIdsRequest>,
         ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status>;
+        /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
+        async fn exchange_values(
+            &self,
+            request: tonic::Request<super::ExchangeValuesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Status,
+        >;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -5240,6 +5313,51 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SentIdsSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ExchangeValues" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExchangeValuesSvc<T: Agent>(pub Arc<T>);
+                    impl<
+                        T: Agent,
+                    > tonic::server::UnaryService<super::ExchangeValuesRequest>
+                    for ExchangeValuesSvc<T> {
+                        type Response = super::ExchangeValuesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExchangeValuesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::exchange_values(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExchangeValuesSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -221,6 +221,29 @@ fn observer_sends_and_receives_on_a_slow_link() {
 }
 
 #[test]
+fn count_under_a_lock_is_exact_beside_a_transfer() {
+    const ROUNDS: usize = 3;
+    let Some(mut site) = Site::new(2, Shape { delay: ms(5), ..DISTANT }) else { return };
+    site.add_agent("--observer").wait_for("ready");
+
+    let increment = "roundelay get count > old
+        { echo $(($(head -n 1 old) + 1)); head -c 500000 /dev/urandom; } | roundelay set count";
+    site.machines.dir.write("increment.sh", increment);
+    site.machines.run(1, "set count 0 --wait all").ok();
+
+    let mut transfer = site.start(1, PUBLISH, 8 * MIB);
+    let script = "roundelay lock count -- sh -e ../increment.sh || exit\n".repeat(ROUNDS);
+    for mut counter in [1, 2, 3].map(|machine| site.machines.shell(machine, &script)) {
+        counter.expect_exit_within(0, 3 * SOON);
+    }
+
+    let mut count =
+        site.machines.shell(3, "roundelay lock count -- roundelay get count | head -n 1");
+    assert_eq!(count.line(), (3 * ROUNDS).to_string());
+    transfer.finish().ok();
+}
+
+#[test]
 #[ignore = "a long run on slow links (make test-slow-links)"]
 fn largest_messages_arrive_despite_losses() {
     let Some(mut site) = Site::new(3, LOSSY) else { return };
