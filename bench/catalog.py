@@ -24,7 +24,6 @@ class Benchmark:
     rounds: int = 5
     #: Seconds after which a trial counts as failed.
     limit: int = 120
-    runs_earlier_release: bool = True
 
 
 def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) -> Benchmark:
@@ -141,8 +140,6 @@ FLEET = {
         ],
         rounds=1,
         limit=1800,
-        # Version 0.1.2 does not finish.
-        runs_earlier_release=False,
     ),
 }
 

@@ -25,7 +25,7 @@ class Result:
 def run(benchmark: Benchmark, rounds: int, current: Setup, earlier: Setup | None) -> Result:
     """Measures all systems. One that fails or is missing drops out, and the others continue."""
     systems = {CURRENT: (current, benchmark.measure)}
-    if earlier and benchmark.runs_earlier_release:
+    if earlier:
         systems[EARLIER] = (earlier, benchmark.measure)
     for name, peer in benchmark.peers.items():
         systems[name] = (current, partial(_for_each_row, benchmark, peer))
