@@ -6,8 +6,11 @@
 mod commands;
 mod events;
 mod fleet;
+mod ids;
 mod interfaces;
+mod journals;
 mod lists;
+mod local_holds;
 mod make;
 mod progress;
 mod proto;

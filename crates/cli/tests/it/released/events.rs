@@ -4,7 +4,7 @@ use super::{
     shape::Shapes,
     trio::{Kind, Trio, field},
 };
-use crate::harness::{Dir, Group, Process, wait_until};
+use crate::harness::{Dir, Group, Process, json_lines, retry, wait_until};
 use serde_json::Value;
 use std::{path::Path, thread};
 
@@ -13,8 +13,10 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 11] =
-        [ring, gossip, order, agents, jobs, schedules, holds, values, readers, demo, benchmarks];
+    let runs: [fn(&Path) -> Output; 12] = [
+        ring, gossip, order, agents, jobs, schedules, holds, values, readers, faults, demo,
+        benchmarks,
+    ];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
     });
@@ -50,6 +52,24 @@ fn run(group: &Group, agent: usize, line: &str) -> Output {
 fn run_as(group: &Group, case: &str, line: &str) -> Output {
     let objects = run(group, 0, line).into_iter();
     objects.map(|(source, object)| (format!("{source} ({case})"), object)).collect()
+}
+
+/// Repeats [`run_as`] until an object contains this text, and returns only that one.
+fn wait_as(group: &Group, case: &str, line: &str, text: &str) -> (String, Value) {
+    retry(text, || {
+        run_as(group, case, line).into_iter().find(|(_, it)| it.to_string().contains(text))
+    })
+}
+
+/// Starts `lock` at an agent, and stops it after an event of this kind. Returns the events of that kind.
+fn run_until(group: &Group, agent: usize, line: &str, kind: &str) -> Output {
+    let mut lock = group.spawn(agent, &format!("lock --output json {line}"));
+    lock.wait_stderr(&format!(r#""event":"{kind}""#));
+    lock.signal("TERM");
+    lock.close_input();
+
+    let events = json_lines(&lock.finish().stderr).into_iter();
+    events.filter(|it| it["event"] == kind).map(|it| ("lock".into(), it)).collect()
 }
 
 /// Runs commands that need no agent, in one directory.
@@ -203,7 +223,7 @@ fn jobs(program: &Path) -> Output {
     output
 }
 
-/// A job with a schedule, which runs, is skipped, fails and is paused.
+/// A job with a schedule, which runs, is skipped, fails and is paused, and one that is too late.
 fn schedules(program: &Path) -> Output {
     const JOB: &str = "lock billing --job invoices --schedule @yearly --timezone UTC -- true";
     let group = Trio::pair(program, "").group;
@@ -213,6 +233,16 @@ fn schedules(program: &Path) -> Output {
 
     group.ok(0, "jobs invoices --pause");
     output.extend([JOB, "jobs invoices"].map(|line| run_as(&group, "paused", line)).concat());
+    output.extend(run_until(
+        &group,
+        0,
+        "billing --job invoices --schedule @yearly --repeat -- true",
+        "repeating",
+    ));
+
+    let late = ["lock late --schedule '0 0 29 2 *' --max-delay 1s -- true", "jobs late"];
+    output.extend(late.map(|line| run_as(&group, "late", line)).concat());
+    output.extend(run_as(&group, "odd", "lock odd --schedule '*/90 * * * *' -- true"));
     output
 }
 
@@ -231,11 +261,12 @@ fn holds(program: &Path) -> Output {
     ] {
         output.extend(run_as(&group, "hold", line));
     }
+    output.extend(run_as(&group, "fence", "unlock deploy --break --fence 1"));
     output.extend(["resize 3", "members"].map(|line| run_as(&group, "fleet", line)).concat());
     output
 }
 
-/// A value and its removal.
+/// A value and its removal, and writes that change nothing.
 fn values(program: &Path) -> Output {
     const SUBSCRIBER: &str = "subscribe config --as reload --once";
     let group = Trio::pair(program, "").group;
@@ -244,7 +275,15 @@ fn values(program: &Path) -> Output {
     let value = lines.map(|line| run_as(&group, "value", line));
     let removal =
         ["publish config --remove", SUBSCRIBER].map(|line| run_as(&group, "removal", line));
-    [value.concat(), removal.concat()].concat()
+    let mut output = [value.concat(), removal.concat()].concat();
+
+    for case in ["first", "repeated"] {
+        for line in ["set config text --id once", "send text --id once"] {
+            output.extend(run_as(&group, case, line));
+        }
+    }
+    output.extend(run_as(&group, "unchanged", "publish config other"));
+    output
 }
 
 /// The ways to receive messages, with a message that is not text.
@@ -264,6 +303,30 @@ fn readers(program: &Path) -> Output {
         let mut watcher = group.spawn(0, &format!("members --watch {flags} --output json"));
         output.push(("members --watch".into(), watcher.wait_for(kind)));
     }
+    output
+}
+
+/// Clients and agents that need attention.
+fn faults(program: &Path) -> Output {
+    let mut group = Group { program: program.into(), ..Group::new(3) };
+    group.join(1, "--lease 3s");
+    group.join(0, "--lease 4s");
+    group.observe(2);
+    let _holder = group.hold(2, "backup --ttl 1h");
+    group[2].stop();
+    group.ok(0, "set config text");
+    let _subscriber = group.spawn(0, "subscribe config --as reload --exec false");
+
+    let mut output = run_until(&group, 0, "daemon -- sh -c exec 3<&0; read line <&3 &", "leftover");
+    output.push(wait_as(&group, "unrenewed", "locks", "unrenewed"));
+    for check in ["lease", "lock", "subscriber"] {
+        output.push(wait_as(&group, check, "doctor", &format!(r#""check":"{check}""#)));
+    }
+
+    // The creator of a group breaks ties, so the first agent loses its majority.
+    group.kill(&[1]);
+    output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
+    output.extend(run_until(&group, 0, "report --schedule @yearly --repeat -- true", "dropped"));
     output
 }
 

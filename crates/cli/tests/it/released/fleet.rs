@@ -4,14 +4,14 @@
 //! this fleet, although it has a group of its own.
 
 use super::{
-    make::pack,
-    samples::{is_part, open, stored_jobs},
+    make::save,
+    samples::{assert_kept, open, stored_jobs},
     trio::{Kind, Trio},
 };
 use crate::harness::{Group, PROGRAM, fence, free_ports, json_lines, wait_until};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::{fs, path::Path};
+use std::path::Path;
 
 const FLAGS: &str = "--durable --lease 3s";
 const ZONES: [&str; 3] = ["north", "east", "south"];
@@ -70,8 +70,7 @@ pub(super) fn write(program: &Path, name: &Path) {
     stray.stop();
 
     group.kill(&[0, 1, 2, OBSERVER]);
-    pack(group.dir.path(), &["web1", "web2", "web3", "web4", "stray", "state"], name);
-    fs::write(name.with_extension("toml"), toml::to_string(&sample).unwrap()).unwrap();
+    save(&group.dir, &["web1", "web2", "web3", "web4", "stray", "state"], &sample, name);
 }
 
 fn start_fleet(program: &Path) -> Group {
@@ -133,11 +132,6 @@ fn with_members(check: impl Fn(&Sample, &Group)) {
         trio.group.wait_view();
         check(&sample, &trio.group);
     }
-}
-
-#[track_caller]
-fn assert_kept(was: &str, now: &Value) {
-    assert!(is_part(&serde_json::from_str(was).unwrap(), now), "{was} has become {now}");
 }
 
 #[test]

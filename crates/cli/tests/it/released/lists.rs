@@ -59,11 +59,11 @@ pub(crate) fn metrics(program: &Path) -> List {
         } else if !line.starts_with('#') {
             let name = line.split(['{', ' ']).next().unwrap();
             let labels = label.captures_iter(line).map(|found| match &found[1] {
-                "kind" => format!("kind={}", &found[2]),
+                name @ ("kind" | "check" | "severity") => format!("{name}={}", &found[2]),
                 name => name.to_owned(),
             });
             let labels = labels.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
-            // Each kind is a line of its own.
+            // Alerts select by those values, so each is a line of its own.
             metrics.insert(format!("{name}{{{}}}", labels.join(",")), "sample".into());
         }
     }
@@ -93,58 +93,75 @@ pub(crate) fn http(program: &Path) -> List {
     answers.into()
 }
 
+/// The commands whose exit codes are compared in a working group. They run in this order.
+const COMMANDS: &[&str] = &[
+    "status",
+    "status --nonsense",
+    "doctor",
+    "deliveries --timeout 100ms",
+    "lock free -- true",
+    "lock free -- false",
+    "lock taken --try -- true",
+    "lock taken --timeout 100ms -- true",
+    "lock taken --try --conflict-exit-code 9 -- true",
+    "lock gpu --permits 3 -- true",
+    "lock nightly --every 1h -- false",
+    "lock nightly --every 1h --skipped-exit-code 9 -- true",
+    "lock nightly --every 1h --try -- true",
+    "lock failing --every 1h -- false",
+    "lock taken --every 1s -- true",
+    "jobs nightly",
+    "jobs unknown",
+    "subscribe --last 1 --count 1 --exec true",
+    "subscribe --last 1 --count 1 --exec false",
+    "subscribe --exec ./missing",
+    "lock deploy --ttl 1h --detach",
+    "lock deploy --ttl 1h --detach --try",
+    "lock deploy --renew 0123456789abcdef",
+    "unlock deploy 0123456789abcdef",
+    "unlock deploy malformed",
+    "unlock deploy --break",
+    "holds off",
+    "lock slow --schedule @yearly --time-limit 1s -- sleep 60",
+    "publish config text --retain",
+    "get config",
+    "get unknown",
+    "send first --id once",
+    "send second --id once",
+    "resize 2",
+    "leave --cancel",
+    "lock taken --timeout 0 -- true",
+    "lock patient --grace 5m -- true",
+    "lock late --schedule '0 0 29 2 *' --max-delay 1s -- true",
+    "unlock taken --break --fence 1000000",
+    "set config other",
+    "publish news late --wait 3 --timeout 100ms --unknown-exit-code 9",
+];
+
 pub(crate) fn exit_codes(program: &Path) -> List {
     let mut pair = pair(program);
     let run = |pair: &Group, line: &str| (line.into(), pair.run(1, line).code.unwrap().to_string());
     let locks = ["taken", "gpu --permits 2 --lost-exit-code 8"];
     let holders = locks.map(|lock| pair.hold(1, lock));
-    let codes = [
-        "status",
-        "status --nonsense",
-        "doctor",
-        "deliveries --timeout 100ms",
-        "lock free -- true",
-        "lock free -- false",
-        "lock taken --try -- true",
-        "lock taken --timeout 100ms -- true",
-        "lock taken --try --conflict-exit-code 9 -- true",
-        "lock gpu --permits 3 -- true",
-        "lock nightly --every 1h -- false",
-        "lock nightly --every 1h --skipped-exit-code 9 -- true",
-        "lock nightly --every 1h --try -- true",
-        "lock failing --every 1h -- false",
-        "lock taken --every 1s -- true",
-        "jobs nightly",
-        "jobs unknown",
-        "subscribe --last 1 --count 1 --exec true",
-        "subscribe --last 1 --count 1 --exec false",
-        "subscribe --exec ./missing",
-        "lock deploy --ttl 1h --detach",
-        "lock deploy --ttl 1h --detach --try",
-        "lock deploy --renew 0123456789abcdef",
-        "unlock deploy 0123456789abcdef",
-        "unlock deploy malformed",
-        "unlock deploy --break",
-        "holds off",
-        "lock slow --schedule @yearly --time-limit 1s -- sleep 60",
-        "publish config text --retain",
-        "get config",
-        "get unknown",
-        "send first --id once",
-        "send second --id once",
-        "resize 2",
-        "leave --cancel",
-    ];
-    let mut codes: List = codes.into_iter().map(|args| run(&pair, args)).collect();
+    let mut codes: List = COMMANDS.iter().map(|line| run(&pair, line)).collect();
+
     // The second agent has no majority by itself.
     pair.kill(&[0]);
     for (lock, mut holder) in locks.into_iter().zip(holders) {
         codes
             .insert(format!("lock {lock}, which is lost"), holder.exit_code().unwrap().to_string());
     }
-    codes.extend([run(&pair, "doctor --output json")]);
+    let lines = ["doctor --output json", "lock deploy --renew 0123456789abcdef --timeout 1s"];
+    codes.extend(lines.map(|line| run(&pair, line)));
+
     pair.kill(&[1]);
-    codes.extend([run(&pair, "members")]);
+    codes.extend(["members", "doctor --timeout 100ms", "holds"].map(|line| run(&pair, line)));
+
+    // The first messages are lost.
+    (0..2).for_each(|index| _ = pair.start(index, "--data-dir $NAME --lease 3s"));
+    pair.wait_view();
+    pair.ok(1, "send later");
+    codes.extend([run(&pair, "deliveries --from 1 --once")]);
     codes
 }
 
@@ -208,7 +225,8 @@ pub(crate) fn variables(program: &Path, known: Option<&List>) -> List {
     }
 
     let pair = pair(program);
-    for name in passed_variables(&pair, "lock gpu --permits 2 --") {
+    let locks = ["lock gpu --permits 2 --", "lock report --schedule @yearly --"];
+    for name in locks.into_iter().flat_map(|line| passed_variables(&pair, line)) {
         variables.entry(name).or_insert_with(|| "(for a command that has a lock)".into());
     }
     for reader in ["subscribe --last 1", "deliveries --from 1", "members --watch"] {

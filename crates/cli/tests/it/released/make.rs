@@ -1,11 +1,11 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    build_dir, fleet, home, interfaces, progress,
+    build_dir, fleet, home, ids, interfaces, journals, local_holds, progress,
     trio::{Kind, NAMES, Trio},
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
-
+use serde::Serialize;
 use std::{
     collections::BTreeMap,
     env,
@@ -78,14 +78,23 @@ fn samples() {
     }
     progress::write(&program, &samples.join("progress"));
     fleet::write(&program, &samples.join("fleet"));
+    journals::write(&program, &samples.join("journals"));
+    local_holds::write(&program, &samples.join("local-holds"));
+    ids::write(&program, &samples.join("ids"));
     recordings(&program, &samples.join("recordings"));
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);
     fs::copy(dir.join("group.key"), samples.join("group.key")).unwrap();
 }
 
+/// Packs these entries of a directory, and writes their description beside them.
+pub(super) fn save(dir: &Dir, what: &[&str], description: &impl Serialize, name: &Path) {
+    pack(dir.path(), what, name);
+    fs::write(name.with_extension("toml"), toml::to_string(description).unwrap()).unwrap();
+}
+
 /// Packs these entries of a directory.
-pub(super) fn pack(dir: &Path, what: &[&str], name: &Path) {
+fn pack(dir: &Path, what: &[&str], name: &Path) {
     let packed = name.with_extension("tar.gz");
     Dir::new().shell(&format!(
         "tar --owner=0 --group=0 --numeric-owner --dereference -czf '{}' -C '{}' {}",

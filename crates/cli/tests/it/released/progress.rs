@@ -5,8 +5,8 @@
 //! knows the name of that sender only from `names.txt`.
 
 use super::{
-    make::pack,
-    samples::{is_part, open, stored_jobs},
+    make::save,
+    samples::{assert_kept, open, stored_jobs},
     trio::{Kind, Trio},
 };
 use crate::harness::{
@@ -74,8 +74,7 @@ pub(super) fn write(program: &Path, name: &Path) {
     };
     assert_eq!(sample.messages.len(), 3);
     group.stop();
-    pack(group.dir.path(), &["web1", "web2", "state", "cursor"], name);
-    fs::write(name.with_extension("toml"), toml::to_string(&sample).unwrap()).unwrap();
+    save(&group.dir, &["web1", "web2", "state", "cursor"], &sample, name);
 }
 
 /// Starts the group for a new sample, and lets each member send a message.
@@ -116,12 +115,11 @@ fn with_groups(check: impl Fn(&Sample, &Group)) {
 #[test]
 fn jobs_are_remembered() {
     with_groups(|sample, group| {
-        let was: Value = serde_json::from_str(&sample.jobs).unwrap();
         for member in 0..2 {
-            let now = group.json(member, "jobs");
-            assert!(is_part(&was, &now), "{was} has become {now}");
+            assert_kept(&sample.jobs, &group.json(member, "jobs"));
         }
 
+        let was: Value = serde_json::from_str(&sample.jobs).unwrap();
         for job in was["jobs"].as_array().unwrap() {
             let is_skipped = is_skipped(group.ports[1], job);
             assert_eq!(is_skipped, job["success"].is_object(), "{job}");

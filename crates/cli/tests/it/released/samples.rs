@@ -45,8 +45,14 @@ pub(super) fn open<Values: DeserializeOwned>(name: &str) -> Vec<(PathBuf, Values
     samples
 }
 
+/// Checks that an answer has all fields of the JSON that a release has printed.
+#[track_caller]
+pub(super) fn assert_kept(was: &str, now: &Value) {
+    assert!(is_part(&serde_json::from_str(was).unwrap(), now), "{was} has become {now}");
+}
+
 /// Whether two values are equal, apart from additional fields in `whole`.
-pub(super) fn is_part(part: &Value, whole: &Value) -> bool {
+fn is_part(part: &Value, whole: &Value) -> bool {
     match (part, whole) {
         (Value::Object(fields), _) => fields.iter().all(|(name, it)| is_part(it, &whole[name])),
         (Value::Array(part), Value::Array(whole)) => {

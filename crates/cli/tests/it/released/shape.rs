@@ -8,6 +8,9 @@ use std::{
 
 /// Fields with a fixed set of values, on which scripts depend.
 const WORDS: [&str; 4] = ["state", "role", "check", "event"];
+/// Such fields whose names have free text elsewhere, after the end of the path of their object.
+const LOCAL_WORDS: [(&str, &str); 3] =
+    [("published", "value"), ("withheld", "reason"), ("dropped[]", "reason")];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Field {
@@ -34,7 +37,7 @@ impl Shapes {
                 for (name, value) in fields {
                     let absent = || Field { optional: !is_new, ..Field::default() };
                     let field = known.entry(name.clone()).or_insert_with(absent);
-                    field.types.insert(kind(name, value));
+                    field.types.insert(kind(source, name, value));
                 }
                 for (name, value) in fields {
                     self.add(&format!("{source}.{name}"), value);
@@ -89,12 +92,15 @@ impl Shapes {
 }
 
 /// The type of a value, or the value itself if it is one of a fixed set.
-fn kind(name: &str, value: &Value) -> String {
+fn kind(source: &str, name: &str, value: &Value) -> String {
+    let is_word = WORDS.contains(&name)
+        || LOCAL_WORDS.iter().any(|(object, field)| source.ends_with(object) && name == *field);
+
     let kind = match value {
         Value::Null => "null",
         Value::Bool(_) => "bool",
         Value::Number(_) => "number",
-        Value::String(word) if WORDS.contains(&name) => return format!("{word:?}"),
+        Value::String(word) if is_word => return format!("{word:?}"),
         Value::String(_) => "text",
         Value::Array(_) => "list",
         Value::Object(_) => "object",
