@@ -147,7 +147,7 @@ test-bench: python-if-possible build-tests ## the driver and the probes of `make
 	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
 
 test-older: BEFORE = $(RELEASES)
-test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
+test-older: before python-env build-tests ## groups and clients of the releases before the newest one
 	@$(require_before)
 	$(call run_tests,--test it) --ignored older_release
 	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) -m older_release
@@ -270,8 +270,7 @@ released:                            ## samples and interfaces of the new releas
 	@[ ! -e crates/cli/tests/released/$(COMMIT) ] || \
 	  { echo 'crates/cli/tests/released/$(COMMIT) exists; remove it only if it was never committed'; exit 1; }
 	CARGO='$(CARGO)' packaging/build-commit.sh $(COMMIT) '$(TARGET_DIR)'
-	$(PYTHON) packaging/library_api.py $(COMMIT) '$(BEFORE_DIR)/$(COMMIT)' >'$(BEFORE_DIR)/$(COMMIT)/api.rs'
-	cp '$(BEFORE_DIR)/$(COMMIT)/api.rs' crates/runtime/tests/released/api.rs
+	$(PYTHON) packaging/library_api.py $(COMMIT) '$(BEFORE_DIR)/$(COMMIT)'
 	COMMIT=$(COMMIT) $(CARGO) test --workspace --locked --test it -- --ignored released::make::
 	grep -qx $(COMMIT) $(RELEASE_LIST) || echo $(COMMIT) >>$(RELEASE_LIST)
 

@@ -1,4 +1,4 @@
-"""Prints Rust code that compiles only while the library keeps the public API of a release.
+"""Writes Rust code that compiles only while the library and the client keep the public API of a release.
 
 Usage: library_api.py COMMIT DIRECTORY, where build-commit.sh has built COMMIT in DIRECTORY.
 
@@ -25,7 +25,11 @@ FORMAT = 57
 #: The libraries whose types the tests can name.
 LIBRARIES = {"std", "bytes", "futures_core", "tokio"}
 #: Items of those libraries whose public path is not `library::first_module::Name`.
-PATHS = {"bytes::bytes::Bytes": "bytes::Bytes", "tokio::sync::Sender": "tokio::sync::mpsc::Sender"}
+PATHS = {
+    "bytes::bytes::Bytes": "bytes::Bytes",
+    "futures_core::future::BoxFuture": "futures_util::future::BoxFuture",
+    "tokio::sync::Sender": "tokio::sync::mpsc::Sender",
+}
 PRELUDE = {
     *("AsRef", "Box", "Clone", "Copy", "Default", "Eq", "Fn", "FnMut", "FnOnce", "From", "Future", "Into"),
     *("IntoIterator", "Iterator", "Option", "Ord", "PartialEq", "PartialOrd", "Send", "Sized", "String"),
@@ -49,10 +53,31 @@ HEADER = """\
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
-use roundelay::core;
-
-fn is_send<T: Send>(future: T) -> T {{ future }}
+{imports}fn is_send<T: Send>(future: T) -> T {{ future }}
 """
+
+
+@dataclass(frozen=True)
+class Package:
+    """A package with a released API."""
+
+    directory: str
+    #: Its crates, by the name that the output uses for them.
+    crates: dict[str, str]
+    imports: str = ""
+    #: Whether hidden items are checked, too. In the library, they include former names.
+    has_hidden_api: bool = False
+
+
+PACKAGES = [
+    Package(
+        "crates/runtime",
+        {"core": "roundelay_core", "roundelay": "roundelay"},
+        imports="use roundelay::core;\n\n",
+        has_hidden_api=True,
+    ),
+    Package("crates/client", {"roundelay_client": "roundelay_client"}),
+]
 
 
 @dataclass
@@ -60,16 +85,22 @@ class Crate:
     """The documentation of one crate."""
 
     json: Json
+    has_hidden_api: bool
 
     def item(self, number: int) -> Json:
         return dict(self.json["index"][str(number)])
+
+    def released(self, numbers: list[int]) -> list[int]:
+        """Returns those of the items that belong to the API."""
+        hidden = {"other": "#[doc(hidden)]"}
+        return [each for each in numbers if self.has_hidden_api or hidden not in self.item(each)["attrs"]]
 
     def definition(self, number: int) -> Definition:
         return tuple(self.json["paths"][str(number)]["path"])
 
     def exports(self, module: Json, prefix: str) -> Iterator[tuple[Definition, str]]:
         """Yields each item in a module and its submodules, with its public path."""
-        for number in module["inner"]["module"]["items"]:
+        for number in self.released(module["inner"]["module"]["items"]):
             item = self.item(number)
             use = item["inner"].get("use")
             name, target = (use["name"], use["id"]) if use else (item["name"], number)
@@ -310,7 +341,7 @@ def check_type(scope: Scope, path: str, aliases: list[str], item: Json) -> Itera
 
     for block in (block for block in blocks if not block["trait"]):
         inside = scope.given({"Self": scope.type(block["for"])})
-        for each in map(scope.crate.item, block["items"]):
+        for each in map(scope.crate.item, scope.crate.released(block["items"])):
             if function := each["inner"].get("function"):
                 yield check_function(inside, f"{path}::{each['name']}", function, block["generics"])
             else:
@@ -356,8 +387,8 @@ def check_item(scope: Scope, path: str, aliases: list[str], item: Json) -> Itera
             raise SystemExit(f"{path} is a new kind of item, {kind}; add it to {__file__}")
 
 
-def document(home: Path) -> dict[str, Crate]:
-    """Runs rustdoc as `make doc` does, and returns the crates by the name that the output uses for them."""
+def document(home: Path) -> None:
+    """Runs rustdoc as `make doc` does."""
     # Only rustdoc may see RUSTC_BOOTSTRAP: build scripts react to it, and all libraries would be rebuilt.
     rustdoc = home / "rustdoc"
     flags = "-Z unstable-options --output-format json --document-hidden-items"
@@ -366,17 +397,16 @@ def document(home: Path) -> dict[str, Crate]:
     command = [str(home / "cargo"), "doc", "--workspace", "--no-deps", "--locked"]
     subprocess.run(command, env=os.environ | {"RUSTDOC": str(rustdoc)}, check=True)
 
-    files = {"core": "roundelay_core.json", "roundelay": "roundelay.json"}
-    crates = {
-        name: Crate(json.loads((home / "target/doc" / file).read_text())) for name, file in files.items()
-    }
-    if (found := crates["core"].json["format_version"]) != FORMAT:
+
+def read(home: Path, crate: str) -> Json:
+    content: Json = json.loads((home / f"target/doc/{crate}.json").read_text())
+    if (found := content["format_version"]) != FORMAT:
         print(f"rustdoc writes format {found}, not {FORMAT}; review the output closely", file=sys.stderr)
-    return crates
+    return content
 
 
-def main(commit: str, home: str) -> None:
-    crates = document(Path(home).resolve())
+def check_package(home: Path, package: Package) -> Iterator[str]:
+    crates = {name: Crate(read(home, it), package.has_hidden_api) for name, it in package.crates.items()}
     exports: dict[Definition, set[str]] = {}
     for name, crate in crates.items():
         for definition, path in crate.exports(crate.item(crate.json["root"]), name):
@@ -395,11 +425,21 @@ def main(commit: str, home: str) -> None:
         if number in crate.json["paths"] and "module" not in item["inner"]
     }
 
-    print(HEADER.format(commit=commit), end="")
     for definition, path in sorted(paths.items(), key=lambda entry: entry[1]):
         crate, item = items[definition]
         aliases = sorted(exports[definition] - {path})
-        print("", *check_item(Scope(crate, paths), path, aliases, item), sep="\n")
+        yield ""
+        yield from check_item(Scope(crate, paths), path, aliases, item)
+
+
+def main(commit: str, directory: str) -> None:
+    home = Path(directory).resolve()
+    document(home)
+
+    for package in PACKAGES:
+        header = HEADER.format(commit=commit, imports=package.imports)
+        code = "".join(f"{line}\n" for line in check_package(home, package))
+        (Path(__file__).parents[1] / package.directory / "tests/released/api.rs").write_text(header + code)
 
 
 if __name__ == "__main__":

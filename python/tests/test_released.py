@@ -1,51 +1,77 @@
 """Programs for a released client work with this one, and each released client works with this agent."""
 
+import builtins
+import dataclasses
+import dis
 import importlib.util
 import inspect
 import re
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
-from types import ModuleType
+from types import FunctionType, ModuleType
 
 import pytest
 
 import roundelay
-from processes import PROGRAM, ROOT, run
+from processes import PROGRAM, ROOT, Agent, reserved, run
 
-#: The clients with their tests, as `make released` has packed them.
-RELEASES = sorted(ROOT.glob("crates/cli/tests/released/*/python.tar.gz"))
-#: Applications get instances of the other classes from the client, and never create them.
-CONSTRUCTED = re.compile(r"Message|Rumor|MessagesMissed")
+HOME = ROOT / "crates/cli/tests/released"
 
 
-@pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.parent.name)
-def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    home = tmp_path_factory.mktemp("release")
-    run("tar", "-xzf", request.param, cwd=home)
+def releases_with(name: str) -> list[str]:
+    """Returns the commits for which `make released` has packed this sample, the newest last."""
+    commits = (HOME / "commits.txt").read_text().split()
+    found = [commit for commit in commits if (HOME / commit / f"{name}.tar.gz").exists()]
+    assert found, f"no release has a sample {name}"
+    return found
+
+
+*OLDER, NEWEST = releases_with("python")
+
+
+def unpack(commit: str, name: str, home: Path) -> Path:
+    home.mkdir()
+    run("tar", "-xzf", HOME / commit / f"{name}.tar.gz", cwd=home)
     return home
 
 
 def load(release: Path) -> ModuleType:
     """Imports a released client under another name."""
-    spec = importlib.util.spec_from_file_location(release.name, release / "src/roundelay/__init__.py")
+    name = f"{release.parent.name}_{release.name}"
+    spec = importlib.util.spec_from_file_location(name, release / "src/roundelay/__init__.py")
     module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     return module
 
 
+def is_constructed(item: type) -> bool:
+    """Whether applications create instances of a class, as in their tests. They only get the others."""
+    return issubclass(item, Exception) or item.__name__ in ("Message", "Rumor")
+
+
+def assigned(constructor: FunctionType) -> dict[str, object]:
+    """Returns the attributes that a constructor sets, each with the annotation of its parameter."""
+    names = (each.argval for each in dis.get_instructions(constructor) if each.opname == "STORE_ATTR")
+    return {name: constructor.__annotations__.get(name) for name in names}
+
+
 def members(item: object) -> dict[str, object]:
     """Returns the public members of a module or a class. Attributes of instances have their annotation."""
     if inspect.ismodule(item):
-        return {name: getattr(item, name) for name in item.__all__}
+        # The list omits `set`, which would replace the built-in type.
+        return {name: getattr(item, name) for name in (*item.__all__, "set") if hasattr(item, name)}
 
     found = {}
     for base in reversed(item.__mro__[:-1]):
         if base.__module__ != "builtins":
+            if inspect.isfunction(constructor := vars(base).get("__init__")):
+                found |= assigned(constructor)
             found |= inspect.get_annotations(base)
             found |= {name: value for name, value in vars(base).items() if inspect.isfunction(value)}
             found |= {name: value for name, value in vars(base).items() if isinstance(value, property)}
-    if not CONSTRUCTED.fullmatch(item.__name__):
+    if not is_constructed(item):
         found.pop("__init__", None)
     return {name: value for name, value in found.items() if name.endswith("__") or not name.startswith("_")}
 
@@ -78,6 +104,25 @@ def changed_signature(was: inspect.Signature, now: inspect.Signature) -> Iterato
         yield "returns another type"
 
 
+def changed_class(was: type, now: type) -> Iterator[str]:
+    old_bases, new_bases = ({base.__name__ for base in it.__mro__} for it in (was, now))
+    yield from (f"is no longer a {name}" for name in old_bases - new_bases if name[0] != "_")
+
+    # An `except` clause for the new base would get this exception first.
+    if issubclass(was, Exception):
+        package = sys.modules[was.__module__.partition(".")[0]]
+        known = {*package.__all__, *vars(builtins)}
+        yield from (f"is now a {name}" for name in (new_bases - old_bases) & known)
+
+    if dataclasses.is_dataclass(was) and dataclasses.is_dataclass(now):
+        if now.__match_args__[: len(was.__match_args__)] != was.__match_args__:
+            yield "has its fields in another order"
+
+        old, new = ({each.name for each in dataclasses.fields(it) if each.compare} for it in (was, now))
+        if old - new or (is_constructed(was) and new - old):
+            yield "compares other fields"
+
+
 def changes(path: str, was: object, now: object) -> Iterator[str]:
     """Describes each change that could break a program. Additions cannot."""
     if inspect.isfunction(was):
@@ -85,8 +130,8 @@ def changes(path: str, was: object, now: object) -> Iterator[str]:
             yield f"{path} has changed between def and async def"
         yield from (f"{path} {how}" for how in changed_signature(*map(inspect.signature, (was, now))))
     elif inspect.ismodule(was) or (inspect.isclass(was) and was.__module__ != "builtins"):
-        old_bases, new_bases = ({base.__name__ for base in getattr(it, "__mro__", ())} for it in (was, now))
-        yield from (f"{path} is no longer a {name}" for name in old_bases - new_bases if name[0] != "_")
+        if inspect.isclass(was):
+            yield from (f"{path} {how}" for how in changed_class(was, now))
         current = members(now)
         for name, member in members(was).items():
             if name in current:
@@ -99,15 +144,54 @@ def changes(path: str, was: object, now: object) -> Iterator[str]:
         yield f"{path} has another type"
 
 
-def test_releases_are_found() -> None:
-    assert RELEASES
+@pytest.mark.parametrize("commit", [*OLDER, NEWEST])
+def test_names_and_signatures_are_kept(commit: str, tmp_path: Path) -> None:
+    released = load(unpack(commit, "python", tmp_path / "client"))
+    assert list(changes("roundelay", released, roundelay)) == []
 
 
-def test_names_and_signatures_are_kept(release: Path) -> None:
-    assert list(changes("roundelay", load(release), roundelay)) == []
+def test_breaking_changes_are_found(tmp_path: Path) -> None:
+    was, now = (unpack("05075c56", "python", tmp_path / name) for name in ("was", "now"))
+    for file, old, new in [
+        ("__init__", "from ._blocking import set as set", ""),
+        ("aio", "async def set(", "async def store("),
+        ("_errors", "self.reached = reached", "self.count = reached"),
+        ("_errors", 'reason: str = ""', "reason: str"),
+        ("_errors", "class LockLost(Error)", "class LockLost(Refused)"),
+        ("_holds", "    name: str\n    id: str", "    id: str\n    name: str"),
+        ("_messages", "default=None, compare=False", "default=None"),
+    ]:
+        path = now / f"src/roundelay/{file}.py"
+        path.write_text(path.read_text().replace(old, new))
+
+    assert set(changes("roundelay", load(was), load(now))) >= {
+        "roundelay.set was removed",
+        "roundelay.aio.set was removed",
+        "roundelay.TooFewNodes.reached was removed",
+        "roundelay.JobWithheld.__init__ has another default for reason",
+        "roundelay.LockLost is now a Refused",
+        "roundelay.Hold has its fields in another order",
+        "roundelay.Rumor compares other fields",
+    }
 
 
-def test_released_client_passes_its_tests_with_this_agent(release: Path) -> None:
+@pytest.mark.parametrize("commit", releases_with("journals"))
+def test_subscriber_continues_after_its_journal(commit: str, tmp_path: Path) -> None:
+    home = unpack(commit, "journals", tmp_path / "sample")
+    unread = tomllib.loads((HOME / commit / "journals.toml").read_text())["unread"]
+
+    with reserved(1) as (address,), Agent("web1", address, f"--data-dir={home}/web1"):
+        options = {"name": "reload", "state_dir": home / "state", "once": True, "agent": address}
+        with roundelay.subscribe("config/*", **options) as values:
+            assert [value.topic for value in values] == [unread]
+
+
+@pytest.mark.parametrize(
+    "commit", [*(pytest.param(each, marks=pytest.mark.older_release) for each in OLDER), NEWEST]
+)
+def test_released_client_passes_its_tests_with_this_agent(commit: str, tmp_path: Path) -> None:
+    release = unpack(commit, "python", tmp_path / "client")
+
     # The settings of the release put its own client first on the path.
     tests = ["tests/test_lock.py", "tests/test_messages.py"]
     output = run(sys.executable, "-m", "pytest", "--quiet", *tests, cwd=release, PROGRAM=str(PROGRAM))
