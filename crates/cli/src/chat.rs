@@ -20,7 +20,7 @@ use roundelay_program::{
     output::{self, Output},
 };
 use std::{
-    io::{self, Write},
+    io::{self, IsTerminal as _, Write},
     process::ExitCode,
 };
 
@@ -41,9 +41,14 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
 
     log::start(None, None)?;
     let output = Output::start(client.output.format, None, shutdown.clone());
+    // The lines of a pipe have to be sent in any case.
+    if io::stdin().is_terminal() {
+        output.stop_when_closed();
+    }
+
     let ended =
         within(timeout, async { plain::run(open(None).await?, &output, &shutdown).await }).await;
-    crate::exit::finish(ended, &output).await
+    crate::exit::finish(ended, &output, patience.deadline()).await
 }
 
 async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {

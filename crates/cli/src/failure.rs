@@ -4,7 +4,6 @@ pub(crate) use roundelay_client::calls::TimedOut;
 
 use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported};
 use roundelay_program::{Usage, output::without_codes};
-use std::process::ExitCode;
 
 /// A topic has no retained value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,15 +25,15 @@ pub(crate) fn error_text(error: &anyhow::Error) -> String {
 
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,
 /// 5 without a value, and 1 for anything else.
-pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
-    ExitCode::from(match error {
+pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
+    match error {
         _ if let Some(unknown) = error.downcast_ref::<UnknownOutcome>() => unknown.code,
         _ if error.is::<Usage>() || error.is::<Misconfigured>() => 2,
         _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
         _ if error.is::<TimedOut>() => 4,
         _ if error.is::<NoValue>() => 5,
         _ => 1,
-    })
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! `roundelay key` creates the key of a group.
 
 use crate::args::tools::KeyCommand;
-use anyhow::Context as _;
 use roundelay::{Credentials, file};
 use roundelay_program::Usage;
 use std::{
@@ -23,7 +22,8 @@ pub(crate) fn run(KeyCommand::Generate { file }: &KeyCommand) -> anyhow::Result<
 
     let text = "copy it to every machine and start all agents with \
                 --group-key. Keep it secret: anybody with this key can join";
-    writeln!(io::stderr(), "wrote {}; {text}", file.display()).context("cannot write to stderr")?;
+    // A closed stderr is ignored.
+    let _ = writeln!(io::stderr(), "wrote {}; {text}", file.display());
     Ok(ExitCode::SUCCESS)
 }
 

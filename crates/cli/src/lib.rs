@@ -42,6 +42,7 @@ use std::{
     process::ExitCode,
 };
 use terminal::Terminal;
+use tokio::time::Instant;
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
@@ -49,8 +50,11 @@ pub fn main() -> ExitCode {
         Ok(_) if output::has_failed() => ExitCode::FAILURE,
         Ok(code) => code,
         Err(error) => {
+            let code = failure::exit_code(&error);
+            // The reader of stderr may be slow, too.
+            exit::on_signal(code);
             log::print_error(&failure::error_text(&error));
-            failure::exit_code(&error)
+            code.into()
         }
     }
 }
@@ -119,8 +123,8 @@ async fn run(command: Command, line: &[OsString], terminal: &Terminal) -> anyhow
             let shutdown = prepare()?;
             let output = Output::start(args.output.format, None, shutdown.clone());
             let at_terminal = terminal.exists() && io::stdout().is_terminal();
-            exit::finish(demo::run(args, output.clone(), shutdown, at_terminal).await, &output)
-                .await
+            let ended = demo::run(args, output.clone(), shutdown, at_terminal).await;
+            exit::finish(ended, &output, None).await
         }
     }
 }
@@ -135,7 +139,7 @@ async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<
         }
         Err(error) => Err(error.into()),
     };
-    exit::finish(ended, &output).await
+    exit::finish(ended, &output, None).await
 }
 
 /// Runs a program that has a node of its own.
@@ -155,6 +159,15 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
     let has_editor = printer.is_some();
     let output = Output::start(format, printer, shutdown.clone());
     let level = log::start(log_filter, has_editor.then(|| output.log_writers()))?;
+    let has_other_work = match &program {
+        Program::Agent(_) => true,
+        Program::Gossip(_) | Program::Multicast(_) => input.is_script(),
+        Program::Tokenring(_) | Program::DemoNode(_) => false,
+    };
+    if !has_other_work {
+        output.stop_when_closed();
+    }
+
     let console = Console { input, output: output.clone(), shutdown };
     let ended = match program {
         Program::Agent(args) => {
@@ -175,5 +188,11 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
         }
     };
     let ended = ended.or_else(|error| error.downcast().map(|Cancelled| ()));
-    exit::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
+
+    if has_editor {
+        // The editor may hold a line back until its next prompt, which never comes.
+        output.stop().request();
+    }
+    // A node that has failed must exit, so that its supervisor can restart it.
+    exit::finish(ended.map(|()| ExitCode::SUCCESS), &output, Some(Instant::now())).await
 }

@@ -9,13 +9,8 @@ use crate::args::{
 };
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
-use roundelay_program::{Usage, output::note_failure};
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::Path,
-    process::ExitCode,
-};
+use roundelay_program::{Usage, output::print};
+use std::{fs, io, path::Path, process::ExitCode};
 
 /// Prints a completion script.
 pub(crate) fn complete(args: &Completions) -> ExitCode {
@@ -28,7 +23,8 @@ pub(crate) fn complete(args: &Completions) -> ExitCode {
         .subcommands(shown);
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut shown, "roundelay", &mut script);
-    print(&script)
+    print(script);
+    ExitCode::SUCCESS
 }
 
 /// Prints a man page, or writes all of them.
@@ -48,7 +44,8 @@ pub(crate) fn run(args: &Manual) -> anyhow::Result<ExitCode> {
             Usage(format!("unknown command {name:?}; `roundelay help` lists all commands"))
         })?;
     }
-    Ok(print(&page(found)?))
+    print(page(found)?);
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Writes the man pages of a command and its subcommands.
@@ -104,15 +101,6 @@ fn notes(help: &str) -> String {
         roff += ".fi\n";
     }
     roff
-}
-
-/// Prints to stdout. A reader may stop early, which is not an error.
-fn print(text: &[u8]) -> ExitCode {
-    let mut stdout = io::stdout();
-    if let Err(error) = stdout.write_all(text).and_then(|()| stdout.flush()) {
-        note_failure(&error);
-    }
-    ExitCode::SUCCESS
 }
 
 #[cfg(test)]

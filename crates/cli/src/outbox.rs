@@ -36,6 +36,8 @@ pub(crate) struct Outbox {
     stay: bool,
     /// Whether the input has ended, or a script has sent `/quit`.
     ended: bool,
+    /// Whether the input has ended, and the program stays.
+    is_staying: bool,
 }
 
 impl Outbox {
@@ -48,7 +50,17 @@ impl Outbox {
     ) -> Self {
         let send = Box::new(move |text| send(text).boxed());
         let queue = VecDeque::new();
-        Self { accepted: 0, send, sending: None, queue, generator, noun, stay, ended: false }
+        Self {
+            accepted: 0,
+            send,
+            sending: None,
+            queue,
+            generator,
+            noun,
+            stay,
+            ended: false,
+            is_staying: false,
+        }
     }
 
     /// The number of unsent texts.
@@ -60,9 +72,14 @@ impl Outbox {
         self.queue.len() >= QUEUED_MAX
     }
 
-    /// Whether the input has ended, and all its texts have been sent.
+    /// Whether the input has ended, and all its texts have been sent. A program that stays only
+    /// prints from then on, so its reader may end it.
     pub(crate) fn is_done(&self, console: &Console) -> bool {
-        self.ended && self.waiting() == 0 && !console.input.has_commands()
+        let is_idle = self.waiting() == 0 && !console.input.has_commands();
+        if is_idle && self.is_staying {
+            console.output.stop_when_closed();
+        }
+        is_idle && self.ended
     }
 
     /// Sends the next text, and returns the result for [`Self::on_sent`]. Cancel safe.
@@ -102,7 +119,7 @@ impl Outbox {
                 console.output.error(format!("{} not sent: {reason}", self.noun)).await;
             }
             Command::Quit { at_once: true } => return ControlFlow::Break(()),
-            Command::End if self.stay => {}
+            Command::End if self.stay => self.is_staying = true,
             // At a terminal, Ctrl-D means quit.
             Command::End if !console.input.is_script() => return ControlFlow::Break(()),
             Command::End | Command::Quit { at_once: false } => {

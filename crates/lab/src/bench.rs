@@ -29,10 +29,11 @@ use crate::{
 };
 use futures_util::future::LocalBoxFuture;
 use hdrhistogram::Histogram;
-use roundelay_program::{Shutdown, args::Format, output::print_line};
+use roundelay_program::{Shutdown, args::Format, output::print};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use table::Table;
+use tokio::task::spawn_blocking;
 
 /// Runs a benchmark. The exit code tells whether the guarantees and the assertions held.
 pub fn run(
@@ -66,7 +67,7 @@ fn result_of(what: &str, n: usize) -> Object {
 }
 
 /// Prints the result as a table or as JSON. Fails if there are violations or an assertion is false.
-fn finish(
+async fn finish(
     result: Object,
     table: Option<Table>,
     mut violations: Vec<String>,
@@ -78,10 +79,14 @@ fn finish(
     if let (Some(table), Some(path)) = (&table, &args.html) {
         table.page(&fields, &violations).write(path)?;
     }
-    match table {
-        Some(table) if args.output.format == Format::Human => print_line(&table.text())?,
-        _ => print_line(&result)?,
-    }
+
+    let text = match table {
+        Some(table) if args.output.format == Format::Human => table.text(),
+        _ => result,
+    };
+    // On another thread, so that a signal can end the wait for a slow reader.
+    spawn_blocking(move || print(text + "\n")).await?;
+
     anyhow::ensure!(violations.is_empty(), "{}", violations.join("; "));
     Ok(ExitCode::SUCCESS)
 }
@@ -133,12 +138,12 @@ fn mix(hash: u64, value: u64) -> u64 {
 mod tests {
     use super::*;
 
-    #[test]
-    fn violations_fail_the_run() {
+    #[tokio::test]
+    async fn violations_fail_the_run() {
         let output = roundelay_program::args::OutputArgs { format: Format::Json };
         let args = ReportArgs { assertions: Vec::new(), html: None, quiet: true, output };
         let finish = |violations| finish(Object::default(), None, violations, &args);
-        assert!(finish(Vec::new()).is_ok());
-        assert_eq!(finish(vec!["overlap".into()]).unwrap_err().to_string(), "overlap");
+        assert!(finish(Vec::new()).await.is_ok());
+        assert_eq!(finish(vec!["overlap".into()]).await.unwrap_err().to_string(), "overlap");
     }
 }

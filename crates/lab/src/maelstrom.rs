@@ -9,6 +9,7 @@ mod workload;
 
 use crate::args::maelstrom::Maelstrom;
 use roundelay::Time;
+use roundelay_program::output::Stdout;
 use server::Server;
 use std::{
     io::{self, BufRead as _, BufWriter, Read as _, Write},
@@ -31,7 +32,7 @@ pub fn run(args: Maelstrom) -> anyhow::Result<ExitCode> {
     // The thread ends with the process at the latest.
     thread::spawn(move || read(&sender));
     roundelay_program::log::start(None, None)?;
-    match serve(Server::new(args), &lines, BufWriter::new(io::stdout().lock())) {
+    match serve(Server::new(args), &lines, BufWriter::new(Stdout::lock())) {
         // A broken pipe means that the test bench has exited.
         Err(error) if !is_broken_pipe(&error) => Err(error),
         _ => Ok(ExitCode::SUCCESS),

@@ -2,11 +2,17 @@
 //!
 //! A separate thread writes, so a slow reader blocks only the output. The network continues, and
 //! the program can still be stopped.
+//!
+//! A reader that closes stdout does not end the work of a program: further lines are discarded,
+//! unless the program has called [`Output::stop_when_closed`]. Any other error stops the program,
+//! and makes it fail.
 
 mod agent;
 mod columns;
 mod human;
 mod report;
+mod stdout;
+mod writer;
 
 pub use crate::text::{
     counted, escape, exactly, fence_fields, first_names, grouped, join_with_and, lasting,
@@ -16,46 +22,31 @@ pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_probl
 pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};
+pub use stdout::{Stdout, has_failed, note_failure, print, try_print};
 
 use crate::{Shutdown, args::Format, log, text::escape_lines};
 use bytes::Bytes;
 use serde::Serialize;
 use std::{
     io::{self, Write},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     thread,
     time::Duration,
 };
 use tokio::{
-    sync::{mpsc, oneshot},
-    time::timeout,
+    sync::{Semaphore, mpsc, oneshot},
+    time::sleep,
 };
+use writer::{Line, Queued, Shared};
 
-/// The lines that can wait for the writer. Further callers have to wait.
-const QUEUE_MAX: usize = 1024;
-/// Buffered lines are written when they reach this size.
-const BATCH_BYTES: usize = 64 << 10;
-/// How long an exiting program waits for a reader that does not read.
-const EXIT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// Whether writing has failed for another reason than a closed pipe.
-static HAS_FAILED: AtomicBool = AtomicBool::new(false);
-
-/// Records an error of the output and reports it once. A closed pipe is no error.
-pub fn note_failure(error: &io::Error) {
-    let is_unread = matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::Other);
-    if !is_unread && !HAS_FAILED.swap(true, Ordering::Relaxed) {
-        log::print_error(&format!("cannot write the output: {error}"));
-    }
-}
-
-/// Whether output was lost, so that the program has to fail.
-pub fn has_failed() -> bool {
-    HAS_FAILED.load(Ordering::Relaxed)
-}
+/// The output that can wait for the writer, in KiB. Further callers have to wait.
+const ROOM_KIB: usize = 1024;
+/// The most room that one line occupies, so that a large result does not block the note after it.
+const LINE_KIB_MAX: usize = ROOM_KIB / 4;
+/// The limit of the queue. Only a hurried program reaches it, because its lines need no room.
+const LINES_MAX: usize = 16 * ROOM_KIB;
+/// How long a hurried program waits for a flush.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A value that a program prints. Its JSON form is an object whose field `event` names its kind.
 pub trait Printable: Serialize {
@@ -72,50 +63,28 @@ pub trait Printable: Serialize {
 #[derive(Clone, Debug)]
 pub struct Output {
     format: Format,
-    lines: mpsc::Sender<Line>,
-    /// Whether the program is exiting and no longer waits for a slow reader.
-    hurried: Arc<AtomicBool>,
-}
-
-/// A request to the writer.
-#[derive(Debug)]
-enum Line {
-    /// A line for stdout.
-    Out(String),
-    /// Bytes for stdout, which are written unchanged.
-    Bytes(Bytes),
-    /// A line for stderr.
-    Err(String),
-    /// Confirms that everything before it was written.
-    Flush(oneshot::Sender<()>),
+    lines: mpsc::Sender<Queued>,
+    room: Arc<Semaphore>,
+    shared: Arc<Shared>,
 }
 
 /// Prints a text above the line that a user is typing.
 pub type Printer = Box<dyn FnMut(String) -> io::Result<()> + Send>;
 
 impl Output {
-    /// Starts the writer. It requests `shutdown` when the output is closed.
-    pub fn start(format: Format, printer: Option<Printer>, shutdown: Shutdown) -> Self {
-        let (lines, mut queue) = mpsc::channel(QUEUE_MAX);
-        let hurried = Arc::<AtomicBool>::default();
-        let ending = Arc::clone(&hurried);
+    /// Starts the writer. It requests `stop` if the output fails. Once anybody has requested that,
+    /// the program no longer waits for a slow reader.
+    pub fn start(format: Format, printer: Option<Printer>, stop: Shutdown) -> Self {
+        let (lines, queue) = mpsc::channel(LINES_MAX);
+        let shared = Arc::new(Shared::new(stop));
+        let for_writer = Arc::clone(&shared);
 
         thread::Builder::new()
             .name("output".into())
-            .spawn(move || {
-                let written = match printer {
-                    Some(printer) => print(&mut queue, printer, &ending),
-                    None => write(&mut queue),
-                };
-                // This must happen before the queue closes, which callers notice.
-                if let Err(error) = written {
-                    note_failure(&error);
-                    shutdown.request();
-                }
-            })
+            .spawn(move || writer::run(queue, printer, for_writer))
             .expect("the system can start a thread");
 
-        Self { format, lines, hurried }
+        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared }
     }
 
     /// Captures the text output for a test.
@@ -127,9 +96,19 @@ impl Output {
         (Self::start(Format::Human, Some(Box::new(print)), Shutdown::new()), lines)
     }
 
-    /// Stops waiting for a slow reader, because the program is exiting.
+    /// The request that ends the program early.
+    pub fn stop(&self) -> &Shutdown {
+        &self.shared.stop
+    }
+
+    /// Lets a reader such as `head` stop the program, because printing is its only work.
+    pub fn stop_when_closed(&self) {
+        self.shared.stop_when_closed();
+    }
+
+    /// Lets the last steps of an exiting program go on without the reader. Their lines are queued.
     pub fn hurry(&self) {
-        self.hurried.store(true, Ordering::Relaxed);
+        self.shared.hurry.request();
     }
 
     /// Whether the output is text for people.
@@ -204,24 +183,22 @@ impl Output {
         }
     }
 
-    /// Waits until everything so far was written.
+    /// Waits until everything so far was written, but only briefly if the program is hurried.
     pub async fn flush(&self) {
-        let (done, written) = oneshot::channel();
-        self.send(Line::Flush(done)).await;
-
-        if self.hurried.load(Ordering::Relaxed) {
-            let _ = timeout(EXIT_TIMEOUT, written).await;
-        } else {
-            // An error means that the writer has stopped.
-            let _ = written.await;
+        let impatience = async {
+            self.hurried().await;
+            sleep(FLUSH_TIMEOUT).await;
+        };
+        tokio::select! {
+            _ = self.is_written() => {}
+            () = impatience => {}
         }
     }
 
     /// Waits for the writer however long it takes. Returns false if some output was lost.
     pub async fn is_written(&self) -> bool {
         let (done, written) = oneshot::channel();
-        self.send(Line::Flush(done)).await;
-        written.await.is_ok()
+        self.lines.try_send((Line::Flush(done), None)).is_ok() && written.await == Ok(true)
     }
 
     fn render(&self, report: &impl Printable) -> Line {
@@ -233,91 +210,40 @@ impl Output {
     }
 
     async fn send(&self, line: Line) {
-        // An error means that the output is closed, so the program is already stopping.
-        if self.hurried.load(Ordering::Relaxed) {
-            let _ = self.lines.send_timeout(line, EXIT_TIMEOUT).await;
-        } else {
-            let _ = self.lines.send(line).await;
+        let bytes = match &line {
+            Line::Out(text) | Line::Err(text) => text.len(),
+            Line::Bytes(bytes) => bytes.len(),
+            Line::Flush(_) => 0,
+        };
+        let kib = bytes.div_ceil(1024).clamp(1, LINE_KIB_MAX) as u32;
+
+        let room = tokio::select! {
+            biased;
+            room = Arc::clone(&self.room).acquire_many_owned(kib) => room.ok(),
+            () = self.hurried() => None,
+        };
+        if self.lines.try_send((line, room)).is_err() {
+            stdout::note_loss();
+        }
+    }
+
+    async fn hurried(&self) {
+        tokio::select! {
+            () = self.shared.hurry.requested() => {}
+            () = self.shared.stop.requested() => {}
         }
     }
 
     /// Writers for log lines that print above the line that is being typed.
     pub fn log_writers(&self) -> log::Writers {
-        let lines = self.lines.clone();
-        Box::new(move || Box::new(LogWriter { lines: lines.clone(), text: Vec::new() }))
+        let output = self.clone();
+        Box::new(move || Box::new(LogWriter { output: output.clone(), text: Vec::new() }))
     }
-}
-
-/// Prints the result of a command that has no other output.
-pub fn print_line(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    writeln!(stdout, "{text}").and_then(|()| stdout.flush())
-}
-
-/// Writes to stdout and stderr, and combines waiting lines.
-fn write(queue: &mut mpsc::Receiver<Line>) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    let mut batch = String::new();
-
-    while let Some(line) = queue.blocking_recv() {
-        let mut next = Some(line);
-        while let Some(line) = next {
-            match line {
-                Line::Out(text) => batch.extend([&text, "\n"]),
-                Line::Bytes(bytes) => {
-                    flush(&mut stdout, &mut batch)?;
-                    stdout.write_all(&bytes)?;
-                }
-                Line::Err(text) => {
-                    flush(&mut stdout, &mut batch)?;
-                    // A closed stderr is ignored.
-                    let _ = writeln!(io::stderr(), "{text}");
-                }
-                Line::Flush(done) => {
-                    flush(&mut stdout, &mut batch)?;
-                    let _ = done.send(());
-                }
-            }
-
-            next = if batch.len() < BATCH_BYTES { queue.try_recv().ok() } else { None };
-        }
-        flush(&mut stdout, &mut batch)?;
-    }
-    Ok(())
-}
-
-fn flush(stdout: &mut io::StdoutLock<'_>, batch: &mut String) -> io::Result<()> {
-    stdout.write_all(batch.as_bytes())?;
-    batch.clear();
-    stdout.flush()
-}
-
-/// Prints to a terminal, above the line that is being typed. If the program is `ending`, replaces
-/// that line, because the editor has no time left to draw it.
-fn print(
-    queue: &mut mpsc::Receiver<Line>,
-    mut printer: Printer,
-    ending: &AtomicBool,
-) -> io::Result<()> {
-    while let Some(line) = queue.blocking_recv() {
-        match line {
-            Line::Out(text) | Line::Err(text) if ending.load(Ordering::Relaxed) => {
-                // In raw mode, a line feed does not return to the first column.
-                let text = text.replace('\n', "\r\n");
-                write!(io::stdout(), "\r\x1b[K{text}\r\n")?;
-                io::stdout().flush()?;
-            }
-            Line::Out(text) | Line::Err(text) => printer(format!("{text}\n"))?,
-            Line::Bytes(bytes) => printer(String::from_utf8_lossy(&bytes).into())?,
-            Line::Flush(done) => _ = done.send(()),
-        }
-    }
-    Ok(())
 }
 
 /// Writes log lines above the line that is being typed.
 struct LogWriter {
-    lines: mpsc::Sender<Line>,
+    output: Output,
     text: Vec<u8>,
 }
 
@@ -328,7 +254,9 @@ impl Write for LogWriter {
             let line = escape(&String::from_utf8_lossy(&self.text[..end]));
             self.text.drain(..=end);
             // Log lines are dropped if the queue is full, because logging must not block.
-            let _ = self.lines.try_send(Line::Err(line));
+            if let Ok(room) = Arc::clone(&self.output.room).try_acquire_owned() {
+                let _ = self.output.lines.try_send((Line::Err(line), Some(room)));
+            }
         }
         Ok(bytes.len())
     }
@@ -344,15 +272,28 @@ mod tests {
 
     #[tokio::test]
     async fn log_lines_stay_whole() {
-        let (lines, mut queue) = mpsc::channel(4);
-        let output = Output { format: Format::Human, lines, hurried: Arc::default() };
+        let (output, lines) = Output::captured();
         let mut log = output.log_writers()();
 
         log.write_all(b"one\nt").unwrap();
         log.write_all(b"wo\n").unwrap();
 
-        for expected in ["one", "two"] {
-            assert!(matches!(queue.recv().await, Some(Line::Err(text)) if text == expected));
+        output.flush().await;
+        assert_eq!(lines.try_iter().collect::<Vec<_>>(), ["one", "two"]);
+    }
+
+    #[tokio::test]
+    async fn stopped_program_queues_its_lines_without_waiting() {
+        let (sender, lines) = std::sync::mpsc::sync_channel(0);
+        let print = move |text| sender.send(text).map_err(io::Error::other);
+        let output = Output::start(Format::Human, Some(Box::new(print)), Shutdown::new());
+
+        output.stop().request();
+        for _ in 0..2 * ROOM_KIB {
+            output.note("line").await;
         }
+
+        drop(output);
+        assert_eq!(lines.iter().count(), 2 * ROOM_KIB);
     }
 }

@@ -1,4 +1,4 @@
-//! The request to exit: after a signal, Ctrl-C, `quit`, the end of the input, or a closed output.
+//! The request to exit: after a signal, a call of `leave`, or the end of the output.
 
 use futures_util::{Stream, StreamExt as _};
 use tokio::{

@@ -16,8 +16,13 @@ use clap::{
     Args as _, CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
-use roundelay_program::Usage;
-use std::{env, ffi::OsString};
+use roundelay_program::{Usage, output};
+use std::{
+    env,
+    ffi::OsString,
+    io::{self, Write as _},
+    process,
+};
 
 type AddFlags = fn(clap::Command) -> clap::Command;
 
@@ -42,13 +47,25 @@ pub(crate) fn parse_own() -> Result<(Command, Vec<OsString>), Usage> {
     let parser = parser_for(env::args_os().nth(1).as_ref());
     let line = config::command_line(&parser)?;
 
-    let command = parse_with(parser, &line).unwrap_or_else(|error| error.exit());
+    let command = parse_with(parser, &line).unwrap_or_else(|error| print_and_exit(&error));
     Ok((command, line))
 }
 
 /// Parses a command line that already has its settings.
 pub(crate) fn parse(line: &[OsString]) -> Result<Command, clap::Error> {
     parse_with(parser_for(line.get(1)), line)
+}
+
+/// Prints the help, the version or a mistake. Clap itself would ignore a failure of stdout.
+fn print_and_exit(error: &clap::Error) -> ! {
+    if error.use_stderr() {
+        error.exit();
+    }
+
+    if let Err(failure) = error.print().and_then(|()| io::stdout().flush()) {
+        output::note_failure(&failure);
+    }
+    process::exit(output::has_failed().into())
 }
 
 /// The smallest parser that knows this command.

@@ -14,7 +14,8 @@ use std::{
     time::Duration,
 };
 
-/// Connects to the agent and runs `work` once, until the time limit expires or stdout is closed.
+/// Connects to the agent and runs `work` once, until the time limit expires or the output stops it.
+/// The limit does not apply to the output of finished work.
 pub(crate) async fn with_agent<T: Termination>(
     client: &AgentArgs,
     limit: Option<Duration>,
@@ -35,18 +36,18 @@ pub(super) async fn with_link<T: Termination>(
     patience: Patience,
     work: impl AsyncFnOnce(&mut Link, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
-    let closed = Shutdown::new();
-    let output = Output::start(client.output.format, None, closed.clone());
+    let output = Output::start(client.output.format, None, Shutdown::new());
     let work = Box::pin(async {
         let mut link = open_link(&client.target, patience, &output).await?;
         work(&mut link, &output).await
     });
 
     let ended = tokio::select! {
+        biased;
         ended = within(limit, work) => ended.map(T::report),
-        () = closed.requested() => Ok(ExitCode::SUCCESS),
+        () = output.stop().requested() => Ok(ExitCode::SUCCESS),
     };
-    crate::exit::finish(ended, &output).await
+    crate::exit::finish(ended, &output, patience.deadline()).await
 }
 
 /// Connects to the agent, and reports outages on stderr.

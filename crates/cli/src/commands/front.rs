@@ -46,7 +46,7 @@ use std::{
             process::CommandExt as _,
         },
     },
-    process::{self, Command, Stdio},
+    process::{self, Command, ExitCode, Stdio},
     time::Duration,
 };
 use tokio::{
@@ -109,6 +109,18 @@ impl Messages {
             self.output.flush().await;
         }
     }
+
+    /// Waits for the reader, now that the lock is released. A failure does not wait long, nor does a
+    /// call that the next one follows.
+    async fn finish(&self, code: u8, repeats: bool) -> anyhow::Result<()> {
+        if code != 0 || repeats {
+            self.output.stop().request();
+        }
+        if self.has_any {
+            exit::finish(Ok(ExitCode::from(code)), &self.output, None).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Starts a keeper with this command line, and serves it until it exits.
@@ -163,8 +175,7 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
     } else {
         status.exit_status().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
     };
-    messages.output.hurry();
-    messages.flush().await;
+    messages.finish(code, args.job.repeat && !args.job.now).await?;
     if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
         exit::by_signal(killer);
     }
@@ -218,7 +229,7 @@ async fn serve_keeper(
                 if connection.is_none() {
                     exit::by_signal(signal);
                 }
-                forward(signal, link);
+                forward(signal, link, messages);
                 continue;
             }
             received = link.async_io(Interest::READABLE, || receive(link, &mut bytes)) => received,
@@ -229,7 +240,7 @@ async fn serve_keeper(
         if connection.is_some() {
             yield_now().await;
             while let Some(Some(signal)) = signals.next().now_or_never() {
-                forward(signal, link);
+                forward(signal, link, messages);
             }
         }
 
@@ -254,7 +265,11 @@ async fn serve_keeper(
 }
 
 /// Tells the keeper of a signal.
-fn forward(signal: Signal, link: &UnixStream) {
+fn forward(signal: Signal, link: &UnixStream, messages: &Messages) {
+    if !USER_SIGNALS.contains(&signal) {
+        messages.output.stop().request();
+    }
+
     let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
     // An error means that the keeper has just exited.
     let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | from_terminal]);
@@ -283,7 +298,7 @@ async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<Wait
 
 /// Receives these signals. From now on, they have no other effect on this process, even if the
 /// stream is dropped. Ignored signals stay ignored.
-pub(super) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
+pub(crate) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
     let mut all = SelectAll::new();
     for one in wanted.iter().copied().filter(|one| !os::processes().is_ignored(*one)) {
         let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;

@@ -21,7 +21,7 @@ use roundelay_client::{
 use roundelay_program::{
     Usage,
     args::Format,
-    output::{Output, print_line, to_json},
+    output::{Output, print, to_json, try_print},
 };
 use std::{
     io::{self, IsTerminal as _},
@@ -100,7 +100,7 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let report = LockReport::Detached(hold.into());
 
     let line = if args.format == Format::Json { to_json(&report) } else { request.hold.clone() };
-    let Err(error) = print_line(&line) else {
+    let Err(error) = try_print(line + "\n") else {
         reporter.tell(&report);
         return Ok(ExitCode::SUCCESS);
     };
@@ -154,7 +154,7 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
 
     let report = LockReport::Renewed(hold);
     if args.format == Format::Json {
-        print_line(&to_json(&report)).context("the lock is renewed, but the output has failed")?;
+        print(to_json(&report) + "\n");
     }
     reporter.tell(&report);
     Ok(ExitCode::SUCCESS)

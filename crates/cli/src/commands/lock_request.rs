@@ -140,7 +140,7 @@ pub(super) fn conclude(
         }
         Err(error) if reporter.format == Format::Json => {
             reporter.error(&error_text(&error));
-            Ok(exit_code(&error))
+            Ok(exit_code(&error).into())
         }
         ended => ended,
     }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     args::client::{MessageArgs, Publish, Set},
-    exit,
+    exit::{self, STOP_SIGNALS},
     failure::{UnknownOutcome, error_text},
 };
 use anyhow::anyhow;
@@ -23,22 +23,17 @@ use roundelay_client::{
     writer::{Channel, Retention, Writer},
 };
 use roundelay_program::{Shutdown, Usage, output::Output};
-use rustix::process::Signal;
 use std::{
     io::{self, IsTerminal as _},
     process::ExitCode,
-    time::Duration,
 };
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-/// The signals that ask a command to end.
-const STOP_SIGNALS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
-/// How long a command that has failed waits until its answers are written.
-const OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
 /// About this many published lines fit into the log of an agent, beside 64 MiB of content.
 const PUBLISHED_LINES: usize = 100_000;
 
 const EMPTY_VALUE: &str = "the input is empty, so the value is unchanged; `roundelay publish TOPIC --remove` removes a value";
+const UNWRITTEN: &str = "messages were sent, but their answers cannot be written";
 const LONG_PIPE: &str = "warning: --id cannot protect this much input, so do not send it again; give each part of a long input its own id";
 
 pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
@@ -79,16 +74,13 @@ struct Command {
     refuses_empty: bool,
     writer: Writer,
     printer: Printer,
-    /// Requested when stdout is closed or fails.
-    closed: Shutdown,
 }
 
 impl Command {
     fn new(args: MessageArgs, channel: Channel) -> Self {
-        let closed = Shutdown::new();
-        let output = Output::start(args.call.client.output.format, None, closed.clone());
+        let output = Output::start(args.call.client.output.format, None, Shutdown::new());
         let writer = Writer::new(channel.clone(), args.id.clone());
-        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, output), closed }
+        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, output) }
     }
 
     async fn run(self) -> anyhow::Result<ExitCode> {
@@ -96,38 +88,44 @@ impl Command {
         let mut signals = catch(if code.is_some() { &STOP_SIGNALS } else { &[] })?;
         let patience = Patience::within(self.args.call.timeout);
         let limit = self.printer.channel.limit(self.args.call.timeout);
+        let output = &self.printer.output;
 
         let mut ended = tokio::select! {
-            ended = within(limit, Box::pin(self.write(patience))) => ended,
-            () = self.closed.requested() => Ok(()),
+            biased;
             Some(signal) = signals.next() => {
                 if !self.writer.may_have_sent() && !self.printer.has_answers.get() {
                     exit::by_signal(signal);
                 }
+                output.stop().request();
                 let reason = "the command was stopped; a message without an answer may still arrive".into();
                 Err(UnknownOutcome { reason, code: code.unwrap_or(1) }.into())
             }
+            ended = within(limit, Box::pin(self.write(patience))) => ended,
+            () = output.stop().requested() => Err(anyhow!(UNWRITTEN)),
         };
 
         ended = ended.map_err(|error| self.writer.explain(error));
         if let Some(code) = code {
-            ended = self.mark_unknown(ended, code).await;
+            ended = self.mark_unknown(ended, code, patience.deadline()).await;
         }
-        exit::finish(ended.map(|()| ExitCode::SUCCESS), &self.printer.output).await
+        exit::finish(ended.map(|()| ExitCode::SUCCESS), output, patience.deadline()).await
     }
 
     /// Gives a failure this code, unless the caller has an answer for each message that may have been sent.
-    async fn mark_unknown(&self, ended: anyhow::Result<()>, code: u8) -> anyhow::Result<()> {
+    async fn mark_unknown(
+        &self,
+        ended: anyhow::Result<()>,
+        code: u8,
+        deadline: Option<Instant>,
+    ) -> anyhow::Result<()> {
+        let deadline = deadline.filter(|_| ended.is_err());
+        let is_written = exit::wait_for_reader(&self.printer.output, deadline).await == Ok(true);
         let error = match ended {
-            Ok(()) if self.closed.is_requested() => {
-                anyhow!("messages were sent, but their answers cannot be written")
-            }
-            Ok(()) => return Ok(()),
+            Ok(()) if is_written => return Ok(()),
+            Ok(()) => anyhow!(UNWRITTEN),
             Err(error) => error,
         };
 
-        let is_written =
-            timeout(OUTPUT_TIMEOUT, self.printer.output.is_written()).await == Ok(true);
         if self.writer.may_have_sent() || (self.printer.has_answers.get() && !is_written) {
             anyhow::bail!(UnknownOutcome { reason: error_text(&error), code });
         }
@@ -138,19 +136,13 @@ impl Command {
         let Printer { output, channel, .. } = &self.printer;
         let link = &mut open_link(&self.args.call.client.target, patience, output).await?;
 
-        let ended = match (self.args.text.clone(), self.args.file.clone()) {
+        match (self.args.text.clone(), self.args.file.clone()) {
             (Some(text), _) => self.write_one(link, text.into()).await,
             (None, Some(path)) => {
                 self.write_one(link, read_file(path, channel.bytes_max()).await?).await
             }
             (None, None) => self.write_lines(link).await,
-        };
-
-        // The time limit would replace the error.
-        if patience.deadline().is_none_or(|deadline| Instant::now() < deadline) || ended.is_ok() {
-            output.flush().await;
         }
-        ended
     }
 
     async fn write_one(&self, link: &mut Link, payload: Bytes) -> anyhow::Result<()> {

@@ -30,6 +30,7 @@ mod messages;
 mod multicast;
 mod operations;
 mod outages;
+mod output;
 mod partition;
 mod platforms;
 mod released;

@@ -81,7 +81,7 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
         .note("publish stream", format!("{} {rate}", number(publish_rate)))
         .note("memory", format!("{} MiB in the first agent after both streams", rss_kb >> 10))
         .note("verified", "each message arrived once, unchanged, in order and as answered");
-    finish(result, Some(table), Vec::new(), &report)
+    finish(result, Some(table), Vec::new(), &report).await
 }
 
 /// Starts an agent without the settings of this machine, and waits until it is in the group.

@@ -74,7 +74,7 @@ pub(super) async fn run(args: BenchFleet) -> anyhow::Result<ExitCode> {
             .note("", format!("a job ran {runs} times, at most once per period"))
             .note("", format!("subscribers missed none of {messages} messages"));
     }
-    finish(result, Some(table), violations, &report)
+    finish(result, Some(table), violations, &report).await
 }
 
 /// Replaces every running agent by a new one. The rounds alternate between SIGTERM and SIGKILL.

@@ -81,7 +81,7 @@ pub(super) async fn run(args: BenchGossip) -> anyhow::Result<ExitCode> {
         .note("burst", burst.summary)
         .note("idle", idle.summary)
         .note("verified", verified);
-    finish(result, Some(table), violations, &args.report)
+    finish(result, Some(table), violations, &args.report).await
 }
 
 fn graph_name(graph: Graph) -> &'static str {

@@ -75,7 +75,7 @@ pub(super) async fn run(args: BenchHolds) -> anyhow::Result<ExitCode> {
         .note("processor", format!("{:.1} % of a core in the busiest member", 100.0 * core_share))
         .note("memory", format!("{} MiB in the largest member", rss_kb >> 10))
         .note("verified", format!("no client lost its lock in {seconds} s"));
-    finish(result, Some(table), Vec::new(), &report)
+    finish(result, Some(table), Vec::new(), &report).await
 }
 
 /// Starts clients on all observers. Each task ends with an error if its client loses the lock.

@@ -37,7 +37,7 @@ pub(super) async fn run<B: Benchmark>(
         check_group(number, &members.group)?;
         let figures = member::run(benchmark, members, number - 1, !args.quiet).await?;
         let violations = benchmark.violations(slice::from_ref(&figures));
-        return finish(Object::default().with_fields(figures), None, violations, args);
+        return finish(Object::default().with_fields(figures), None, violations, args).await;
     }
     let group = machine::free_addresses(members.nodes.into())?;
     let key = members.tls.then(temporary_key).transpose()?;
@@ -55,7 +55,7 @@ pub(super) async fn run<B: Benchmark>(
     });
     let all = try_join_all(runs).await?;
     let (result, table) = benchmark.combine(&all, members.in_process);
-    finish(result, Some(table), benchmark.violations(&all), args)
+    finish(result, Some(table), benchmark.violations(&all), args).await
 }
 
 /// Creates a group key for one run. It is deleted with its directory.

@@ -19,7 +19,8 @@ use roundelay_core::mutation::Mutation;
 use roundelay_lecture::{NODES_MAX, REQUEST_BYTES_MAX};
 use roundelay_program::{
     Shutdown, Usage,
-    output::{escape, print_line},
+    args::Format,
+    output::{Output, escape},
 };
 use roundelay_sim::story::{self, KNOWN};
 use serde::Deserialize;
@@ -57,11 +58,12 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
         Usage(format!("cannot listen on port {}: {error}; choose another --port", args.port))
     })?;
     let page = format!("http://{}/", listener.local_addr()?);
-    print_line(&format!("open the lecture in a browser: {page} (Ctrl-C stops it)"))?;
+    let output = Output::start(Format::Human, None, shutdown.clone());
+    output.note(format!("open the lecture in a browser: {page} (Ctrl-C stops it)")).await;
     if args.open
         && let Err(why) = web::open(&page)
     {
-        print_line(&escape(&why))?;
+        output.note(escape(&why)).await;
     }
 
     let routes = routes(Arc::new(Server { first, link, runs: Semaphore::new(RUNS_MAX) }));

@@ -2,24 +2,27 @@
 
 use crate::json::Object;
 use roundelay_core::{stack::Stack, time::Time};
-use roundelay_program::{args::Format, output::note_failure};
+use roundelay_program::{
+    args::Format,
+    output::{self, note_failure},
+};
 use roundelay_sim::{NodeNames, Step, trace};
 use std::{
     fmt::Display,
-    io::{self, BufWriter, StdoutLock, Write},
+    io::{self, BufWriter, Write},
 };
 
 /// Standard output. After it is closed (`| head`), output is discarded and the exit code remains
 /// correct.
 pub(super) struct Stdout {
     pub(super) is_json: bool,
-    writer: BufWriter<StdoutLock<'static>>,
+    writer: BufWriter<output::Stdout>,
     is_closed: bool,
 }
 
 impl Stdout {
     pub(super) fn new(format: Format) -> Self {
-        let writer = BufWriter::new(io::stdout().lock());
+        let writer = BufWriter::new(output::Stdout::lock());
         Self { is_json: format == Format::Json, writer, is_closed: false }
     }
 
