@@ -124,8 +124,11 @@ impl<'a> Command<'a> {
     }
 
     async fn run(self) -> anyhow::Result<ExitCode> {
-        // A reader that wants no more lines, such as `head`, ends the command.
         let output = Output::start(self.call.client.output.format, None, self.stop.clone());
+        if self.receive.handle.exec.is_none() && self.receive.save.is_none() {
+            output.stop_when_closed();
+        }
+
         let mut work = Box::pin(self.work(&output));
         let ended = tokio::select! {
             // A service manager signals the handlers, too. Their end must not count as a failure.
@@ -140,7 +143,8 @@ impl<'a> Command<'a> {
             ended = &mut work => ended,
         };
         drop(work);
-        crate::exit::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
+        crate::exit::finish(ended.map(|()| ExitCode::SUCCESS), &output, self.patience.deadline())
+            .await
     }
 
     async fn work(&self, output: &Output) -> anyhow::Result<()> {

@@ -40,6 +40,7 @@ pub(super) async fn show(
     with_link(client, *timeout, Patience::within(*timeout), async |link, output| {
         let mut printer = Printer { scope, read, output, shown: None, warning: Warning::default() };
         if *watch {
+            output.stop_when_closed();
             return link.repeat(async |link| printer.watch(link).await).await;
         }
 

@@ -51,7 +51,10 @@ impl Consumer<'_> {
             // Staging is slow and comes first, so that a crash before the commit is unlikely.
             let staged = self.stage(position.as_ref(), rest.iter())?;
             self.write(items).await?;
-            if !self.output.is_written().await {
+            if self.place.is_some() && !self.output.is_written().await {
+                let reason =
+                    "the names of the saved files cannot be printed; the next start repeats them";
+                anyhow::ensure!(self.receive.save.is_none(), reason);
                 break;
             }
             if staged.is_some() {
@@ -133,7 +136,6 @@ impl Consumer<'_> {
             }
         }
 
-        self.output.flush().await;
         ended?;
         self.check_handled(handler, number, &replaced)
     }
