@@ -123,12 +123,17 @@ pub struct HolderLine {
 }
 
 impl HolderLine {
+    /// Names the machine of the holder for people. The member that has granted a lock may have done so for an observer.
+    pub fn machine(&self) -> &str {
+        if self.machine_unknown { "an unknown machine" } else { &self.member }
+    }
+
     /// The note and the state of the holder, as parts of a sentence.
     pub fn remarks(&self) -> Vec<String> {
         // The agent of a running command renews its hold, so that time would mislead.
         let is_expiring = self.detached || self.unrenewed || self.broken_by.is_some();
         let remarks = [
-            self.machine_unknown.then(|| "perhaps for one of its observers".into()),
+            self.machine_unknown.then(|| format!("granted by {}", self.member)),
             self.note.as_ref().map(|note| format!("\"{note}\"")),
             self.broken_by.as_ref().map(|name| format!("broken by {name}")),
             self.detached.then(|| "detached".into()),
@@ -143,7 +148,7 @@ impl HolderLine {
 /// Continues the word "held": "by web2 for 3 min".
 impl fmt::Display for HolderLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "by {}", escape(&self.member))?;
+        write!(f, "by {}", escape(self.machine()))?;
         if let Some(ms) = self.held_ms {
             write!(f, " for {}", lasting(ms))?;
         }
