@@ -110,8 +110,8 @@ def _to_holders(name: str, answer: _api.Proto) -> list[Holder]:
     """Returns the holders that were told to stop. Raises `OutcomeUnknown` if others remain."""
     if machines := sorted({holder.member for holder in answer.unreachable}):
         raise OutcomeUnknown(
-            f"the lock {name} may still be held on {', '.join(machines)}: the member does not answer, or the "
-            "holder uses the Rust library; try again, or stop the holder there"
+            f"cannot stop the holder that got {name} from {', '.join(machines)}: the member does not answer, "
+            "or the holder uses the Rust library; try again, or stop that program"
         )
     return [Holder(holder.member, holder.fence, holder.note or None) for holder in answer.broken]
 

@@ -100,21 +100,19 @@ async fn keep_only(
     lock: &LockName,
     table: &LockTable,
 ) -> Result<(), Status> {
-    let ordinary = holders.iter().filter(|holder| holder.hold.is_none()).cloned().collect();
-    let described = table.describe(lock, ordinary).await;
-    let newer =
-        described.iter().find(|holder| holder.fence == fence).and_then(|holder| holder.group_fence);
+    let answers = table.clients(lock, holders).await;
+    let mut clients = answers.values().flatten().flatten();
+    let newer = clients.find(|(_, client)| client.fence == fence).map(|(newer, _)| *newer);
 
     holders.retain(|holder| match &holder.hold {
         Some(listed) => listed.hold.holder_fence() == fence,
         None => holder.fence == newer.unwrap_or(fence),
     });
 
-    match described.iter().find(|holder| holder.machine_unknown && holders.is_empty()) {
-        Some(holder) => Err(unavailable(format!(
-            "{} does not say which fencing token its client uses",
-            holder.member
-        ))),
+    match answers.iter().find(|(_, clients)| clients.is_none() && holders.is_empty()) {
+        Some((member, _)) => {
+            Err(unavailable(format!("{member} does not say which fencing token its client uses")))
+        }
         None => Ok(()),
     }
 }

@@ -31,6 +31,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const PAGE_LOCKS: usize = 2000;
 /// The most holds in the list of those that nobody renews.
 const UNRENEWED_MAX: usize = 100;
+/// How often a lock is read again if the client of one of its grants is unknown.
+const REREADS_MAX: usize = 3;
+
+/// The clients that have got a lock from one member, by the fencing tokens that the group knows.
+pub(super) type Clients = BTreeMap<u64, v1::LockHolder>;
 
 pub(crate) struct LockTable {
     pub(crate) node: Node,
@@ -56,7 +61,7 @@ impl LockTable {
         let (from, limit) = range(request);
         let known = self.node.known_locks(from.clone(), limit).await;
         let lease_ms = self.group.leases_end().map(|(left, _)| left.as_millis() as u64);
-        let ordinary = known.iter().map(|lock| self.info(lock, lease_ms)).collect();
+        let ordinary = join_all(known.iter().map(|lock| self.settled_info(lock, lease_ms))).await;
         let held = infos_of_holds(&self.node.known_holds(from, limit).await);
 
         let page = |locks: Vec<v1::LockInfo>| {
@@ -133,16 +138,8 @@ impl LockTable {
         lock: &LockName,
         holders: Vec<Holder>,
     ) -> Vec<v1::LockHolder> {
-        let ordinary = holders.iter().filter(|holder| holder.hold.is_none());
-        let members: BTreeSet<&Name> = ordinary.map(|holder| &holder.member).collect();
-        let answers = join_all(members.iter().map(|member| self.granted_by(member, lock))).await;
-        let silent: BTreeSet<&Name> = members
-            .into_iter()
-            .zip(&answers)
-            .filter_map(|(member, it)| it.is_none().then_some(member))
-            .collect();
-        let clients: BTreeMap<u64, v1::LockHolder> =
-            answers.into_iter().flatten().flatten().collect();
+        let answers = self.clients(lock, &holders).await;
+        let clients: Clients = answers.into_values().flatten().flatten().collect();
 
         let describe = |holder: &Holder| match (&holder.hold, clients.get(&holder.fence)) {
             (Some(listed), _) => holds::holder(&listed.hold, listed.expires_in),
@@ -151,13 +148,27 @@ impl LockTable {
                 member: holder.member.to_string(),
                 fence: holder.fence,
                 held_ms: Some(holder.held_for.as_millis() as u64),
-                machine_unknown: silent.contains(&holder.member),
+                machine_unknown: true,
                 ..Default::default()
             },
         };
         let mut described = holders.iter().map(describe).collect();
         remove_duplicates(&mut described);
         described
+    }
+
+    /// Asks the members that have granted the ordinary locks among these holders for their clients. A silent member
+    /// has None.
+    pub(super) async fn clients(
+        &self,
+        lock: &LockName,
+        holders: &[Holder],
+    ) -> BTreeMap<Name, Option<Clients>> {
+        let ordinary = holders.iter().filter(|holder| holder.hold.is_none());
+        let members: BTreeSet<&Name> = ordinary.map(|holder| &holder.member).collect();
+
+        let answers = join_all(members.iter().map(|member| self.granted_by(member, lock))).await;
+        members.into_iter().cloned().zip(answers).collect()
     }
 
     /// Whether clients hold this lock in a way that excludes `access`, or wait for it. A member that
@@ -225,13 +236,8 @@ impl LockTable {
         alive.map(|member| (member.name, member.address)).collect()
     }
 
-    /// The clients that have got a lock from this member, by the fencing tokens that the group knows. None if
-    /// the member does not answer.
-    async fn granted_by(
-        &self,
-        member: &Name,
-        lock: &LockName,
-    ) -> Option<BTreeMap<u64, v1::LockHolder>> {
+    /// Returns None if the member does not answer.
+    async fn granted_by(&self, member: &Name, lock: &LockName) -> Option<Clients> {
         if member == self.node.name() {
             return Some(self.grants.clients_of(lock));
         }
@@ -247,6 +253,25 @@ impl LockTable {
         Some(clients.map(|holder| (holder.group_fence.unwrap_or(holder.fence), holder)).collect())
     }
 
+    /// Like [`Self::info`]. The node grants and releases a lock a moment before the session of its client notes that, so
+    /// another reading usually finds the client that one has missed.
+    async fn settled_info(&self, lock: &LockStatus, lease_ms: Option<u64>) -> v1::LockInfo {
+        let lacks_client =
+            |it: &v1::LockHolder| it.machine_unknown && it.member == self.node.name().as_str();
+        let mut info = self.info(lock, lease_ms);
+
+        for _ in 0..REREADS_MAX {
+            if !info.holders.iter().any(lacks_client) {
+                break;
+            }
+
+            let known = self.node.known_locks(Bound::Included(lock.lock.clone()), 1).await;
+            let Some(newer) = known.first().filter(|it| it.lock == lock.lock) else { break };
+            info = self.info(newer, lease_ms);
+        }
+        info
+    }
+
     /// Describes a lock for a client. `lease_ms` is the time until the leases of lost members end.
     fn info(&self, lock: &LockStatus, lease_ms: Option<u64>) -> v1::LockInfo {
         let node = &self.node;
@@ -254,7 +279,7 @@ impl LockTable {
         let holders = lock.holders.iter().map(|holder| {
             let unknown = || v1::LockHolder {
                 member: node.name_of(holder.member),
-                machine_unknown: holder.member != node.name().id(),
+                machine_unknown: true,
                 fence: holder.fence,
                 ..Default::default()
             };

@@ -54,7 +54,7 @@ impl History {
 
         self.end_all();
         for lock in locks {
-            for holder in lock.holders.iter().take(CLIENTS_MAX) {
+            for holder in lock.holders.iter().filter(|it| !it.machine_unknown).take(CLIENTS_MAX) {
                 let grants = self.locks.entry(lock.lock.clone()).or_default();
                 note(grants, holder, lock.shared, during);
             }

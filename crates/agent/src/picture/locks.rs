@@ -36,6 +36,7 @@ struct Lock {
     mode: String,
     /// The member with the token of a free lock.
     at: Option<String>,
+    /// The holders whose machines are known.
     holders: Vec<Holder>,
     /// The current and the recent grants, the oldest first.
     grants: Vec<Grant>,
@@ -150,6 +151,7 @@ fn lock(
         permits => format!("{} of {permits} permits", info.holders.len()),
     };
 
+    info.holders.retain(|holder| !holder.machine_unknown);
     let waiter = |v1::LockWaiter { machine, count }| Waiter { name: machine, count };
     Lock {
         name: info.lock,
@@ -181,8 +183,9 @@ fn holder(holder: v1::LockHolder, grants: &[Grant]) -> Holder {
 
 fn sentence(state: State, info: &v1::LockInfo, has_majority: bool, labels: &Labels) -> String {
     let lock = &info.lock;
+    let holders: Vec<HolderLine> = info.holders.iter().cloned().map(HolderLine::from).collect();
     let holders: BTreeSet<&str> =
-        info.holders.iter().map(|holder| labels.of(&holder.member)).collect();
+        holders.iter().map(|holder| labels.of(holder.machine())).collect();
     let waiters: Vec<&str> = info.waiters.iter().map(|waiter| labels.of(&waiter.machine)).collect();
 
     let mut parts = vec![match state {
@@ -236,6 +239,17 @@ mod tests {
         assert_eq!((list.len(), total), (LOCKS_MAX, LOCKS_MAX + 1));
         assert_eq!(list[0].sentence, "web2 and web3 have the lock z");
         assert_eq!(list[0].at, None);
+    }
+
+    #[test]
+    fn granting_member_is_not_taken_for_the_holder() {
+        let holder =
+            v1::LockHolder { member: "web1".into(), machine_unknown: true, ..<_>::default() };
+        let Locks { list, .. } =
+            described(vec![v1::LockInfo { holders: vec![holder], ..idle("a") }], true);
+
+        assert_eq!((list[0].state, list[0].holders.len()), (State::Held, 0));
+        assert_eq!(list[0].sentence, "an unknown machine has the lock a");
     }
 
     #[test]

@@ -162,15 +162,14 @@ fn describe_broken(lock: &str, holders: &[HolderLine], unreachable: &[HolderLine
 /// Says how long a broken holder still blocks its lock.
 fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let name = escape(lock);
-    let machine = escape(&holder.member);
+    let machine = escape(holder.machine());
     let when = holder.expires_ms.map(|ms| format!(" in {}", lasting(ms))).unwrap_or_default();
 
     let state = if holder.detached {
         format!("the detached lock of {machine} cannot be renewed, and expires{when}")
     } else {
-        let place = if holder.machine_unknown { "that got it from" } else { "on" };
         format!(
-            "the command {place} {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
+            "the command on {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
         )
     };
 

@@ -79,7 +79,7 @@ pub(crate) enum LockReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LockLine {
     pub(crate) lock: String,
-    /// The machine that holds the lock, or the member that had it last.
+    /// The machine that holds the lock, or the member that had it last. None if that is unknown.
     pub(crate) at: Option<String>,
     /// The fencing token, if the lock is held.
     #[serde(flatten, serialize_with = "fence_fields")]
@@ -166,10 +166,12 @@ impl Printable for LockReport {
 impl From<v1::LockInfo> for LockLine {
     fn from(lock: v1::LockInfo) -> Self {
         let waiter = |v1::LockWaiter { machine, count }| WaiterLine { machine, count };
+        let is_guess =
+            lock.holders.iter().any(|it| it.machine_unknown && Some(it.fence) == lock.fence);
 
         Self {
             lock: lock.lock,
-            at: Some(lock.at).filter(|at| !at.is_empty()),
+            at: Some(lock.at).filter(|at| !at.is_empty() && !is_guess),
             fence: lock.fence,
             waiting: lock.waiting,
             wanted_by: lock.wanted_by,
@@ -217,13 +219,11 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         let slot = holder.slot.map_or_else(String::new, |slot| format!("permit {slot}, "));
         format!(
             "{} ({slot}fencing token {}{})",
-            escape(&holder.member),
+            escape(holder.machine()),
             holder.fence,
             details(holder)
         )
     };
-    let alone = holders.iter().find(|holder| Some(holder.fence) == *fence);
-    let since = alone.map(details).unwrap_or_default();
     let holders = holders.iter().map(holder).collect::<Vec<_>>().join(", ");
 
     let place = match (permits, at, fence) {
@@ -231,9 +231,8 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         _ if *shared => format!("shared by {holders}"),
         (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
         (Some(permits), ..) => format!("{permits} permits, held by {holders}"),
-        (None, Some(at), Some(fence)) => {
-            format!("held by {} (fencing token {fence}{since})", escape(at))
-        }
+        _ if !holders.is_empty() => format!("held by {holders}"),
+        (None, _, Some(fence)) => format!("held (fencing token {fence})"),
         (None, Some(at), None) if silent.contains(at) => {
             format!("its token was last at {}", escape(at))
         }
@@ -264,6 +263,30 @@ fn details(holder: &HolderLine) -> String {
 mod tests {
     use super::*;
     use roundelay_program::output::to_json;
+
+    #[test]
+    fn granting_member_is_not_taken_for_the_holder() {
+        let holder = v1::LockHolder {
+            member: "web1".into(),
+            fence: 7,
+            machine_unknown: true,
+            ..<_>::default()
+        };
+        let lock = LockLine::from(v1::LockInfo {
+            lock: "x".into(),
+            at: "web1".into(),
+            fence: Some(7),
+            holders: vec![holder],
+            ..<_>::default()
+        });
+
+        assert_eq!(lock.at, None);
+        assert_eq!(
+            describe_lock(&lock, &[]),
+            "x: held by an unknown machine (fencing token 7, granted by web1)"
+        );
+        assert_eq!(lock.holders[0].to_string(), "by an unknown machine (granted by web1)");
+    }
 
     #[test]
     fn events_have_a_stable_format_and_a_sentence() {

@@ -172,7 +172,7 @@ fn locks(Page { snapshot, labels, rates, .. }: &Page) -> Table {
 
     let row = |lock: &&LockLine| -> Row {
         let holders: Vec<&str> =
-            lock.holders.iter().map(|holder| labels.of(&holder.member)).collect();
+            lock.holders.iter().map(|holder| labels.of(holder.machine())).collect();
         let holders = match holders[..] {
             [] if !lock.obstacle.is_empty() => "blocked".red(),
             [] if is_certain => "free".dim(),
@@ -239,7 +239,7 @@ fn machines(Page { snapshot, labels, .. }: &Page) -> Table {
     let mut held = BTreeMap::<&str, BTreeSet<&String>>::new();
     for lock in snapshot.locks() {
         for holder in &lock.holders {
-            held.entry(&holder.member).or_default().insert(&lock.lock);
+            held.entry(holder.machine()).or_default().insert(&lock.lock);
         }
     }
 

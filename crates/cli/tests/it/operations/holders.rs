@@ -2,7 +2,7 @@
 
 use super::trio;
 use crate::harness::{
-    PROGRAM,
+    Group, PROGRAM,
     calls::{Client, connect, v1},
     terminal::{Terminal, has_terminal},
     wait_until,
@@ -32,6 +32,36 @@ fn waits_and_refusals_name_the_holder() {
     group.run(0, &nested).reports(75, "the command that started this one holds");
     holder.release();
     waiter.expect_exit(0);
+}
+
+/// A member grants and releases a lock a moment before it notes the client.
+#[tokio::test]
+async fn busy_lock_of_an_observer_is_not_listed_under_its_member() {
+    let mut group = Group::new(2);
+    group.join(0, "--data-dir $NAME");
+    group.observe(1);
+    group.wait_ok(1, "lock x -- true");
+    let mut member = connect(group.ports[0]).await;
+    let observer = connect(group.ports[1]).await;
+
+    let use_lock = async |_| Client::new(observer.clone(), "x").await.release().await;
+    let read = async {
+        loop {
+            let request = v1::HoldersRequest { lock: "x".into() };
+            let mut holders = member.holders(request).await.unwrap().into_inner().holders;
+            let locks = member.locks(v1::LocksRequest::default()).await.unwrap().into_inner().locks;
+
+            holders.extend(locks.into_iter().flat_map(|lock| lock.holders));
+            assert!(
+                holders.iter().all(|it| it.member == "web2" || it.machine_unknown),
+                "{holders:?}"
+            );
+        }
+    };
+    tokio::select! {
+        () = stream::iter(0..300).for_each_concurrent(4, use_lock) => {}
+        () = read => {}
+    }
 }
 
 /// The locks fill more than a page, and the members know different ones.
