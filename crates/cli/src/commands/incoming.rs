@@ -8,6 +8,7 @@ mod consumer;
 mod files;
 mod handler;
 mod members;
+mod replacements;
 pub(super) mod witness;
 
 use super::calls::{open_link, within};
@@ -22,6 +23,7 @@ use batch::Batch;
 use consumer::Consumer;
 use futures_util::future::OptionFuture;
 use handler::Handler;
+use replacements::Replacements;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
     link::{Link, Patience},
@@ -97,6 +99,10 @@ impl Source<'_> {
         }
     }
 
+    fn wants_history(self) -> bool {
+        matches!(self, Self::Rumors(args) if subscription(args).start.is_some())
+    }
+
     fn is_once(self) -> bool {
         match self {
             Self::Rumors(args) => args.once,
@@ -159,7 +165,7 @@ impl<'a> Command<'a> {
             Source::Order(_) => (1, false, 1),
             Source::Members => (1, false, CHANGES_MAX),
         };
-        let mut handler = Handler::new(&receive.handle, output, stop, target.clone())?;
+        let mut handler = Handler::new(&receive.handle, output, stop)?;
         receive.save.as_deref().map(files::create_dir).transpose()?;
 
         let (link, place) = tokio::select! {
@@ -178,6 +184,9 @@ impl<'a> Command<'a> {
 
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let path = place.as_ref().map(|place| place.path.clone());
+        // A saved position takes the place of `--last` and `--since`.
+        let replacements =
+            Replacements::new(target.clone(), source.wants_history() && saved.is_none());
         let (sender, batches) = mpsc::channel(read_ahead);
         let read = Box::pin(source.read(link, saved, path, sender));
 
@@ -195,7 +204,7 @@ impl<'a> Command<'a> {
         };
         let mut consume = pin!(async {
             match &handler {
-                Some(handler) => consumer.handle(handler, parallel).await?,
+                Some(handler) => consumer.handle(handler, &replacements, parallel).await?,
                 None => consumer.print().await?,
             }
 

@@ -97,6 +97,10 @@ impl Cursor {
         bytes.into()
     }
 
+    pub fn has_passed(&self, rumor: &RumorId) -> bool {
+        self.passed.get(&rumor.instance).is_some_and(|it| it.contains(&rumor.sequences.start))
+    }
+
     /// Removes a rumor from the cursor, so that the subscriber receives it again.
     pub fn rewind(&mut self, rumor: &RumorId) {
         if let Some(passed) = self.passed.get_mut(&rumor.instance) {

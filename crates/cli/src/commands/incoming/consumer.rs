@@ -4,6 +4,7 @@ use super::{
     batch::{Batch, Item, NEW_GROUP},
     files,
     handler::{Handler, Outcome},
+    replacements::{Replacement, Replacements},
 };
 use crate::{args::receive::Receive, report::Answer};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -13,7 +14,7 @@ use roundelay_client::{
 };
 use roundelay_program::{Shutdown, output::Output};
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     iter,
 };
 use tokio::sync::mpsc;
@@ -70,6 +71,7 @@ impl Consumer<'_> {
     pub(super) async fn handle(
         &mut self,
         handler: &Handler<'_>,
+        replacements: &Replacements,
         parallel: usize,
     ) -> anyhow::Result<()> {
         let mut waiting = VecDeque::new();
@@ -79,7 +81,7 @@ impl Consumer<'_> {
         let mut number = 0_u64;
         let mut is_open = true;
         // The topics whose current value has yet to come.
-        let mut replaced = BTreeSet::new();
+        let mut replaced = BTreeMap::new();
         let mut ended = Ok(());
 
         loop {
@@ -98,7 +100,9 @@ impl Consumer<'_> {
                     }
 
                     started.insert(number, item.clone());
-                    running.push(async move { (number, handler.handle(&item).await, item) });
+                    running.push(async move {
+                        (number, handler.handle(&item, replacements).await, item)
+                    });
                 }
                 None => {
                     let staged = self.stage(position.as_ref(), started.values().chain(&waiting));
@@ -109,15 +113,12 @@ impl Consumer<'_> {
                     tokio::select! {
                         Some((number, handled, item)) = running.next() => match handled {
                             Ok(Outcome::Finished { ok }) => {
-                                if let Some(place) = &self.place {
-                                    place.note_result(ok);
-                                }
                                 started.remove(&number);
-                                self.note(&item, Place::finish);
+                                self.finish(&item, ok);
                             }
-                            Ok(Outcome::Replaced) => {
+                            Ok(Outcome::Replaced(replacement)) => {
                                 started.remove(&number);
-                                replaced.extend(item.value_topic().map(String::from));
+                                replaced.extend(item.value_topic().map(|it| (it.to_owned(), replacement)));
                                 self.left += 1;
                             }
                             Ok(Outcome::Stopped) => {}
@@ -130,7 +131,10 @@ impl Consumer<'_> {
                             Some(batch) => (waiting, position) = (batch.items.into(), batch.position),
                             None => is_open = false,
                         },
-                        else => break,
+                        else => match self.last_value(&replaced) {
+                            Some(value) => waiting.push_back(value),
+                            None => break,
+                        },
                     }
                 }
             }
@@ -140,14 +144,26 @@ impl Consumer<'_> {
         self.check_handled(handler, number, &replaced)
     }
 
+    /// Returns a current value that the source has ended without, as with `--once`.
+    fn last_value(&self, replaced: &BTreeMap<String, Replacement>) -> Option<Item> {
+        if self.stop.is_requested() || self.left == 0 {
+            return None;
+        }
+
+        replaced.values().find_map(|replacement| match replacement {
+            Replacement::Value(value) => Some(Item::Rumor(*value.clone())),
+            Replacement::Removal => None,
+        })
+    }
+
     /// Fails if the handler has not applied all of its `number` items, unless the command was stopped.
     fn check_handled(
         &self,
         handler: &Handler<'_>,
         number: u64,
-        replaced: &BTreeSet<String>,
+        replaced: &BTreeMap<String, Replacement>,
     ) -> anyhow::Result<()> {
-        if let Some(topic) = replaced.first().filter(|_| !self.stop.is_requested()) {
+        if let Some(topic) = replaced.keys().next().filter(|_| !self.stop.is_requested()) {
             anyhow::bail!(
                 "the handler has not got the current value of {topic}; run the command again"
             );
@@ -186,6 +202,14 @@ impl Consumer<'_> {
         if let Some((place, rumor)) = self.place.as_mut().zip(item.rumor()) {
             step(place, rumor);
         }
+    }
+
+    /// Notes that the handler has had its last run for an item.
+    fn finish(&mut self, item: &Item, ok: bool) {
+        if let Some(place) = &self.place {
+            place.note_result(ok);
+        }
+        self.note(item, Place::finish);
     }
 
     fn stage<'i>(

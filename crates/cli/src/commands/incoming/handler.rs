@@ -3,6 +3,7 @@
 use super::{
     batch::Item,
     files,
+    replacements::{Replacement, Replacements},
     witness::{GRACE, Witness},
 };
 use crate::{
@@ -10,7 +11,6 @@ use crate::{
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
-use roundelay_client::{link::Target, values};
 use roundelay_program::{
     Shutdown, Usage,
     output::{Output, to_json},
@@ -46,9 +46,6 @@ pub(super) struct Handler<'a> {
     args: &'a Handle,
     output: &'a Output,
     stop: &'a Shutdown,
-    target: Target,
-    /// Whether any run has failed. From then on, values may have waited for long.
-    has_failed: Cell<bool>,
     /// The number of items whose last attempt has failed.
     pub(super) failures: Cell<u64>,
     /// The lock that the running handlers of a named subscription hold.
@@ -60,7 +57,7 @@ pub(super) enum Outcome {
     /// The program has succeeded, or has no retries left.
     Finished { ok: bool },
     /// The item is a value, and a newer one follows.
-    Replaced,
+    Replaced(Replacement),
     /// The command stops, and the item stays unfinished.
     Stopped,
 }
@@ -79,7 +76,6 @@ impl<'a> Handler<'a> {
         args: &'a Handle,
         output: &'a Output,
         stop: &'a Shutdown,
-        target: Target,
     ) -> Result<Option<Self>, Usage> {
         let Some(program) = &args.exec else { return Ok(None) };
         if !is_program(program) {
@@ -91,35 +87,44 @@ impl<'a> Handler<'a> {
             let text = format!("--exec: \"{}\" is not an executable file", program.display());
             return Err(Usage(format!("{text}; {remedy}")));
         }
-        Ok(Some(Self {
-            program,
-            args,
-            output,
-            stop,
-            target,
-            has_failed: Cell::new(false),
-            failures: Cell::new(0),
-            lock: None,
-        }))
+        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0), lock: None }))
     }
 
-    /// Runs the program until it succeeds or has no retries left.
-    pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<Outcome> {
+    /// Runs the program until it succeeds, has no retries left, or its value is replaced.
+    pub(super) async fn handle(
+        &self,
+        item: &Item,
+        replacements: &Replacements,
+    ) -> anyhow::Result<Outcome> {
         let mut attempt = 1;
         let mut pause = RETRY_DELAY;
+        let mut may_be_skipped = true;
         loop {
-            if self.is_replaced(item).await {
-                let text = format!("{}: skipped, because it has been replaced", subject(item));
-                self.output.stderr_line(text).await;
-                return Ok(Outcome::Replaced);
+            if may_be_skipped && let Some(rumor) = item.rumor() {
+                let is_history = attempt == 1 && replacements.is_history(rumor).await;
+                match replacements.find(rumor).await {
+                    // The subscriber has asked for old values, so this one also gets its retries.
+                    Some(_) if is_history => may_be_skipped = false,
+                    Some(replacement) => {
+                        let text =
+                            format!("{}: skipped, because it has been replaced", subject(item));
+                        self.output.stderr_line(text).await;
+                        return Ok(Outcome::Replaced(replacement));
+                    }
+                    None => {}
+                }
+            }
+            if self.stop.is_requested() {
+                return Ok(Outcome::Stopped);
             }
 
             let started = Instant::now();
             let Run { status, timed_out, is_interrupted } = self.run(item, attempt).await?;
+            replacements.forget();
+
             let ok = status.success() && !timed_out && !is_interrupted;
             let is_stopping = self.stop.is_requested();
             let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
-            self.has_failed.update(|has_failed| has_failed || !ok);
 
             let handled = Handled {
                 origin: item.origin().to_owned(),
@@ -153,11 +158,6 @@ impl<'a> Handler<'a> {
             }
             (attempt, pause) = (attempt + 1, RETRY_DELAY_MAX.min(2 * pause));
         }
-    }
-
-    async fn is_replaced(&self, item: &Item) -> bool {
-        let Some(value) = item.rumor().filter(|it| !it.version.is_empty()) else { return false };
-        self.has_failed.get() && values::is_replaced(&self.target, value).await
     }
 
     /// Does what `--on-failure` asks for.

@@ -1,12 +1,61 @@
 //! Handlers that work, fail, hang and flood.
 
 use super::{agents, handle, numbers};
-use crate::harness::{is_alive, wait_until};
+use crate::harness::{Group, is_alive, wait_until};
 use serde_json::json;
 
 /// Makes a handler wait until its subscriber has a second child.
 const AWAIT_WITNESS: &str =
     "until [ $(wc -w </proc/$PPID/task/$PPID/children) -gt 1 ]; do sleep 0.05; done";
+
+/// Starts a handler, and runs some commands while it is busy with its first message. Returns what it has got in all.
+fn handled_while_busy(group: &Group, line: &str, commands: &[&str]) -> String {
+    let script = r#"echo "$(cat)$ROUNDELAY_REMOVED" >>log; until [ -e go ]; do sleep 0.05; done"#;
+    let subscriber = handle(group, line, script);
+    wait_until("the first run", || !group.dir.read("log").is_empty());
+
+    for command in commands {
+        group.ok(0, command);
+    }
+    group.dir.write("go", "");
+    subscriber.pipe("").ok();
+    group.dir.read("log").trim().replace('\n', " ")
+}
+
+#[test]
+fn busy_handler_skips_replaced_values_but_no_messages() {
+    let group = agents(1, 0);
+    group.ok(0, "set a first");
+
+    let commands = ["set a old", "publish a plain", "publish a --remove", "set a current"];
+    let line = "subscribe a --as app --count 3";
+    assert_eq!(handled_while_busy(&group, line, &commands), "first plain current");
+}
+
+#[test]
+fn busy_handler_gets_its_history_and_then_the_current_state() {
+    let group = agents(1, 0);
+    for text in ["x", "y", "z"] {
+        group.ok(0, &format!("set a {text}"));
+    }
+
+    let commands = ["set a old", "publish a --remove"];
+    assert_eq!(
+        handled_while_busy(&group, "subscribe a --since 1h --count 4", &commands),
+        "x y z 1"
+    );
+}
+
+#[test]
+fn once_applies_a_value_that_was_set_after_its_start() {
+    let group = agents(1, 0);
+    group.ok(0, "set a first");
+    group.ok(0, "set b old");
+
+    let line = "subscribe --as app --once";
+    assert_eq!(handled_while_busy(&group, line, &["set b current"]), "first current");
+    assert_eq!(group.ok(0, line), "");
+}
 
 #[test]
 fn handlers_run_one_at_a_time() {
