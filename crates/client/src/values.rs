@@ -7,7 +7,7 @@ use crate::{
     },
     calls::{self, POLL},
     doubt::{doubt_in, settle},
-    link::{Link, Patience, Target},
+    link::Link,
 };
 use tokio::time::{Instant, sleep};
 
@@ -21,21 +21,6 @@ pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Resul
             Err(error) => link.recover(error).await?,
             found => return found,
         }
-    }
-}
-
-/// Whether a subscriber that has got this value or removal is certain to get another one after it.
-pub async fn is_replaced(target: &Target, value: &v1::Rumor) -> bool {
-    let request = v1::ValuesRequest { topic: value.topic.clone(), ..<_>::default() };
-    let Ok(agent) = target.reach(Patience::Brief).await else { return false };
-    let Ok(page) = calls::ask(&agent, agent.calls.clone().values(request)).await else {
-        return false;
-    };
-
-    match page.values.first().and_then(|it| it.message.as_ref()) {
-        // A repeated change has a newer version, too, but subscribers skip it.
-        Some(current) => current.version > value.version && current.payload != value.payload,
-        None => !value.removed && page.catch_up() == CatchUp::Complete && page.doubt.is_none(),
     }
 }
 
