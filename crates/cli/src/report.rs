@@ -101,6 +101,16 @@ pub(crate) enum Answer {
     Handled(Handled),
 }
 
+/// An answer, and whether the agent doubts it. People get a warning on stderr instead.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct Listing {
+    #[serde(flatten)]
+    pub(crate) answer: Answer,
+    /// Set for locks and jobs. Answers about the agent itself are never old.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) may_be_old: Option<bool>,
+}
+
 /// The result of a check of `doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
@@ -175,6 +185,12 @@ impl Printable for Answer {
             Self::Saved { path, .. } => escape(path),
             Self::Handled(handled) => describe_handled(handled),
         }
+    }
+}
+
+impl Printable for Listing {
+    fn describe(&self) -> String {
+        self.answer.describe()
     }
 }
 

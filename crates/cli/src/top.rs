@@ -13,7 +13,7 @@ use crate::{
         calls::{self, with_agent},
         doctor::diagnose,
     },
-    report::{AgentStatus, Answer, Detail, Finding, MemberList},
+    report::{AgentStatus, Answer, Detail, Finding, Listing, MemberList},
     screen::Screen,
 };
 use anyhow::Context as _;
@@ -57,7 +57,8 @@ async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
     if has_group || !output.is_human() {
         let work = if has_group { Work::read_locks(agent).await? } else { Work::default() };
         let Work { locks, silent, draining, .. } = work;
-        output.report(Answer::Locks { locks, silent, draining }).await;
+        let answer = Answer::Locks { locks, silent, draining };
+        output.report(Listing { answer, may_be_old: Some(doubt.is_some()) }).await;
     }
     if output.is_human()
         && let Err(error) = print_jobs_and_problems(agent, output, has_group).await

@@ -1,10 +1,11 @@
 //! Waits until an agent vouches for its answers, and tells the user if it does not.
 
+pub use crate::api::versions::doubt as doubt_of;
+
 use crate::{
     api::{
         readiness::Subject,
         v1::{self, Reason},
-        versions,
     },
     calls::POLL,
     connection::NoAgent,
@@ -24,11 +25,6 @@ pub struct Warning {
     shown: Option<String>,
 }
 
-/// Returns the reason why an answer may be empty or old. A stray answers for its own group.
-pub fn doubt_of(status: &v1::StatusResponse, subject: Subject) -> Option<Reason> {
-    versions::doubt(status, subject).filter(|reason| *reason != Reason::Stray)
-}
-
 /// Returns the doubt that has come with some values or messages. Earlier versions have a part of it only in their status.
 pub async fn doubt_in(
     catch_up: v1::CatchUp,
@@ -37,8 +33,8 @@ pub async fn doubt_in(
 ) -> anyhow::Result<Option<Reason>> {
     Ok(match doubt {
         _ if catch_up != v1::CatchUp::Complete => Some(Reason::Behind),
-        Some(doubt) if doubt.reason() != Reason::Stray => Some(doubt.reason()),
-        _ => doubt_of(&link.status().await?, Subject::Values),
+        Some(doubt) => Some(doubt.reason()),
+        None => doubt_of(&link.status().await?, Subject::Values),
     })
 }
 
@@ -65,8 +61,12 @@ pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::S
         Some(limit) => (limit.checked_sub(ANSWER_TIME).unwrap_or(limit), now + (limit - now) / 2),
         None => (now + SETTLE_TIMEOUT, now),
     };
-    let is_awaited =
-        |doubt| Instant::now() < if doubt == Reason::NoMajority { majority_by } else { group_by };
+    let is_awaited = |doubt| match doubt {
+        // Only the operator can end this state.
+        Reason::Stray => false,
+        Reason::NoMajority => Instant::now() < majority_by,
+        _ => Instant::now() < group_by,
+    };
 
     let mut status = link.status().await?;
     while doubt_of(&status, Subject::Group).is_some_and(is_awaited) {

@@ -1,5 +1,6 @@
 """The nodes and the jobs of the group."""
 
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
@@ -13,6 +14,8 @@ from ._status import Doubt, doubt_of
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
+
+_log = logging.getLogger("roundelay")
 
 
 @dataclass(frozen=True)
@@ -30,24 +33,24 @@ class Member:
 
 
 def members(timeout: float | None, agent: _api.Address | None) -> Steps[list[Member]]:
-    answer = yield from _read("Members", _doubt_of_members, timeout, agent)
+    answer, _ = yield from _read("Members", _doubt_of_members, timeout, agent)
     return [_to_member(member) for member in answer.members]
 
 
 def jobs(timeout: float | None, agent: _api.Address | None) -> Steps[list[Job]]:
-    answer = yield from _read("Jobs", doubt_of, timeout, agent)
-    return [to_job(job) for job in answer.jobs]
+    answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent)
+    return [to_job(job, may_be_old) for job in answer.jobs]
 
 
 def history(name: str, timeout: float | None, agent: _api.Address | None) -> Steps[list[Run]]:
-    answer = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
+    answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
     job = next((job for job in answer.jobs if name == (job.name or job.lock)), None)
 
     if job is None:
         raise Refused(f"there is no job {name}; jobs() lists them")
     if not job.name:
         raise Refused("the agent or its member runs a version without the history of jobs; upgrade it")
-    return [to_run(run) for run in job.history]
+    return [to_run(run, may_be_old) for run in job.history]
 
 
 def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
@@ -61,21 +64,25 @@ def _read(
     timeout: float | None,
     agent: _api.Address | None,
     **fields: object,
-) -> Steps[_api.Proto]:
-    """Asks once the status of the agent leaves no doubt about its answer."""
+) -> Steps[tuple[_api.Proto, bool]]:
+    """Asks once the agent has no doubt, or is a stray. Returns the answer, and whether it may be old."""
     question = Question(timeout, agent)
 
-    def attempt() -> Steps[_api.Proto]:
-        if doubt := doubt_in((yield from question.ask("Status"))):
+    def attempt() -> Steps[tuple[_api.Proto, bool]]:
+        doubt = doubt_in((yield from question.ask("Status")))
+        if doubt is Doubt.STRAY:
+            _log.warning("the agent at %s %s", question.address, doubt)
+        elif doubt:
             raise Unavailable(f"the agent at {question.address} {doubt}")
-        return (yield from question.ask(method, fields))
+        return (yield from question.ask(method, fields)), doubt is not None
 
     return (yield from question.repeat(attempt))
 
 
 def _doubt_of_members(status: _api.Proto) -> Doubt | None:
     """The list is most useful when the majority is missing, so any group will do."""
-    return doubt_of(status) if status.view == 0 or status.provisional else None
+    doubt = doubt_of(status)
+    return doubt if status.view == 0 or status.provisional or doubt is Doubt.STRAY else None
 
 
 def _to_member(member: _api.Proto) -> Member:

@@ -29,6 +29,8 @@ class Run:
     """Whether it was started with `now`."""
     broken: bool = False
     """Whether somebody has broken its lock."""
+    may_be_old: bool = False
+    """Whether the agent is in the wrong group, whose runs are not those of the right one."""
 
 
 @dataclass(frozen=True)
@@ -47,6 +49,8 @@ class Job:
     paused: bool = False
     overdue: datetime | None = None
     """When the job counts as overdue, unless it succeeds before."""
+    may_be_old: bool = False
+    """Whether the agent is in the wrong group, whose jobs are not those of the right one."""
 
 
 class NotDue(Refused):
@@ -63,24 +67,25 @@ class NotDue(Refused):
         return f"skipped {self.name}: {run.machine} ran it at {_shown(run.called)}{due}"
 
 
-def to_job(job: Proto) -> Job:
+def to_job(job: Proto, may_be_old: bool) -> Job:
     return Job(
         name=job.name or job.lock,
-        last=run_in(job, "last"),
-        success=run_in(job, "success"),
+        last=run_in(job, "last", may_be_old),
+        success=run_in(job, "success", may_be_old),
         running=job.running,
         schedule=job.schedule or None,
         timezone=job.timezone or None,
         paused=job.HasField("paused_ms"),
         overdue=time_in(job, "overdue_ms"),
+        may_be_old=may_be_old,
     )
 
 
-def run_in(message: Proto, field: str) -> Run | None:
-    return to_run(getattr(message, field)) if message.HasField(field) else None
+def run_in(message: Proto, field: str, may_be_old: bool = False) -> Run | None:
+    return to_run(getattr(message, field), may_be_old) if message.HasField(field) else None
 
 
-def to_run(run: Proto) -> Run:
+def to_run(run: Proto, may_be_old: bool = False) -> Run:
     return Run(
         machine=run.machine,
         called=_to_time(run.called_ms),
@@ -92,6 +97,7 @@ def to_run(run: Proto) -> Run:
         scheduled=time_in(run, "scheduled_ms"),
         out_of_turn=run.out_of_turn,
         broken=run.broken,
+        may_be_old=may_be_old,
     )
 
 

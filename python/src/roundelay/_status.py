@@ -19,6 +19,7 @@ class CatchUp(IntEnum):
 class Doubt(StrEnum):
     """The reason why the answer of an agent may be empty or old. The text follows the name of the agent."""
 
+    STRAY = "is in a group of its own, apart from the one that it should join"
     OUTSIDE = "is not in a group yet, or reaches none of its members; `roundelay doctor` shows why"
     PROVISIONAL = "has just started, and is still looking for its group"
     NO_MAJORITY = "cannot reach a majority of the group; `roundelay doctor` says what to do"
@@ -27,8 +28,8 @@ class Doubt(StrEnum):
     )
 
 
-#: The numbers of `Reason`. A stray answers for its own group.
-_REASONS = {2: None, 3: Doubt.PROVISIONAL, 4: Doubt.OUTSIDE, 5: Doubt.NO_MAJORITY}
+#: The numbers of `Reason`.
+_REASONS = {2: Doubt.STRAY, 3: Doubt.PROVISIONAL, 4: Doubt.OUTSIDE, 5: Doubt.NO_MAJORITY}
 
 
 def doubt_in(message: Proto, field: str) -> Doubt | None:
@@ -42,7 +43,7 @@ def doubt_of(status: Proto, subject: str = "group") -> Doubt | None:
 
     # Up to version 0.1.2, other fields have to tell.
     if status.HasField("joins_other"):
-        return None
+        return Doubt.STRAY
     if status.view == 0 or (status.observer and not status.through):
         return Doubt.OUTSIDE
     if status.provisional:

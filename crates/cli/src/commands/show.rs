@@ -6,11 +6,14 @@ use super::{
 };
 use crate::{
     args::client::{Call, WatchArgs},
-    report::{AgentStatus, Answer},
+    report::{AgentStatus, Answer, Listing},
 };
 use roundelay_agent::health::embargo;
 use roundelay_client::{
-    api::{readiness::Subject, v1::Reason},
+    api::{
+        readiness::Subject,
+        v1::{self, Reason},
+    },
     connection::Agent,
     doubt::{Warning, doubt_of, settle},
     link::{Link, Patience},
@@ -55,29 +58,29 @@ struct Printer<'a, F> {
     read: F,
     output: &'a Output,
     /// The last report of `--watch`.
-    shown: Option<Answer>,
+    shown: Option<Listing>,
     warning: Warning,
 }
 
 impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
     /// Fails if the agent cannot know that the report is current.
-    async fn print_once(&self, link: &mut Link) -> anyhow::Result<()> {
+    async fn print_once(&mut self, link: &mut Link) -> anyhow::Result<()> {
         let doubt = match self.scope {
             Scope::Group => doubt_of(&settle(link, link.patience()).await?, Subject::Group),
             Scope::Status | Scope::Members => None,
         };
+        self.warn(&link.agent).await?;
 
         // The agent may refuse with a more exact reason than the doubt, if there is time for that.
         if let Some(doubt) = doubt.filter(|doubt| doubt.lacks_state()) {
             anyhow::ensure!(link.patience() == Patience::Brief, doubt);
         }
-        let report = (self.read)(&link.agent).await?;
+        let answer = (self.read)(&link.agent).await?;
         link.confirm();
-        self.warn(&link.agent).await?;
 
         // The last known state helps the operator to recover the group.
         if !doubt.is_some_and(Reason::lacks_state) {
-            self.output.report(report).await;
+            self.output.report(self.listing(answer, doubt.is_some())).await;
         }
 
         // The advice needs probes, which could use up a time limit.
@@ -88,23 +91,32 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         {
             self.output.note(escape(&advice)).await;
         }
-        doubt.map_or(Ok(()), |doubt| Err(doubt.into()))
+
+        // A stray has got its warning. Scripts rely on its exit code 0.
+        doubt.filter(|doubt| *doubt != Reason::Stray).map_or(Ok(()), |doubt| Err(doubt.into()))
     }
 
     async fn watch(&mut self, link: &mut Link) -> anyhow::Result<()> {
         self.warn(&link.agent).await?;
 
         loop {
-            let doubt = match self.scope {
-                Scope::Group => doubt_of(&link.status().await?, Subject::Group),
-                Scope::Status | Scope::Members => None,
-            };
-            if let Some(line) = self.warning.update(doubt.map(|doubt| doubt.to_string())) {
-                self.output.stderr_line(line).await;
-            }
+            let mut doubt = self.check(link).await?;
+            let mut answer = self.shown.as_ref().map(|shown| shown.answer.clone());
 
             if !doubt.is_some_and(Reason::lacks_state) {
-                self.print_change(link).await?;
+                match (self.read)(&link.agent).await {
+                    Ok(newer) => answer = Some(without_times(newer)),
+                    // An observer may just have lost its member.
+                    Err(error) => {
+                        doubt = self.check(link).await?;
+                        if !doubt.is_some_and(Reason::lacks_state) {
+                            return Err(error);
+                        }
+                    }
+                }
+            }
+            if let Some(answer) = answer {
+                self.print_change(self.listing(answer, doubt.is_some())).await;
             }
 
             link.confirm();
@@ -112,27 +124,32 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         }
     }
 
-    async fn print_change(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let report = match (self.read)(&link.agent).await {
-            Ok(report) => without_times(report),
-            // An observer has just lost its member.
-            Err(_)
-                if doubt_of(&link.status().await?, Subject::Group)
-                    .is_some_and(Reason::lacks_state) =>
-            {
-                return Ok(());
-            }
-            Err(error) => return Err(error),
-        };
-
-        if self.shown.as_ref() != Some(&report) {
-            self.output.report(self.shown.insert(report).clone()).await;
+    /// Returns the doubt about the state of the group, and warns when it changes.
+    async fn check(&mut self, link: &mut Link) -> anyhow::Result<Option<Reason>> {
+        if self.scope != Scope::Group {
+            return Ok(None);
         }
-        Ok(())
+
+        let status = link.status().await?;
+        let doubt = doubt_of(&status, Subject::Group);
+        self.note_problem(stray_problem(status).or(doubt.map(|doubt| doubt.to_string()))).await;
+        Ok(doubt)
+    }
+
+    async fn print_change(&mut self, listing: Listing) {
+        if self.shown.as_ref() != Some(&listing) {
+            self.output.report(self.shown.insert(listing).clone()).await;
+        }
+    }
+
+    fn listing(&self, answer: Answer, has_doubt: bool) -> Listing {
+        // The text for people lacks the field, so a doubt is no reason to print it again.
+        let has_field = self.scope == Scope::Group && !self.output.is_human();
+        Listing { answer, may_be_old: has_field.then_some(has_doubt) }
     }
 
     /// Prints what would make the report misleading. The status says that itself.
-    async fn warn(&self, agent: &Agent) -> anyhow::Result<()> {
+    async fn warn(&mut self, agent: &Agent) -> anyhow::Result<()> {
         if self.scope == Scope::Status {
             return Ok(());
         }
@@ -146,12 +163,22 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
             self.output.stderr_line(embargo).await;
         }
 
-        // The answer of a stray is about its own group.
-        if let Some(problem) = AgentStatus::from(status).stray_problem() {
-            self.output.stderr_line(format!("warning: {problem}")).await;
+        if let Some(problem) = stray_problem(status) {
+            self.note_problem(Some(problem)).await;
         }
         Ok(())
     }
+
+    async fn note_problem(&mut self, problem: Option<String>) {
+        if let Some(line) = self.warning.update(problem) {
+            self.output.stderr_line(line).await;
+        }
+    }
+}
+
+/// Names the other group of a stray, and the remedy.
+fn stray_problem(status: v1::StatusResponse) -> Option<String> {
+    AgentStatus::from(status).stray_problem()
 }
 
 /// Removes the times, which would count as changes.

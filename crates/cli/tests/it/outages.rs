@@ -129,8 +129,12 @@ impl Walk {
             follower.line();
         }
 
+        let mut script = self.spawn("locks --watch --output json");
+        script.wait("a current list", |list| list["may_be_old"] == false);
+
         (0..2).for_each(|index| self.group[index].signal("STOP"));
         self.group.kill(&[0, 1]);
+        script.wait("an old list", |list| list["may_be_old"] == true);
         for follower in &followers {
             follower.wait_stderr("cannot reach a majority");
         }

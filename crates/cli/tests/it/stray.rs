@@ -25,12 +25,35 @@ fn expect_stray(group: &Group, index: usize) {
     assert_eq!(ended.stdout, "");
 }
 
+/// Expects that each reader learns whose answer it gets. The agent has the value `config` and an ordered message.
+fn expect_doubt(group: &Group, index: usize) {
+    const DOUBT: &str = "group of its own";
+
+    for line in ["locks", "jobs --timeout 24h", "top --once"] {
+        let ended = group.run(index, &format!("{line} --output json"));
+        ended.prints(0, r#""may_be_old":true"#).reports(0, DOUBT);
+    }
+    group.run(index, "locks").reports(0, REMEDY);
+    assert_eq!(
+        group.spawn(index, "jobs --watch --output json").wait_for("jobs")["may_be_old"],
+        true
+    );
+
+    for line in
+        ["get config", "subscribe config --once", "subscribe config --count 1", "deliveries --once"]
+    {
+        group.run(index, line).prints(0, "own").reports(0, DOUBT);
+    }
+    group.run(index, "get other").reports(1, DOUBT);
+}
+
 #[test]
 fn stray_grants_nothing_until_it_joins() {
     let mut group = Group::new(2);
     group.start(0, &format!("{DATA} --durable")).wait_view_size(1);
     group.start(1, &format!("{DATA} --durable")).wait_view_size(1);
     group.ok(1, "send own");
+    group.ok(1, "set config own");
     group.ok(1, "lock backup --every 24h -- true");
     group.remove(1).stop();
     let mut holder = group.hold(0, "nightly");
@@ -45,7 +68,7 @@ fn stray_grants_nothing_until_it_joins() {
         group.run(1, line).reports(1, REMEDY);
     }
     group.spawn(1, "send").pipe("x\n").reports(1, REMEDY);
-    group.run(1, "locks").reports(0, REMEDY);
+    expect_doubt(&group, 1);
     let ready = web::get(group.ports[1], "/readyz");
     assert_eq!(ready.status, 503);
     assert_contains(&ready.text(), REMEDY);
@@ -66,6 +89,7 @@ fn stray_grants_nothing_until_it_joins() {
     group.run(1, "lock nightly --try -- true").reports(75, "");
     holder.release();
     assert_eq!(group.ok(1, "send real"), "1\n");
+    assert_eq!(group.json(1, "locks")["may_be_old"], false);
     assert_eq!(group.ok(1, "lock backup --every 24h -- echo ran"), "ran\n");
     assert!(
         ["view.redb", "jobs"].iter().all(|it| group.dir.join("web2/set-aside-1").join(it).exists())

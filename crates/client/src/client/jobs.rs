@@ -3,10 +3,10 @@
 use super::millis;
 use crate::{
     Error, Guard, LockBuilder,
-    api::{readiness::Subject, v1, versions},
+    api::{readiness::Subject, v1},
     calls::ask,
     connection::Misconfigured,
-    doubt::settle,
+    doubt::{doubt_of, settle},
     link::Link,
     locking::NotRun,
 };
@@ -39,7 +39,7 @@ pub enum Turn {
     Withheld(String),
 }
 
-/// A job that the group knows.
+/// A job that the group knows. It is current: an agent that cannot vouch for that returns an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Job {
@@ -176,7 +176,7 @@ async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
 
 async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
     let status = settle(link, link.patience()).await?;
-    if let Some(doubt) = versions::doubt(&status, Subject::Group) {
+    if let Some(doubt) = doubt_of(&status, Subject::Group) {
         anyhow::bail!(doubt);
     }
 

@@ -128,6 +128,7 @@ impl<I: From<Item>> Source<I> {
         link.confirm();
 
         let mut is_first = true;
+        let mut is_group_checked = once;
         let mut has_reverted = false;
         loop {
             let room = self.batches.reserve().await?;
@@ -147,6 +148,11 @@ impl<I: From<Item>> Source<I> {
                 let earlier = earlier_doubt.filter(|doubt| *doubt != v1::Reason::Behind);
                 let doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
                 items.extend(doubt.map(Item::warning));
+            }
+            // A follower gets the current values after any other doubt, but never from a stray.
+            if event.catch_up() != v1::CatchUp::Running && !replace(&mut is_group_checked, true) {
+                let doubt = doubt_of(&link.local_status().await?, Subject::Group);
+                items.extend(doubt.filter(|doubt| *doubt == v1::Reason::Stray).map(Item::warning));
             }
             if event.rumors.iter().any(|it| it.reverted) && !replace(&mut has_reverted, true) {
                 items.push(Item::warning(REVERTED));

@@ -58,8 +58,9 @@ class Link:
         self._check_stopped()
         return self._stream
 
-    def status(self) -> _api.Proto:
-        self._question = _api.start(self._channel, "Status", {}, ANSWER_TIMEOUT)
+    def status(self, is_local: bool = False) -> _api.Proto:
+        """Returns the status. For a local one, an observer does not wait for its member."""
+        self._question = _api.start(self._channel, "Status", {"local": is_local}, ANSWER_TIMEOUT)
         self._check_stopped()
         return self._question.result()
 

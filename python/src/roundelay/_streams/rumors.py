@@ -129,11 +129,17 @@ class Rumors:
                 raise
             return self._read_without_cursor(link, inbox)
 
+        is_group_checked = self._once
         for event in chain([first] if first else [], events):
             self._check_catch_up(event, link)
             is_checked = self._once and event.catch_up == CatchUp.COMPLETE and event is first
             if is_checked and (doubt := doubt_of(link.status(), "values")):
                 _log.warning("the agent at %s %s", link.address, doubt)
+            if not is_group_checked and event.catch_up != CatchUp.RUNNING:
+                is_group_checked = True
+                # A follower gets the current values after any other doubt, but never from a stray.
+                if doubt_of(link.status(is_local=True)) is Doubt.STRAY:
+                    _log.warning("the agent at %s %s", link.address, Doubt.STRAY)
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
@@ -147,7 +153,8 @@ class Rumors:
 
     def _await_group(self, link: Link) -> None:
         """Waits for an agent that has just started. Only a current one takes back lost values."""
-        while self._settling.left() and doubt_of(link.status(), "values") not in (None, Doubt.NO_MAJORITY):
+        settled = (None, Doubt.NO_MAJORITY, Doubt.STRAY)
+        while self._settling.left() and doubt_of(link.status(), "values") not in settled:
             link.pause()
 
     def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> None:

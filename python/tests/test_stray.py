@@ -1,0 +1,48 @@
+"""An agent in the wrong group answers only with a doubt."""
+
+from collections.abc import Iterator
+
+import pytest
+
+import roundelay
+from fakes import FakeAgent
+
+STRAY = {"reason": "REASON_STRAY"}
+WARNING = "is in a group of its own"
+
+
+@pytest.fixture(params=[{"readiness": {"group": STRAY, "values": STRAY}}, {"joins_other": {"name": "web1"}}])
+def stray(fake: FakeAgent, request: pytest.FixtureRequest) -> FakeAgent:
+    """Reports its state like the current version, or like version 0.1.2."""
+    fake.methods["Status"] = lambda *call: fake.status(*call) | request.param
+    return fake
+
+
+def test_jobs_of_a_stray_may_be_old(stray: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
+    run = {"machine": "web2"}
+    stray.methods["Jobs"] = lambda *_: {"jobs": [{"name": "backup", "last": run, "history": [run]}]}
+
+    [job] = roundelay.jobs()
+    assert (job.may_be_old, job.last.may_be_old) == (True, True)
+    assert roundelay.history("backup")[0].may_be_old
+    assert WARNING in caplog.text
+
+    stray.methods["Status"] = stray.status
+    assert not roundelay.jobs()[0].may_be_old
+
+
+def test_stray_does_not_deny_a_value(stray: FakeAgent) -> None:
+    stray.methods["Values"] = lambda *_: {}
+    with pytest.raises(roundelay.Unavailable, match=WARNING):
+        roundelay.get("config", timeout=1)
+
+
+@pytest.mark.parametrize("once", [True, False])
+def test_subscriber_of_a_stray_warns(stray: FakeAgent, caplog: pytest.LogCaptureFixture, once: bool) -> None:
+    def listen(*_: object) -> Iterator[dict[str, object]]:
+        yield {"cursor": b"\x01", "rumors": [{"topic": "config", "payload": b"test"}], "is_last": True}
+
+    stray.methods["Listen"] = listen
+    with roundelay.subscribe("config", once=once) as rumors:
+        assert next(rumors).text == "test"
+    assert WARNING in caplog.text
