@@ -124,6 +124,14 @@ impl Publisher {
             && node.value(topic).await.is_some_and(is_own)
     }
 
+    /// Whether this is a removal that finds no value, although no interrupted attempt can have removed one.
+    async fn removes_nothing(&self, topic: &Topic) -> bool {
+        self.retention == Retention::Remove
+            && self.id.as_ref().is_none_or(|id| id.repetition.is_none())
+            && self.messages.admit(Need::Retain).await.is_ok()
+            && self.messages.node.value(topic).await.is_none()
+    }
+
     fn earlier_sequence(
         &self,
         id: Option<MessageId>,
@@ -167,6 +175,7 @@ impl Messages {
             is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
         let audience = audience.filter(|_| !is_replaced);
         let keeps_value = !is_value && self.rumors.has_value(&topic);
+        let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic).await;
 
         let sequence = match earlier.filter(|_| audience.is_none()) {
             Some(sequence) if is_value => {
@@ -185,7 +194,8 @@ impl Messages {
             Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
             None => None,
         };
-        Ok(v1::PublishResponse { sequence, reach, is_repetition: earlier.is_some(), keeps_value })
+        let is_repetition = earlier.is_some();
+        Ok(v1::PublishResponse { sequence, reach, is_repetition, keeps_value, had_no_value })
     }
 
     async fn change_value(

@@ -1274,6 +1274,9 @@ pub struct PublishResponse {
     /// For Publish: the topic has a value, which this message leaves unchanged. Not set by version 0.1.2.
     #[prost(bool, tag = "4")]
     pub keeps_value: bool,
+    /// For a removal: the agent had no value on the topic. Not set by version 0.1.3 and earlier.
+    #[prost(bool, tag = "5")]
+    pub had_no_value: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reach {
@@ -1368,6 +1371,9 @@ pub struct PublishBatch {
     /// Only in the first batch: the id of the first message. The further ones of the call have the next numbers.
     #[prost(message, optional, tag = "3")]
     pub id: ::core::option::Option<MessageId>,
+    /// Only in the first batch: asks for "unconfirmed" in the answers.
+    #[prost(bool, tag = "4")]
+    pub reports_unconfirmed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishedBatch {
@@ -1380,6 +1386,11 @@ pub struct PublishedBatch {
     /// As in PublishResponse, for any of these messages.
     #[prost(bool, tag = "3")]
     pub keeps_value: bool,
+    /// How many of the last answered messages of the call may be lost if this agent ends now, because no other agent has
+    /// confirmed the first of them. A batch without sequences reports that the number has fallen. An agent that is its
+    /// whole group reports 0 before an orderly stop. Only set on request, and not by version 0.1.3 and earlier.
+    #[prost(uint64, optional, tag = "4")]
+    pub unconfirmed: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListenRequest {
