@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, future::BoxFuture, stream};
 use roundelay::{MessageId, Name, SendError};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{Failure, invalid, unknown, v1};
+use roundelay_client::api::{Failure, UNKNOWN, invalid, unknown, v1, with_outcome};
 use std::{
     collections::VecDeque,
     future::ready,
@@ -352,7 +352,10 @@ impl Messages {
         let (positions, mut answers) = batch::window();
         let batch = v1::SendBatch { payloads: vec![payload], machine, id };
         let pipe = Pipe::new(Arc::clone(self), stream::iter([Ok(batch)]));
-        Box::pin(pipe.run(&positions)).await?;
+        if let Err(error) = Box::pin(pipe.run(&positions)).await {
+            // As in a stream, an answer comes before the error: a stopping agent refuses only what would follow.
+            positions.reserve(1).await.add(Err(error));
+        }
         answers.next().await.expect("`positions` is still open")?.remove(0)
     }
 
@@ -369,7 +372,10 @@ impl Messages {
         for (payload, result) in payloads.into_iter().zip(results) {
             match result {
                 Ok(number) if refused.is_empty() => {
-                    let position = self.visible_position(ids.next(), &payload, number).await?;
+                    // The node has taken this message and perhaps later ones, so it is too late for a refusal.
+                    let position = self.visible_position(ids.next(), &payload, number).await;
+                    let position =
+                        position.map_err(|it| with_outcome(it.code(), it.message(), UNKNOWN))?;
                     answers.push(Ok(Accepted::new(position, is_repetition || position != number)));
                 }
                 Err(SendError::Leaving) if !refused.is_empty() || self.node.observes() => {
