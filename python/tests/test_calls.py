@@ -180,3 +180,14 @@ def test_try_does_not_wait_for_a_group_that_changes(fake: FakeAgent) -> None:
     fake.methods["Lock"] = lock
     with pytest.raises(roundelay.Unavailable, match="cannot tell yet"):
         fence_of("a", 0)
+
+
+@pytest.mark.parametrize("topic", [None, ""])
+@pytest.mark.usefixtures("fake")
+def test_value_needs_a_topic(topic: str) -> None:
+    with pytest.raises(ValueError, match="needs a topic"):
+        roundelay.set(topic, "v1")
+    with pytest.raises(ValueError, match="needs a topic"):
+        roundelay.publish(topic, "v1", retain=True)
+    with pytest.raises(ValueError, match="needs a topic"):
+        roundelay.remove(topic)

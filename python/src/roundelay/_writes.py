@@ -55,6 +55,8 @@ def send(payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
 
 def publish(topic: str, payload: bytes | str, retain: bool, options: WriteOptions) -> Steps[Receipt]:
     content = encode(payload)
+    if retain:
+        _require_topic(topic)
     if retain and not content:
         _log.warning("the new value of %s is empty; to remove a value, use remove()", topic)
     return _Write("Retain" if retain else "Publish", {"topic": topic, "payload": content}, options).steps()
@@ -68,7 +70,14 @@ def set_value(topic: str, payload: bytes | str, options: WriteOptions) -> Steps[
 
 
 def remove(topic: str, options: WriteOptions) -> Steps[Receipt]:
+    _require_topic(topic)
     return _Write("Retain", {"topic": topic}, options, is_removal=True).steps()
+
+
+def _require_topic(topic: str) -> None:
+    """Without a topic, the agent would change the value of "default"."""
+    if not topic:
+        raise ValueError(f"the topic is {topic!r}; a value needs a topic of 1 to 255 bytes")
 
 
 class _Write:
