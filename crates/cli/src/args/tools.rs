@@ -13,7 +13,7 @@ commands. Ctrl-C, Ctrl-D or /quit exits.
 
 With --plain, or without a terminal, each line of stdin is a message, and messages from others go to \
 stdout. The command exits when stdin has ended and its messages are delivered; exit code 1 means that \
-one was not sent.
+one is not confirmed.
 
 Examples:
   roundelay chat

@@ -11,7 +11,7 @@ export function composer(path, label, button, onSend) {
     try {
       return await send(path, text);
     } catch (reason) {
-      setText(error, `“${text}” was not sent: ${reason.message}`);
+      setText(error, `“${text}” is not confirmed: ${reason.message}`);
       return null;
     }
   };
