@@ -472,6 +472,7 @@ impl Daemon<'_> {
                 "warning: no other agent has confirmed the last messages that were published here";
             context.output.stderr_line(text).await;
         }
+        state.calls.messages.note_flushed().await;
 
         let ended = tokio::select! {
             ended = context.leave(&node) => ended,

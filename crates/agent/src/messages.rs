@@ -1,6 +1,7 @@
 //! Publishes rumors and sends ordered messages for clients, and counts them.
 
 mod batch;
+mod confirmations;
 mod earlier_ids;
 mod exchange;
 pub(crate) mod message_log;
@@ -39,7 +40,10 @@ use std::{
     time::{Duration, Instant},
 };
 use subscribers::Subscribers;
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout, timeout_at},
+};
 use tonic::{Code, Status};
 
 /// How long a publisher waits if delivery tracking is at its limit.
@@ -57,6 +61,8 @@ pub(crate) struct Messages {
     pub(crate) earlier_ids: EarlierIds,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
+    /// Set before the node stops. The own rumors below this number are safe.
+    flushed: watch::Sender<Option<u64>>,
     published: AtomicU64,
     sent: AtomicU64,
     rumor_payloads: Payloads,
@@ -84,6 +90,7 @@ impl Messages {
             node,
             group,
             closing: Shutdown::new(),
+            flushed: watch::Sender::new(None),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             rumor_payloads: Payloads::default(),

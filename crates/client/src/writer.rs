@@ -56,17 +56,14 @@ pub struct Receipt {
     pub is_repetition: bool,
     /// Whether its topic has a value, which it leaves unchanged.
     pub keeps_value: bool,
+    /// Whether it is a removal that has found no value.
+    pub had_no_value: bool,
     pub reach: Option<v1::Reach>,
 }
 
 /// Follows the progress of a writer.
 pub trait Listener {
     fn on_receipts(&self, _: &[Receipt]) -> impl Future<Output = ()> {
-        async {}
-    }
-
-    /// Called if a stream of messages ends without a word from the agent, as after a crash.
-    fn on_broken_stream(&self) -> impl Future<Output = ()> {
         async {}
     }
 
@@ -110,10 +107,10 @@ impl Writer {
         Self { channel, series, backlog: Backlog::default(), has_open_call: AtomicBool::new(false) }
     }
 
-    /// Whether a message may take effect despite an error. The lines of a pipe that have their answers do not count.
+    /// Whether a message may take effect despite an error. The answered lines of a pipe count only if they may be lost.
     pub fn may_have_sent(&self) -> bool {
         self.has_open_call.load(Ordering::Relaxed)
-            || self.backlog.under_way() > 0
+            || self.backlog.has_doubt()
             || self.series().in_doubt() > 0
     }
 
@@ -209,8 +206,9 @@ impl Writer {
             self.write(link, listener, calls.retain(request)).await?
         };
 
-        let v1::PublishResponse { sequence, reach, is_repetition, keeps_value } = published;
-        Ok(Receipt { number: sequence, is_repetition, keeps_value, reach })
+        let v1::PublishResponse { sequence, reach, is_repetition, keeps_value, had_no_value } =
+            published;
+        Ok(Receipt { number: sequence, is_repetition, keeps_value, had_no_value, reach })
     }
 
     /// Passes on the answers for the next messages.

@@ -19,6 +19,7 @@ use roundelay_core::{
     rules,
 };
 use std::{
+    ops::Range,
     pin::Pin,
     sync::{Arc, atomic::Ordering},
     task::{Context, Poll},
@@ -106,6 +107,12 @@ impl Node {
     /// later call may return less. After the node has stopped, the number is 0.
     pub async fn unconfirmed(&self) -> usize {
         self.ask(Request::Unconfirmed).await.unwrap_or_default()
+    }
+
+    /// Returns the numbers from the first own rumor that no neighbor has confirmed to the last own one. The range is
+    /// empty if all are confirmed. Returns `None` without gossip, or after the node has stopped.
+    pub async fn unconfirmed_span(&self) -> Option<Range<u64>> {
+        self.inspect(|core| core.gossip().map(Gossip::unconfirmed_span)).await
     }
 
     /// Returns a sequence number for each origin: this node has delivered or given up all rumors up

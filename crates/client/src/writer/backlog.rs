@@ -19,6 +19,8 @@ struct State {
     bytes: usize,
     /// The number of lines before these.
     answered: u64,
+    /// How many of the last answered lines may have been lost with their agent.
+    lost: u64,
     /// How many of the lines were passed to the current call.
     under_way: usize,
 }
@@ -70,6 +72,12 @@ impl Backlog {
         self.0.borrow().under_way as u64
     }
 
+    /// Whether the fate of any line is unknown, apart from earlier calls.
+    pub(super) fn has_doubt(&self) -> bool {
+        let state = self.0.borrow();
+        state.under_way > 0 || state.lost > 0
+    }
+
     /// Removes lines that have got their answers.
     pub(super) fn finish(&self, count: usize) {
         self.0.send_modify(|state| {
@@ -85,13 +93,18 @@ impl Backlog {
         self.0.send_modify(|state| state.under_way = 0);
     }
 
-    /// Names the lines that are under way or `in_doubt` from an earlier call, or else the next one.
+    /// Notes that the last answered lines may be lost.
+    pub(super) fn note_lost(&self, count: u64) {
+        self.0.send_modify(|state| state.lost = count.min(state.answered));
+    }
+
+    /// Names the lines that may be lost, are under way or `in_doubt` from an earlier call, or else the next one.
     pub(super) fn describe(&self, in_doubt: u64) -> String {
-        let answered = self.0.borrow().answered;
-        match self.under_way().max(in_doubt) {
-            0 | 1 => format!("line {}", answered + 1),
-            count => format!("lines {} to {}", answered + 1, answered + count),
-        }
+        let state = self.0.borrow();
+        let first = state.answered - state.lost + 1;
+        let last = state.answered + in_doubt.max(state.under_way as u64);
+
+        if last > first { format!("lines {first} to {last}") } else { format!("line {first}") }
     }
 
     async fn add(&self, mut lines: VecDeque<Bytes>) {

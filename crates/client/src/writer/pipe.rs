@@ -1,4 +1,7 @@
 //! Sends each line of the input as a message, with many of them under way.
+//!
+//! An agent answers a published line before another agent has it. A pipe does not keep such lines: an agent takes 64 MiB
+//! of them, and can only check their ids for a limited time. It counts them, and fails if their agent ends.
 
 use super::{Channel, Listener, Receipt, Writer, wait};
 use crate::{
@@ -14,10 +17,28 @@ use futures_util::{
 };
 use std::{convert::Infallible, future::pending, sync::atomic::Ordering};
 use tokio::{sync::mpsc, time::sleep_until};
-use tonic::Status;
+use tonic::{Code, Status};
+
+const LOST: &str = "the agent is gone, and no other agent is known to have them, so they may be lost; earlier lines \
+                    are safe, and later ones were not sent; `--wait 2` and `roundelay send` lose no answered line";
 
 /// The answers for the messages in a stream.
-type Answers = BoxStream<'static, Result<Vec<Receipt>, Status>>;
+type Answers = BoxStream<'static, Result<Answered, Status>>;
+
+/// The answers for the next messages, if any.
+struct Answered {
+    receipts: Vec<Receipt>,
+    /// See [`v1::PublishedBatch::unconfirmed`].
+    unconfirmed: Option<u64>,
+}
+
+/// The last answered lines of a stream, which no other agent is known to have.
+#[derive(Default)]
+struct Unconfirmed {
+    count: u64,
+    /// Version 0.1.3 and earlier report no confirmations, so all their answers count.
+    is_reported: bool,
+}
 
 impl Writer {
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
@@ -74,14 +95,16 @@ impl Writer {
             return Err(error);
         };
 
+        let mut unconfirmed = Unconfirmed::default();
         let ended = tokio::select! {
             biased;
-            ended = self.read_answers(link, listener, answers) => ended,
+            ended = self.read_answers(link, listener, answers, &mut unconfirmed) => ended,
             never = self.backlog.forward(batches) => match never {},
         };
         let status = ended.inspect_err(|_| link.is_final = true)?;
-        if Failure::of(&status) == Failure::Disconnected {
-            listener.on_broken_stream().await;
+        if unconfirmed.may_be_lost(Failure::of(&status)) {
+            self.backlog.note_lost(unconfirmed.count);
+            anyhow::bail!(LOST);
         }
 
         let under_way = self.backlog.under_way();
@@ -117,23 +140,16 @@ impl Writer {
                     topic: topic.clone(),
                     payloads,
                     id: id.take(),
+                    reports_unconfirmed: true,
                 };
                 let call = calls.publish_stream(batches.map(batch)).await;
-                call.map(|call| {
-                    call.into_inner()
-                        .map_ok(|it| receipts(it.sequences, &it.repetitions, it.keeps_value))
-                        .boxed()
-                })
+                call.map(|call| call.into_inner().map_ok(Answered::published).boxed())
             }
             Channel::Order => {
                 let batch =
                     move |payloads| v1::SendBatch { payloads, id: id.take(), ..<_>::default() };
                 let call = calls.send_stream(batches.map(batch)).await;
-                call.map(|call| {
-                    call.into_inner()
-                        .map_ok(|it| receipts(it.positions, &it.repetitions, false))
-                        .boxed()
-                })
+                call.map(|call| call.into_inner().map_ok(Answered::sent).boxed())
             }
         };
 
@@ -166,6 +182,7 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         mut answers: Answers,
+        unconfirmed: &mut Unconfirmed,
     ) -> Result<Status, NoAgent> {
         let mut needs_status = self.series().needs_status();
         loop {
@@ -173,17 +190,19 @@ impl Writer {
                 self.backlog.sent().await;
                 wait(&link.agent, listener, pending::<Infallible>()).await
             };
-            let mut receipts = tokio::select! {
+            let answered = tokio::select! {
                 biased;
                 next = answers.next() => match next {
-                    Some(Ok(receipts)) => receipts,
+                    Some(Ok(answered)) => answered,
                     Some(Err(status)) => return Ok(status),
                     None => return Ok(Status::aborted("no answer")),
                 },
                 Err(silent) = Box::pin(watching) => return Err(silent),
             };
             link.confirm();
+            unconfirmed.update(&answered);
 
+            let mut receipts = answered.receipts;
             self.finish(&mut receipts, listener).await;
             self.backlog.finish(receipts.len());
 
@@ -203,10 +222,60 @@ impl Writer {
     }
 }
 
+impl Answered {
+    fn published(batch: v1::PublishedBatch) -> Self {
+        let receipts = receipts(batch.sequences, &batch.repetitions, batch.keeps_value);
+        Self { receipts, unconfirmed: batch.unconfirmed }
+    }
+
+    /// A majority has each message that has a position.
+    fn sent(batch: v1::SentBatch) -> Self {
+        let receipts = receipts(batch.positions, &batch.repetitions, false);
+        Self { receipts, unconfirmed: Some(0) }
+    }
+}
+
+impl Unconfirmed {
+    fn update(&mut self, answered: &Answered) {
+        self.count = answered.unconfirmed.unwrap_or(self.count + answered.receipts.len() as u64);
+        self.is_reported = answered.unconfirmed.is_some();
+    }
+
+    /// Whether lines may have ended with the agent, if their stream ends with this failure.
+    fn may_be_lost(&self, failure: Failure) -> bool {
+        let is_at_risk = match failure {
+            Failure::Disconnected | Failure::Unknown(Code::Unknown) => true,
+            // An earlier version also passes its messages on before an orderly stop, and pipes have to survive its upgrade.
+            Failure::RefusedForNow => self.is_reported,
+            // The agent keeps running.
+            Failure::Refused(_) | Failure::Unknown(_) | Failure::Unsupported => false,
+        };
+        is_at_risk && self.count > 0
+    }
+}
+
 fn receipts(numbers: Vec<u64>, repetitions: &[u32], keeps_value: bool) -> Vec<Receipt> {
     let receipt = |(index, number)| {
         let is_repetition = repetitions.binary_search(&index).is_ok();
-        Receipt { number, is_repetition, keeps_value, reach: None }
+        Receipt { number, is_repetition, keeps_value, ..Receipt::default() }
     };
     (0..).zip(numbers).map(receipt).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_without_reports_risks_all_lines_only_in_a_crash() {
+        let mut unconfirmed = Unconfirmed::default();
+        for sequences in [vec![1, 2], vec![3]] {
+            let batch = v1::PublishedBatch { sequences, ..<_>::default() };
+            unconfirmed.update(&Answered::published(batch));
+        }
+
+        assert_eq!(unconfirmed.count, 3);
+        assert!(unconfirmed.may_be_lost(Failure::Disconnected));
+        assert!(!unconfirmed.may_be_lost(Failure::RefusedForNow));
+    }
 }

@@ -93,6 +93,12 @@ impl Gossip {
         self.publisher.accepts_rumors(&self.shared.store)
     }
 
+    /// The numbers from the first own rumor that no neighbour has confirmed to the last own one.
+    pub fn unconfirmed_span(&self) -> core::ops::Range<u64> {
+        let end = self.shared.store.own_end();
+        self.shared.store.first_unconfirmed().unwrap_or(end)..end
+    }
+
     /// Whether own rumors wait for a confirmation, although this node knows nobody who could send
     /// one. A dead member counts, because it may return.
     pub(crate) fn is_full_and_alone(&self) -> bool {

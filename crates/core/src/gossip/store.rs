@@ -421,6 +421,10 @@ impl Store {
         self.unconfirmed.len()
     }
 
+    pub(super) fn first_unconfirmed(&self) -> Option<u64> {
+        self.unconfirmed.first().copied()
+    }
+
     /// Whether another own rumor is accepted. Half of the memory is for the rumors of others.
     pub(super) fn accepts_own(&self) -> bool {
         self.unconfirmed.is_empty() || self.unconfirmed_bytes < self.bytes_max / 2

@@ -137,7 +137,7 @@ async fn publish(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow
         events.map(|it| Ok(it?.rumors.into_iter().map(|it| (it.sequence, it.payload)).collect()));
     let started = Instant::now();
     let arrived = watch::Sender::new(0);
-    let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads, id: None };
+    let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads, ..<_>::default() };
     let answers = writer.publish_stream(load.batches(arrived.subscribe()).map(batch)).await?;
     load.verify(answers.into_inner().map(|it| Ok(it?.sequences)), arrivals, &arrived).await?;
     Ok(per(load.count, started.elapsed().as_secs_f64()))

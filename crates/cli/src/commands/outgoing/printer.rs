@@ -32,7 +32,7 @@ impl Printer {
 
         let value = match retention {
             Retention::None => receipt.keeps_value.then_some(ValueEffect::Unchanged),
-            _ if repeated => Some(ValueEffect::Unchanged),
+            _ if repeated || receipt.had_no_value => Some(ValueEffect::Unchanged),
             Retention::Retain => Some(ValueEffect::Set),
             Retention::Remove => Some(ValueEffect::Removed),
         };
@@ -49,15 +49,15 @@ impl Listener for Printer {
             self.output.stderr_line(note).await;
         }
 
-        self.output.report_all(receipts.iter().map(|it| self.answer(it))).await;
-    }
-
-    async fn on_broken_stream(&self) {
-        if self.has_answers.get() && matches!(self.channel, Channel::Topic { .. }) {
-            let warning = "warning: if the agent has crashed, the last lines that it answered may be lost; \
-                           `--wait 2` and `roundelay send` prevent that";
-            self.output.stderr_line(warning).await;
+        if let Channel::Topic { topic, .. } = &self.channel
+            && receipts.iter().any(|it| it.had_no_value)
+        {
+            let text =
+                format!("warning: {topic} had no value; `roundelay get` lists the topics with one");
+            self.output.stderr_line(text).await;
         }
+
+        self.output.report_all(receipts.iter().map(|it| self.answer(it))).await;
     }
 
     async fn while_waiting(&self, agent: &Agent) -> Infallible {

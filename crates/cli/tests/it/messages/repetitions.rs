@@ -2,10 +2,12 @@
 
 use super::{agents, numbers};
 use crate::harness::{
-    Group,
+    Group, SOON,
     calls::{connect, v1},
     wait_until,
 };
+use futures_util::{StreamExt as _, stream};
+use tokio::time::timeout;
 
 const DATA: &str = "--data-dir $NAME";
 
@@ -83,6 +85,27 @@ async fn readers_skip_the_second_of_two_simultaneous_attempts() {
 }
 
 #[test]
+fn pipe_that_loses_the_race_for_its_id_does_not_deny_later_lines() {
+    let group = agents(2, 0);
+    let mut pipes = [0, 1].map(|_| group.spawn(1, "send --id race --unknown-exit-code 9"));
+    group.ok(1, "send ready --id ready");
+
+    group[0].signal("STOP");
+    pipes[0].say("a\nafter a");
+    pipes[1].say("b\nafter b\nlast");
+    wait_until("a pending message", || {
+        let status = group.json(1, "status");
+        status["order_wait"].is_object() || status["quorum"] == false
+    });
+    group[0].signal("CONT");
+
+    let [_, second] = pipes.map(|pipe| pipe.pipe(""));
+    group.ok(1, "send end");
+    let is_delivered = group.ok(1, "deliveries --once").contains("last");
+    assert!(!is_delivered || matches!(second.code, Some(0 | 9)), "{}", second.stderr);
+}
+
+#[test]
 fn message_under_way_is_repeated_after_a_crash() {
     let mut group = agents(3, 0);
     (0..2).for_each(|index| group[index].signal("STOP"));
@@ -98,14 +121,50 @@ fn message_under_way_is_repeated_after_a_crash() {
 }
 
 #[test]
-fn publishing_pipe_warns_after_a_crash_of_its_agent() {
-    let mut group = Group::joined(2, "");
-    let mut pipe = group.spawn(1, "publish log");
-    pipe.say("answered");
+fn publishing_pipe_names_the_lines_that_ended_with_its_agent() {
+    for signal in ["KILL", "TERM"] {
+        let mut group = agents(1, 1);
+        let mut pipe = group.spawn(1, "publish log --unknown-exit-code 9");
+        pipe.say("safe");
+        pipe.line();
+
+        group.remove(1).stop();
+        group.observe(1);
+        group.wait_output(1, "subscribe log --once", "safe");
+
+        group[0].signal("STOP");
+        for line in ["second", "third"] {
+            pipe.say(line);
+            pipe.line();
+        }
+
+        group[1].signal(signal);
+        pipe.finish().reports(9, "lines 2 to 3: the agent is gone");
+    }
+}
+
+#[tokio::test]
+async fn agent_reports_when_another_one_has_the_published_messages() {
+    let group = agents(2, 0);
+    let payloads = vec!["a".into(), "b".into()];
+    let batch = v1::PublishBatch { payloads, reports_unconfirmed: true, ..<_>::default() };
+
+    let mut calls = connect(group.ports[0]).await;
+    let call = calls.publish_stream(stream::iter([batch]).chain(stream::pending())).await;
+    let reports = call.unwrap().into_inner().map(|it| it.unwrap().unconfirmed).take(2);
+    assert_eq!(timeout(SOON, reports.collect::<Vec<_>>()).await.unwrap(), [Some(2), Some(0)]);
+}
+
+#[test]
+fn pipe_of_the_only_agent_survives_its_orderly_restart() {
+    let mut group = agents(1, 0);
+    let mut pipe = group.spawn(0, "publish log");
+    pipe.say("before");
     pipe.line();
 
-    group.kill(&[1]);
-    pipe.wait_stderr("the last lines that it answered may be lost");
+    group.remove(0).stop();
+    group.join(0, DATA);
+    pipe.pipe("after\n").ok();
 }
 
 #[test]

@@ -61,6 +61,15 @@ fn publish_warns_of_an_empty_input() {
 }
 
 #[test]
+fn removal_reports_whether_there_was_a_value() {
+    let group = agents(1, 0);
+    group.ok(0, "set config v1");
+
+    group.run(0, "publish confg --remove").reports(0, "had no value").prints(0, "unchanged");
+    assert_eq!(group.json(0, "publish config --remove")["value"], "removed");
+}
+
+#[test]
 fn subscription_covers_several_topics() {
     let group = agents(1, 0);
     for (topic, text) in [("log/a", 1), ("news", 2), ("other", 3), ("log/b", 4), ("other", 5)] {
@@ -79,7 +88,7 @@ async fn refusal_covers_unanswered_messages() {
     let batch = |topic: &str| v1::PublishBatch {
         topic: topic.into(),
         payloads: vec!["x".into()],
-        id: None,
+        ..<_>::default()
     };
     let call = calls.publish_stream(stream::iter(["good", "bad\n", "good"].map(batch))).await;
     let answers: Vec<_> = call.unwrap().into_inner().collect().await;
