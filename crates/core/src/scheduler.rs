@@ -11,6 +11,7 @@ mod definition;
 mod due;
 mod job;
 mod machine;
+mod out_of_turn;
 mod recorded;
 mod request;
 mod settled;

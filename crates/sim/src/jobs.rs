@@ -1,14 +1,18 @@
 //! Calls one job for weeks, while operators change its schedule, pause it, run it by hand and restart its callers.
+//! A quarter of the jobs have a period instead.
 //!
 //! The members run only the [`scheduler`], so that weeks take a millisecond. Their view is fixed, and
-//! the lock is a variable: [`run`](crate::run) has the faults of both. `ledger` checks each answer.
+//! the lock is a variable: [`run`](crate::run) has the faults of both. `ledger` checks each answer, and `by_hand` those
+//! that follow a run by hand.
 
+mod by_hand;
 mod caller;
 mod ledger;
 mod members;
 
 use crate::dice::Dice;
-use caller::{Caller, DAY_MS, Kind, MINUTE_MS};
+use by_hand::ByHand;
+use caller::{Caller, DAY_MS, Kind, MINUTE_MS, Times};
 use core::time::Duration;
 use ledger::{Duty, Ledger};
 use members::{COUNT, Members, name};
@@ -16,7 +20,7 @@ use roundelay_agent_core::timing::CallAge;
 use roundelay_core::{
     Time,
     jobs::Outcome,
-    scheduler::{self, Answer, Command, Notice, Request},
+    scheduler::{self, Answer, Command, Notice, Request, Timing},
     tokenring::{LockName, Ticket},
 };
 use std::collections::BTreeMap;
@@ -35,6 +39,10 @@ pub struct Report {
     pub made_up: u64,
     /// The calls that have found their time settled.
     pub settled: u64,
+    /// The calls from cron with a schedule whose work a run by hand has done.
+    pub cron_by_hand: u64,
+    /// The same for calls with a period.
+    pub every_by_hand: u64,
 }
 
 /// A rule that callers leave out, which shows that runs can fail.
@@ -49,6 +57,8 @@ pub enum Omission {
     Lock,
     /// They do not count the time that a call takes from an observer to its member.
     Transit,
+    /// They do not say how long a run by hand has waited for the lock.
+    Wait,
 }
 
 /// Runs the scenario of a seed.
@@ -58,16 +68,19 @@ pub enum Omission {
 /// The first property that does not hold, as a sentence.
 pub fn run(seed: u64, omission: Option<Omission>) -> Result<Report, String> {
     let mut dice = Dice::new(seed);
+    let period = Times::of_period(&mut dice);
     let mut run = Run {
         members: Members::new(dice.split()),
-        callers: (0..COUNT).map(|at| Caller::new(name(at), EPOCH_MS, &mut dice)).collect(),
+        callers: (0..COUNT).map(|at| Caller::new(name(at), period, EPOCH_MS, &mut dice)).collect(),
         failures: dice.pick(&[0, 300, 900]),
         dice,
         omission,
+        has_period: period.is_some(),
         now_ms: EPOCH_MS,
         calls: BTreeMap::new(),
         counter: 0,
         ledger: Ledger::default(),
+        by_hand: ByHand::default(),
     };
 
     for _ in 0..STEPS {
@@ -81,6 +94,7 @@ pub fn run(seed: u64, omission: Option<Omission>) -> Result<Report, String> {
 struct Run {
     dice: Dice,
     omission: Option<Omission>,
+    has_period: bool,
     /// The share of commands that fail, in thousandths.
     failures: u32,
     now_ms: u64,
@@ -91,6 +105,7 @@ struct Run {
     /// The last ticket or fence.
     counter: u64,
     ledger: Ledger,
+    by_hand: ByHand,
 }
 
 struct Call {
@@ -116,6 +131,7 @@ enum Phase {
         fence: u64,
     },
     Reporting {
+        fence: u64,
         has_succeeded: bool,
     },
 }
@@ -126,6 +142,9 @@ impl Run {
         let at = self.dice.index(COUNT);
 
         match self.dice.below(20) {
+            // Only the times of cron say which period a call belongs to, so the first run has to come from there.
+            0 | 5..8 if self.has_period && self.ledger.report.runs == 0 => {}
+            0 | 7 if self.has_period => self.call(at, Kind::ByHand),
             0 => {
                 self.callers[at].change(&mut self.dice);
                 self.restart(at);
@@ -236,7 +255,9 @@ impl Run {
         let schedule = known.definition().and_then(|definition| definition.schedule);
         let differs =
             |call: &Request| call.schedule().is_some_and(|own| Some(own) != schedule.as_ref());
-        if differs(request) || self.calls.values().any(|other| differs(&other.request)) {
+        let is_first = matches!(request.timing, Timing::Period(_)) && known.definition().is_none();
+        if is_first || differs(request) || self.calls.values().any(|other| differs(&other.request))
+        {
             self.ledger.may_settle(self.now_ms);
         }
 
@@ -289,7 +310,12 @@ impl Run {
                 call.phase = Phase::Beginning;
 
                 let fence = self.next_number();
-                let waited = call.age.at(self.boot_clock());
+                self.by_hand.on_begin(fence, &call.request, self.clock(call.at));
+
+                let is_hidden = self.omission == Some(Omission::Wait)
+                    && call.request.timing == Timing::OutOfTurn;
+                let waited =
+                    if is_hidden { Duration::ZERO } else { call.age.at(self.boot_clock()) };
                 let request = call.request.clone().into();
                 self.members.command(
                     call.at,
@@ -298,8 +324,9 @@ impl Run {
             }
             Phase::Running { fence } => {
                 let fails = self.dice.chance(self.failures);
-                call.phase = Phase::Reporting { has_succeeded: !fails };
+                call.phase = Phase::Reporting { fence, has_succeeded: !fails };
                 if !fails {
+                    self.by_hand.on_success(fence);
                     self.ledger.may_settle(call.request.scheduled_ms().unwrap_or(self.now_ms));
                 }
 
@@ -322,12 +349,14 @@ impl Run {
         };
         let Some(mut call) = self.calls.remove(&ticket) else { return Ok(true) };
         self.ledger.check(&call.request, call.duty, &answer, self.clock(call.at))?;
+        self.by_hand.check(&call.request, &answer)?;
 
         call.phase = match (call.phase, answer) {
             (Phase::Announcing, Answer::Recorded) => Phase::Waiting,
             (Phase::Confirming, Answer::Recorded) => Phase::Confirmed,
             (_, Answer::Started { attempt, .. }) => Phase::Running { fence: attempt.run.fence },
-            (Phase::Reporting { has_succeeded: true }, _) => {
+            (Phase::Reporting { fence, has_succeeded: true }, _) => {
+                self.by_hand.on_confirmed(fence);
                 return self.ledger.on_success(&call.request).map(|()| true);
             }
             _ => return Ok(true),

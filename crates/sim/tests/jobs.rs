@@ -20,6 +20,12 @@ fn settled_times_stay_settled() {
         reports.len()
     );
     assert!(totals.iter().all(|total| *total >= reports.len() as u64));
+
+    let by_hand = [total(|it| it.cron_by_hand), total(|it| it.every_by_hand)];
+    println!(
+        "calls from cron that a run by hand has stood for, with a schedule and a period: {by_hand:?}"
+    );
+    assert!(by_hand.iter().all(|total| *total >= reports.len() as u64 / 4));
 }
 
 #[test]
@@ -29,6 +35,7 @@ fn each_rule_of_callers_is_needed() {
         (Omission::CatchUp, "a settled time"),
         (Omission::Lock, "two successes"),
         (Omission::Transit, "after the next time"),
+        (Omission::Wait, "repeats the work of a run by hand"),
     ] {
         let mut failures = (0..100).filter_map(|seed| run(seed, Some(omission)).err());
         assert!(failures.any(|why| why.contains(failure)), "{omission:?}");

@@ -1,18 +1,23 @@
 //! Decides whether a call runs its job.
 
 use super::{
+    definition::Notice,
     job::{Announcement, Attempt, HISTORY_MAX, Job, Pause, Slot},
     request::{Request, Timing},
     settled::{Cause, SKEW_MAX_MS},
 };
-use crate::{jobs::Run, tokenring::LockName};
+use crate::jobs::Run;
+
+/// A shorter wait is not recorded, so that most runs keep the form that they have in earlier versions and their recordings.
+const WAIT_MIN_MS: u64 = 1000;
 
 /// The reason why a call does not run its job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Skip {
-    /// This run has succeeded for the time of the call, or for a later one (J1, J8).
+    /// This run has succeeded for the time of the call, or for a later one (J1, J8). A run out of turn has the slot
+    /// that it stands for (J11).
     Done(Attempt),
     /// The job is paused (J10).
     Paused(Pause),
@@ -48,6 +53,10 @@ impl Job {
         if let Some(success) = self.success_for(request) {
             return Some(Skip::Done(success.clone()));
         }
+        // A call that catches up yields to every settled time instead (J18).
+        if let Some(success) = self.stand_in_for(request).filter(|_| !request.catches_up()) {
+            return Some(Skip::Done(success));
+        }
         if let Some(pause) = self.paused() {
             return Some(Skip::Paused(pause.clone()));
         }
@@ -76,7 +85,8 @@ impl Job {
     }
 
     /// Returns the run for a call that is due.
-    pub(super) fn next_attempt(&self, request: &Request, lock: &LockName, fence: u64) -> Attempt {
+    pub(super) fn next_attempt(&self, notice: &Notice, fence: u64) -> Attempt {
+        let Notice { request, lock, now_ms, .. } = notice;
         let time_ms = match request.timing {
             Timing::Schedule { time_ms, .. } => Some(time_ms),
             // J1: a repetition counts for the call that has failed, so that it does not delay the next period.
@@ -89,10 +99,14 @@ impl Job {
         let attempt = self.tries(request).saturating_add(1);
         let slot = time_ms.map(|time_ms| Slot::new(time_ms, attempt, request.schedule().cloned()));
 
+        let is_out_of_turn = slot.is_none();
+        let waited_ms = now_ms.saturating_sub(request.call.time_ms);
+        let waited_ms = if is_out_of_turn && waited_ms >= WAIT_MIN_MS { waited_ms } else { 0 };
+
         let number = self.next_number(fence);
         let run = Run { number, fence, call: request.call.clone(), outcome: None };
         let lock = (*lock != self.name).then(|| lock.clone());
-        Attempt { lock, is_out_of_turn: slot.is_none(), slot, ..Attempt::new(run) }
+        Attempt { lock, slot, is_out_of_turn, waited_ms, ..Attempt::new(run) }
     }
 
     /// Returns a success that has done the work of a call.

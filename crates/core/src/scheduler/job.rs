@@ -47,8 +47,8 @@ pub struct Job {
 }
 
 /// A run, with the details that earlier versions do not record.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(remote = "Self"))]
 #[non_exhaustive]
 pub struct Attempt {
     /// The caller and the outcome.
@@ -57,12 +57,15 @@ pub struct Attempt {
     pub lock: Option<LockName>,
     /// The time that the run counts for. None for a run out of turn, and for one of an earlier version.
     pub slot: Option<Slot>,
-    /// Whether the run has no effect on other calls (J11).
+    /// Whether the run was started whether or not it was due (J11).
     pub is_out_of_turn: bool,
     /// Whether somebody has broken its lock (J12).
     pub is_broken: bool,
     /// A process that has kept the lock after the command had ended.
     pub leftover: Option<Note>,
+    /// How long a run out of turn has waited for its lock, if that was a second or more. Otherwise 0.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub waited_ms: u64,
 }
 
 /// The time that a run counts for.
@@ -138,7 +141,7 @@ impl Job {
         self.attempts.iter().rfind(|attempt| !attempt.is_withdrawn())
     }
 
-    /// Returns the last success that counts for a time of the job.
+    /// Returns the last success that was not out of turn.
     pub fn success(&self) -> Option<&Attempt> {
         self.in_turn().rfind(|attempt| attempt.has_succeeded())
     }
@@ -148,7 +151,7 @@ impl Job {
         &self.attempts[self.attempts.len().saturating_sub(HISTORY_MAX)..]
     }
 
-    /// Returns the runs that count for a time of the job, oldest first.
+    /// Returns the runs that were not out of turn, oldest first.
     pub fn in_turn(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
         self.attempts.iter().filter(|attempt| !attempt.is_out_of_turn)
     }
@@ -348,6 +351,7 @@ impl Attempt {
             is_out_of_turn: false,
             is_broken: false,
             leftover: None,
+            waited_ms: 0,
         }
     }
 
@@ -373,6 +377,11 @@ impl Attempt {
         self.slot.as_ref()?.schedule.as_ref()
     }
 
+    /// Returns when a run out of turn has started, on the clock of its caller.
+    pub(super) fn started_ms(&self) -> u64 {
+        self.run.call.time_ms.saturating_add(self.waited_ms)
+    }
+
     /// Adds the details of another copy. Two groups may have given one number to different runs.
     fn add_details(&mut self, other: &mut Self) {
         if (self.run.fence, &self.run.call) != (other.run.fence, &other.run.call) {
@@ -382,6 +391,7 @@ impl Attempt {
         self.lock = self.lock.take().max(other.lock.take());
         self.slot = self.slot.take().max(other.slot.take());
         self.leftover = self.leftover.take().max(other.leftover.take());
+        self.waited_ms = self.waited_ms.max(other.waited_ms);
         self.is_out_of_turn |= other.is_out_of_turn;
         self.is_broken |= other.is_broken;
     }

@@ -351,7 +351,7 @@ fn announce(job: &Job, notice: &Notice) -> Decision {
 
 /// Skips or starts a run.
 fn decide(job: &Job, notice: &Notice, fence: u64) -> Decision {
-    let Notice { request, lock, now_ms, .. } = notice;
+    let Notice { request, now_ms, .. } = notice;
 
     // An unknown job has missed no time, even if its call was not announced.
     if request.catches_up() && job.definition().is_none() {
@@ -361,7 +361,7 @@ fn decide(job: &Job, notice: &Notice, fence: u64) -> Decision {
         return skip(job, job.clone(), request, reason);
     }
 
-    let attempt = job.next_attempt(request, lock, fence);
+    let attempt = job.next_attempt(notice, fence);
     let previous = job.last().cloned().map(Box::new);
     let answer = Answer::Started { attempt: attempt.clone().into(), previous };
     Decision::Write(Job { attempts: vec![attempt], ..Job::new(job.name.clone()) }, answer)

@@ -1,15 +1,21 @@
-//! The form of jobs and requests in recordings.
+//! The form of jobs, runs and requests in recordings.
 //!
 //! A recording has neither names nor lengths of fields, and checks each input by its hash. A value that uses no field from after
 //! version 0.1.2 therefore keeps the bytes and the hash that it had there.
 
-use super::{Definition, Gap, Job, Request};
+use super::{Attempt, Definition, Gap, Job, Request};
 use core::hash::{Hash, Hasher};
 
 impl Job {
     fn later_fields(&self) -> Option<(&[Definition], &[Gap], u64)> {
         let is_used = !self.definitions.is_empty() || !self.gaps.is_empty() || self.called_ms > 0;
         is_used.then_some((&self.definitions, &self.gaps, self.called_ms))
+    }
+}
+
+impl Attempt {
+    fn later_fields(&self) -> Option<u64> {
+        (self.waited_ms > 0).then_some(self.waited_ms)
     }
 }
 
@@ -28,6 +34,16 @@ impl Hash for Job {
     }
 }
 
+impl Hash for Attempt {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.run, &self.lock, &self.slot, self.is_out_of_turn, self.is_broken, &self.leftover)
+            .hash(state);
+        if let Some(fields) = self.later_fields() {
+            fields.hash(state);
+        }
+    }
+}
+
 impl Hash for Request {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.job, &self.call, &self.timing, self.attempts).hash(state);
@@ -40,7 +56,7 @@ impl Hash for Request {
 /// Formats with names, such as JSON, use the derived functions.
 #[cfg(feature = "serde")]
 mod encoding {
-    use super::{Job, Request};
+    use super::{Attempt, Job, Request};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     /// Has the bytes of an `Option`, unless it carries later fields.
@@ -97,6 +113,31 @@ mod encoding {
                 gaps,
                 called_ms,
             })
+        }
+    }
+
+    impl Serialize for Attempt {
+        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            if to.is_human_readable() {
+                return Self::serialize(self, to);
+            }
+
+            let extended = Extended::new(self.leftover.as_ref(), self.later_fields());
+            (&self.run, &self.lock, &self.slot, self.is_out_of_turn, self.is_broken, extended)
+                .serialize(to)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Attempt {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            if from.is_human_readable() {
+                return Self::deserialize(from);
+            }
+
+            let (run, lock, slot, is_out_of_turn, is_broken, extended) =
+                Deserialize::deserialize(from)?;
+            let (leftover, waited_ms) = Extended::split(extended);
+            Ok(Self { run, lock, slot, is_out_of_turn, is_broken, leftover, waited_ms })
         }
     }
 

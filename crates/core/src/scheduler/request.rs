@@ -55,7 +55,7 @@ pub enum Timing {
         /// Whether the caller has just started, and only makes up for a missed time. A new or changed job has missed none.
         catches_up: bool,
     },
-    /// Now, without an effect on other calls (J11).
+    /// Now. A success stands for the run that was due at its start, if there was one (J11).
     OutOfTurn,
 }
 
@@ -193,19 +193,31 @@ impl Request {
         if is_plain { rules::JOBS } else { rules::SCHEDULES }
     }
 
-    /// Returns the period without its allowance, and without the time that summer time has skipped since then.
     fn pause_after(&self, slot_ms: u64) -> u64 {
-        let Call { time_ms: called_ms, period_ms, .. } = self.call;
-        let pause_ms = period_ms - Timing::allowance_ms(period_ms);
+        let jump = match self.timing {
+            Timing::Period(jump) => jump,
+            Timing::Schedule { .. } | Timing::OutOfTurn => None,
+        };
+        pause_ms(self.call.period_ms, jump, slot_ms, self.call.time_ms)
+    }
+}
 
-        match self.timing {
-            // Calls with a shorter period keep their distance: the jump leaves out whole calls.
-            Timing::Period(Some(ClockChange { time_ms, skipped_ms }))
-                if slot_ms < time_ms && time_ms <= called_ms && skipped_ms <= period_ms / 2 =>
-            {
-                pause_ms - skipped_ms
-            }
-            _ => pause_ms,
+/// Returns a period without its allowance, and without the time that summer time has skipped since a slot.
+pub(super) fn pause_ms(
+    period_ms: u64,
+    jump: Option<ClockChange>,
+    slot_ms: u64,
+    now_ms: u64,
+) -> u64 {
+    let pause_ms = period_ms - Timing::allowance_ms(period_ms);
+
+    match jump {
+        // Calls with a shorter period keep their distance: the jump leaves out whole calls.
+        Some(ClockChange { time_ms, skipped_ms })
+            if slot_ms < time_ms && time_ms <= now_ms && skipped_ms <= period_ms / 2 =>
+        {
+            pause_ms - skipped_ms
         }
+        _ => pause_ms,
     }
 }

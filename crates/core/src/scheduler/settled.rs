@@ -1,9 +1,6 @@
 //! Says which times of a job need no run (J18), and why a time had none (J20).
 
-use super::{
-    job::{Attempt, Job},
-    request::Request,
-};
+use super::{job::Job, request::Request};
 
 /// A time that is more than this ahead comes from a wrong clock.
 pub(super) const SKEW_MAX_MS: u64 = 3_600_000;
@@ -61,7 +58,7 @@ impl Job {
         first.map(|(_, cause)| cause)
     }
 
-    /// Returns why a call does not make up for its time. An ordinary call runs a settled time, too.
+    /// Returns why a call does not make up for its time. This does not hold back an ordinary call.
     pub(super) fn settled_for(&self, request: &Request, now_ms: u64) -> Option<Cause> {
         let time_ms = request.scheduled_ms()?;
         if request.catches_up() {
@@ -89,16 +86,6 @@ impl Job {
         }
     }
 
-    /// Records a success out of turn, so that it still settles its times when the history has lost it.
-    pub(super) fn make_up(&mut self, success: &Attempt) {
-        // The run that has failed may have come from a clock that is ahead.
-        let called_ms = success.run.call.time_ms;
-        let tried = self.in_turn().map(Attempt::slot_ms).filter(|it| is_plausible(*it, called_ms));
-        let until_ms = tried.fold(called_ms, u64::max);
-
-        self.add_gap(until_ms, until_ms, Cause::MadeUp);
-    }
-
     /// Gaps explain the times of recorded definitions, so a job without those gets none.
     pub(super) fn add_gap(&mut self, from_ms: u64, until_ms: u64, cause: Cause) {
         let is_known = self.gaps.iter().any(|gap| gap.until_ms == until_ms && gap.cause == cause);
@@ -113,7 +100,11 @@ impl Job {
     /// Returns the events that settle all times up to their own.
     fn settlements(&self, now_ms: u64) -> impl Iterator<Item = (u64, Cause)> {
         let successes = self.attempts.iter().filter(|it| it.has_succeeded()).map(|success| {
-            (success.slot_ms(), if success.is_out_of_turn { Cause::MadeUp } else { Cause::Missed })
+            if success.is_out_of_turn {
+                (success.started_ms(), Cause::MadeUp)
+            } else {
+                (success.slot_ms(), Cause::Missed)
+            }
         });
         let pause = self.pause.iter().map(|pause| (pause.time_ms, Cause::Paused));
         let gaps = self.gaps.iter().filter(|gap| gap.cause.is_by_operator());

@@ -1,6 +1,7 @@
 //! Schedulers in a small network that loses and repeats messages.
 
 mod definitions;
+mod out_of_turn;
 
 use super::*;
 use crate::{
@@ -95,6 +96,14 @@ impl Cron {
             },
             other => panic!("{other:?}"),
         }
+    }
+
+    /// Makes a call that waits so long for its lock, and then succeeds.
+    fn run_after(&mut self, request: Request, waited_ms: u64) {
+        let request = Box::new(request);
+        let waited = Duration::from_millis(waited_ms);
+        self.ask(0, |ticket, lock| Command::Begin { ticket, lock, fence: ticket, request, waited });
+        self.report(self.ticket, Report::Ended(Outcome { duration_ms: DAY, exit_code: 0 }));
     }
 
     fn pause(&mut self, is_paused: bool) -> Answer {
@@ -229,7 +238,7 @@ fn paused_job_runs_only_out_of_turn() {
     cron.call(daily(DAY), 0);
 
     assert_eq!(cron.pause(true), Answer::Recorded);
-    assert_eq!([daily(2 * DAY), now(2 * DAY)].map(|it| cron.call(it, 0)), ["paused", "ran"]);
+    assert_eq!([daily(2 * DAY), now(2 * DAY)].map(|it| cron.call(it, 1)), ["paused", "ran"]);
 
     assert_eq!(cron.pause(false), Answer::Recorded);
     assert_eq!(cron.call(daily(2 * DAY), 0), "ran");
@@ -253,8 +262,8 @@ fn broken_run_is_not_repeated() {
     cron.begin(daily(DAY));
     cron.report(1, Report::Broken);
 
-    let calls = [daily(DAY), now(DAY), daily(2 * DAY)];
-    assert_eq!(calls.map(|request| cron.call(request, 0)), ["broken", "ran", "ran"]);
+    let calls = [daily(DAY), now(DAY), daily(DAY), daily(2 * DAY)];
+    assert_eq!(calls.map(|request| cron.call(request, 0)), ["broken", "ran", "done", "ran"]);
 }
 
 #[test]

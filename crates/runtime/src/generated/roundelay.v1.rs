@@ -268,6 +268,9 @@ pub struct JobAttempt {
     pub is_broken: bool,
     #[prost(string, tag = "6")]
     pub leftover: ::prost::alloc::string::String,
+    /// How long a run out of turn has waited for its lock. Version 0.1.3 drops it.
+    #[prost(uint64, tag = "7")]
+    pub waited_ms: u64,
 }
 /// The time that a run counts for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -87,6 +87,7 @@ fn from_attempt(attempt: &Attempt) -> v1::JobAttempt {
         is_out_of_turn: attempt.is_out_of_turn,
         is_broken: attempt.is_broken,
         leftover: attempt.leftover.as_ref().map(ToString::to_string).unwrap_or_default(),
+        waited_ms: attempt.waited_ms,
     }
 }
 
@@ -101,6 +102,7 @@ fn to_attempt(fields: v1::JobAttempt) -> Checked<Attempt> {
     attempt.is_out_of_turn = fields.is_out_of_turn;
     attempt.is_broken = fields.is_broken;
     attempt.leftover = unless_empty(&fields.leftover).map(to_note).transpose()?;
+    attempt.waited_ms = fields.waited_ms;
     Ok(attempt)
 }
 

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// A time of a schedule does not run after its success, after its last attempt, after its run was broken, or during a
 /// pause. That holds while a member that knows of the reason is in the group. A call is skipped only for a reason that
-/// is true, and a call out of turn is never skipped.
+/// is true. A call out of turn is never skipped, and its success counts for no time that had not come when it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OnSchedule {
     views: BTreeMap<Instance, View>,
@@ -42,6 +42,9 @@ enum Fact {
     Started(u64),
     Succeeded(u64),
     Broken(u64),
+    /// These two name the start of the run instead.
+    StartedOutOfTurn(u64),
+    SucceededOutOfTurn(u64),
     Paused,
     Resumed,
 }
@@ -55,7 +58,7 @@ enum Open {
         is_late: bool,
         recorded: Vec<usize>,
     },
-    OutOfTurn,
+    OutOfTurn(usize),
     Change(usize),
 }
 
@@ -105,11 +108,12 @@ impl OnSchedule {
     }
 
     fn on_call(&mut self, request: &Request, waited: Duration) -> Option<Open> {
-        let Timing::Schedule { time_ms, .. } = request.timing else {
-            return (request.timing == Timing::OutOfTurn).then_some(Open::OutOfTurn);
-        };
-
         let now_ms = request.call.time_ms + waited.as_millis() as u64;
+        if request.timing == Timing::OutOfTurn {
+            return Some(Open::OutOfTurn(self.add(&request.job, Fact::StartedOutOfTurn(now_ms))));
+        }
+
+        let time_ms = request.scheduled_ms()?;
         let is_late = now_ms > time_ms + request.call.period_ms && waited > Duration::from_secs(1);
         let recorded = self.of(&request.job).filter(|(_, it)| !it.witnesses.is_empty());
         let recorded = recorded.map(|(index, _)| index).collect();
@@ -123,6 +127,9 @@ impl OnSchedule {
         let fact = match (fact, report) {
             (Fact::Started(time_ms), Report::Ended(outcome)) if outcome.exit_code == 0 => {
                 Fact::Succeeded(time_ms)
+            }
+            (Fact::StartedOutOfTurn(time_ms), Report::Ended(outcome)) if outcome.exit_code == 0 => {
+                Fact::SucceededOutOfTurn(time_ms)
             }
             (Fact::Started(time_ms), Report::Broken) => Fact::Broken(time_ms),
             _ => return None,
@@ -139,7 +146,10 @@ impl OnSchedule {
             (Some(Open::Change(entry)), Answer::Recorded) => {
                 self.entries[entry].witnesses = members;
             }
-            (Some(Open::OutOfTurn), Answer::Skipped(skip)) => {
+            (Some(Open::OutOfTurn(entry)), Answer::Started { attempt, .. }) => {
+                self.runs.insert((who, attempt.run.fence), entry);
+            }
+            (Some(Open::OutOfTurn(_)), Answer::Skipped(skip)) => {
                 return Err(format!("skips a run out of turn, because of {skip:?}"));
             }
             (Some(Open::Call { entry, request, .. }), Answer::Skipped(skip))
@@ -202,6 +212,12 @@ impl OnSchedule {
             || self.of(&request.job).filter(|(at, _)| *at != call).map(|(_, entry)| entry.fact);
 
         match skip {
+            Skip::Done(done) if done.is_out_of_turn => {
+                // A time has also come if another clock has called it before.
+                let mut since_call = facts().skip_while(|fact| *fact != Fact::Started(time_ms));
+                since_call.any(|fact| matches!(fact, Fact::SucceededOutOfTurn(_)))
+                    || facts().any(|it| matches!(it, Fact::SucceededOutOfTurn(ms) if ms >= time_ms))
+            }
             Skip::Done(done) => {
                 done.slot_ms() >= time_ms
                     && facts().any(|fact| fact == Fact::Succeeded(done.slot_ms()))

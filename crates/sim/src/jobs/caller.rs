@@ -1,4 +1,4 @@
-//! A machine that calls the job, from cron or with `--repeat`.
+//! A machine that calls the job: from cron with `--schedule` or `--every`, or with `--repeat`.
 
 use super::job;
 use crate::dice::Dice;
@@ -25,6 +25,9 @@ const SCHEDULES: [Times; 6] = [
     Times { text: "*/10 * * * *", period_ms: 10 * MINUTE_MS, offset_ms: 0 },
 ];
 
+/// The times at which cron starts a job with `--every`. A tenth of their distance is more than the clocks differ.
+const PERIODS: [Times; 3] = [SCHEDULES[0], SCHEDULES[3], SCHEDULES[4]];
+
 #[derive(Clone, Copy)]
 pub(super) struct Times {
     text: &'static str,
@@ -36,6 +39,8 @@ pub(super) struct Times {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Cron,
+    /// A line with `--every`, which cron starts punctually.
+    Every,
     /// The first call of `--repeat`.
     Start,
     Repeat,
@@ -46,20 +51,29 @@ pub(super) struct Caller {
     pub(super) times: Times,
     name: Name,
     ahead_ms: u64,
-    repeats: bool,
+    /// The kind of the call at each of its times.
+    kind: Kind,
     attempts: Option<NonZeroU32>,
     max_delay_ms: Option<u64>,
     /// The true time of the last call or start.
     woken_ms: u64,
 }
 
+impl Times {
+    /// Draws the times of a job with `--every`, or None for a job with a schedule.
+    pub(super) fn of_period(dice: &mut Dice) -> Option<Self> {
+        dice.chance(250).then(|| dice.pick(&PERIODS))
+    }
+}
+
 impl Caller {
-    pub(super) fn new(name: Name, now_ms: u64, dice: &mut Dice) -> Self {
+    pub(super) fn new(name: Name, period: Option<Times>, now_ms: u64, dice: &mut Dice) -> Self {
+        let kind = if dice.chance(750) { Kind::Repeat } else { Kind::Cron };
         Self {
-            times: SCHEDULES[0],
+            times: period.unwrap_or(SCHEDULES[0]),
             name,
             ahead_ms: dice.pick(&[0, 0, 500, SKEW_MS]),
-            repeats: dice.chance(750),
+            kind: if period.is_some() { Kind::Every } else { kind },
             attempts: NonZeroU32::new(dice.pick(&[0, 0, 2])),
             max_delay_ms: dice.chance(200).then_some(30 * MINUTE_MS),
             woken_ms: now_ms,
@@ -81,17 +95,19 @@ impl Caller {
 
     pub(super) fn restart(&mut self, now_ms: u64) -> Option<Kind> {
         self.woken_ms = now_ms;
-        self.repeats.then_some(Kind::Start)
+        (self.kind == Kind::Repeat).then_some(Kind::Start)
     }
 
-    /// Returns the call that is due. It is late if the machine was suspended.
+    /// Returns the call that is due. It is late if the machine was suspended, but a late `--every` would begin
+    /// another period, and is left out.
     pub(super) fn wake(&mut self, now_ms: u64) -> Option<Kind> {
-        if now_ms < self.next_ms() {
+        let next_ms = self.next_ms();
+        if now_ms < next_ms {
             return None;
         }
 
         self.woken_ms = now_ms;
-        Some(if self.repeats { Kind::Repeat } else { Kind::Cron })
+        (self.kind != Kind::Every || now_ms == next_ms).then_some(self.kind)
     }
 
     pub(super) fn request(&self, kind: Kind, now_ms: u64) -> Request {
@@ -102,6 +118,11 @@ impl Caller {
         };
         if kind == Kind::ByHand {
             return Request::new(job(), call, Timing::OutOfTurn);
+        }
+        if kind == Kind::Every {
+            let mut request = Request::new(job(), call, Timing::Period(None));
+            request.attempts = self.attempts;
+            return request;
         }
 
         let text = |text: &str| text.parse().expect("a short text");

@@ -4,7 +4,7 @@ use super::{
     Report,
     caller::{Kind, MINUTE_MS, SKEW_MS},
 };
-use roundelay_core::scheduler::{Answer, Cause, Job, Request, Skip};
+use roundelay_core::scheduler::{Answer, Cause, Job, Request, Skip, Timing};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl Ledger {
     }
 
     pub(super) fn on_success(&mut self, request: &Request) -> Result<(), String> {
-        match request.scheduled_ms() {
+        match time_of(request) {
             None => self.by_hand_ms = self.by_hand_ms.max(Some(request.call.time_ms)),
             Some(time_ms) if self.successes.insert(time_ms) => {}
             Some(time_ms) => return Err(format!("the time {time_ms} has two successes")),
@@ -80,7 +80,7 @@ impl Ledger {
         answer: &Answer,
         clock_ms: u64,
     ) -> Result<(), String> {
-        let Some(time_ms) = request.scheduled_ms() else { return Ok(()) };
+        let Some(time_ms) = time_of(request) else { return Ok(()) };
         let delay_ms = clock_ms - time_ms;
         let is_too_late = request.max_delay_ms.is_some_and(|max_ms| delay_ms > max_ms);
         // Even a call at the very end of its time may wait for a second.
@@ -111,7 +111,10 @@ impl Ledger {
     }
 
     fn on_skip(&mut self, duty: Duty, skip: &Skip, is_too_late: bool) -> Option<&'static str> {
+        let is_by_hand = matches!(skip, Skip::Done(success) if success.is_out_of_turn);
         self.report.settled += u64::from(matches!(skip, Skip::Settled(_)));
+        self.report.cron_by_hand += u64::from(is_by_hand && duty.kind == Kind::Cron);
+        self.report.every_by_hand += u64::from(is_by_hand && duty.kind == Kind::Every);
 
         let is_justified = match skip {
             Skip::Late => is_too_late,
@@ -121,4 +124,10 @@ impl Ledger {
         };
         (!is_justified).then_some("does not count for its time")
     }
+}
+
+/// Returns the time at which cron or `--repeat` was to make a call. None for a call by hand.
+pub(super) fn time_of(request: &Request) -> Option<u64> {
+    let is_every = matches!(request.timing, Timing::Period(_));
+    if is_every { Some(request.call.time_ms) } else { request.scheduled_ms() }
 }

@@ -50,14 +50,18 @@ impl<'a> Health<'a> {
             return calendar.next_after(self.settled_ms()?);
         }
 
-        let success = self.job.success()?;
         let definition = self.definition.as_ref()?;
-        if definition.describes(success) {
-            return next_due_ms(success);
-        }
-
         let pause_ms = definition.period_ms - Timing::allowance_ms(definition.period_ms);
-        Some(success.slot_ms().saturating_add(pause_ms))
+        let after = |slot_ms: u64| slot_ms.saturating_add(pause_ms);
+
+        let in_turn = self.job.success().and_then(|success| {
+            if definition.describes(success) {
+                next_due_ms(success)
+            } else {
+                Some(after(success.slot_ms()))
+            }
+        });
+        in_turn.max(self.job.made_up_ms(definition.period_ms).map(after))
     }
 
     /// Returns the next time of the schedule, or the end of the period.

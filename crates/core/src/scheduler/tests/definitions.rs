@@ -138,6 +138,11 @@ fn recordings_keep_old_bytes_and_new_fields() {
 
     let late = Request { max_delay_ms: Some(1), ..daily(2 * DAY + HOUR) };
     cron.announce(&late, None);
+    cron.run_after(now(3 * DAY), HOUR);
+    let attempt = &old.attempts[0];
+    let of_attempt = (&attempt.run, &attempt.lock, &attempt.slot, false, false, &attempt.leftover);
+    assert_eq!(postcard::to_allocvec(attempt), postcard::to_allocvec(&of_attempt));
+
     let all = (old, call, cron.job_at(0), late);
     assert_eq!(postcard::from_bytes(&postcard::to_allocvec(&all).unwrap()), Ok(all));
 }

@@ -229,6 +229,7 @@ impl Random {
         attempt.is_out_of_turn = self.flag();
         attempt.is_broken = self.flag();
         attempt.leftover = self.maybe(Self::job_text);
+        attempt.waited_ms = self.number();
         attempt
     }
 
