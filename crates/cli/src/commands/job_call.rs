@@ -9,7 +9,7 @@ use roundelay_client::{
     locking::NotRun,
 };
 use roundelay_program::Usage;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Returns the job, if the flags ask for one.
 pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
@@ -61,10 +61,9 @@ pub(super) fn job_name(args: &Lock) -> String {
 
 /// Returns the environment that tells the command of a job which run it is.
 pub(super) fn variables(due: &v1::Due, args: &Lock) -> [(&'static str, String); 2] {
-    // A run out of turn makes up for the latest time of its schedule.
+    // A run out of turn stands for the latest time of its schedule, however long it has waited.
     let calendar = args.job.now.then(|| args.job.calendar()).flatten();
-    let time_ms =
-        calendar.and_then(|it| it.latest(due.scheduled_ms())).unwrap_or(due.scheduled_ms());
+    let time_ms = calendar.and_then(|it| it.latest(now_ms())).unwrap_or(due.scheduled_ms());
 
     let zone = args.job.zone().unwrap_or_else(|_| Zone::utc());
     [
@@ -138,16 +137,15 @@ pub(super) fn report_previous(run: v1::Run, args: &Lock, reporter: Reporter) {
     }
 }
 
-/// Reports the reason, and returns the exit code. `--quiet` hides only what was meant to happen.
+/// Reports the reason, and returns the exit code.
 pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 {
     let lock = args.name.to_string();
     let job = job_name(args);
 
-    let (report, is_expected, code) = match not_run {
+    let (report, code) = match not_run {
         NotRun::Skipped(success) => {
-            let is_expected = success.mismatch.is_empty();
             let success = v1::Run::clone(success).into();
-            (LockReport::Skipped { lock, job, success }, is_expected, args.job.skipped_exit_code)
+            (LockReport::Skipped { lock, job, success }, args.job.skipped_exit_code)
         }
         NotRun::Withheld(reason, message) => {
             let is_expected =
@@ -156,12 +154,38 @@ pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 
                 if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
             let report =
                 LockReport::Withheld { lock, job, reason: reason.word(), message: message.clone() };
-            (report, is_expected, code)
+            (report, code)
         }
     };
 
-    if !(is_expected && args.job.quiet) {
+    let is_awaited = args.job.repeat && !args.job.catch_up;
+    if !(args.job.quiet && is_routine(not_run, is_awaited)) {
         reporter.announce(&report);
     }
     code
+}
+
+pub(super) fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// Returns whether `--quiet` hides a reason. It never hides that a time which `--repeat` has awaited gets no run.
+fn is_routine(not_run: &NotRun, is_awaited: bool) -> bool {
+    match not_run {
+        NotRun::Skipped(success) => success.mismatch.is_empty(),
+        NotRun::Withheld(Withheld::Paused, _) => true,
+        NotRun::Withheld(Withheld::New | Withheld::Settled, _) => !is_awaited,
+        NotRun::Withheld(Withheld::Exhausted | Withheld::Broken | Withheld::Late, _) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quiet_hides_a_settled_time_only_at_the_start() {
+        let settled = NotRun::Withheld(Withheld::Settled, String::new());
+        assert_eq!([false, true].map(|is_awaited| is_routine(&settled, is_awaited)), [true, false]);
+    }
 }

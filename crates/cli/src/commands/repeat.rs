@@ -2,20 +2,14 @@
 
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
-    job_call::{dropped, job_name, unknown_zone},
+    job_call::{dropped, job_name, now_ms, unknown_zone},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
-use roundelay::{calendar::Calendar, jobs::HISTORY_MAX};
-use std::{
-    ffi::OsString,
-    iter,
-    ops::Range,
-    process::ExitCode,
-    time::{Duration, UNIX_EPOCH},
-};
+use roundelay::{LockName, Name, calendar::Calendar, jobs::HISTORY_MAX};
+use std::{ffi::OsString, iter, ops::Range, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
 /// The longest sleep. The clock may be set, or the machine suspended, meanwhile.
@@ -26,15 +20,22 @@ const NO_TIME: &str = "the schedule has no further time";
 
 pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCode> {
     let schedule = args.job.schedule.as_deref().unwrap_or_default();
-    let calendar = Calendar::new(schedule, args.job.zone().map_err(unknown_zone)?)?;
+    let mut calendar = Calendar::new(schedule, args.job.zone().map_err(unknown_zone)?)?;
 
     let stop_signals = FORWARDED_SIGNALS.into_iter().filter(|it| !USER_SIGNALS.contains(it));
     let mut stops = catch(&stop_signals.collect::<Vec<_>>())?;
 
-    let mut first_line = line.to_vec();
+    // Each call is a new process. If it found another zone than this one, it would not belong to the time that has come.
+    let mut line = line.to_vec();
+    if args.job.timezone.is_none() {
+        line.insert(2, format!("--timezone={}", calendar.zone().name()).into());
+    }
+
+    let mut first_line = line.clone();
     first_line.insert(2, "--catch-up".into());
 
     let mut called_ms = now_ms();
+    let mut served_ms = called_ms;
     let reporter = Reporter { format: args.format, is_terminal: false };
     reporter.announce(&LockReport::Repeating {
         lock: args.name.to_string(),
@@ -54,14 +55,16 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
             return Ok(ended.code.into());
         }
 
-        let previous_ms = called_ms;
         called_ms = tokio::select! {
             Some(signal) = stops.next() => exit::by_signal(signal),
-            next_ms = next_time(&calendar, called_ms) => next_ms?,
+            next_ms = next_time(&mut calendar, called_ms) => next_ms?,
         };
-        report_passed(&calendar, previous_ms..called_ms, &args, reporter);
+        for time_ms in passed(&calendar, served_ms..called_ms) {
+            reporter.announce(&dropped(time_ms, calendar.zone().name().as_str(), &args));
+        }
+        served_ms = time_of_call(&calendar, called_ms);
 
-        match front::call(&args, line).await {
+        match front::call(&args, &line).await {
             Ok(called) => ended = called,
             // The machine may have room for a process again at the next time.
             Err(error) => reporter.error(&error_text(&error)),
@@ -69,21 +72,30 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
     }
 }
 
-/// Names the first times that have passed between two calls, during a long run or while the machine was suspended.
-fn report_passed(calendar: &Calendar, calls: Range<u64>, args: &Lock, reporter: Reporter) {
-    let latest_ms = calendar.latest(calls.end).unwrap_or(0);
+/// Returns the first times that have passed between two calls, during a long run or while the machine was suspended.
+fn passed(calendar: &Calendar, calls: Range<u64>) -> impl Iterator<Item = u64> {
+    let own_ms = time_of_call(calendar, calls.end);
     let times = iter::successors(calendar.next_after(calls.start), |it| calendar.next_after(*it));
+    times.take_while(move |time_ms| *time_ms < own_ms).take(HISTORY_MAX)
+}
 
-    for scheduled_ms in times.take_while(|time_ms| *time_ms < latest_ms).take(HISTORY_MAX) {
-        reporter.announce(&dropped(scheduled_ms, calendar.zone().name().as_str(), args));
-    }
+/// Returns the time that a call belongs to. Shortly before a time, it leaves out the latest one.
+fn time_of_call(calendar: &Calendar, called_ms: u64) -> u64 {
+    let machine = Name::new("caller").expect("a short name");
+    let call = calendar.request(LockName::default_lock(), machine, called_ms, false);
+    call.and_then(|call| call.scheduled_ms()).unwrap_or(called_ms)
 }
 
 /// Waits for the first time of the schedule after a call, and returns the time on the clock.
-async fn next_time(calendar: &Calendar, mut called_ms: u64) -> anyhow::Result<u64> {
+async fn next_time(calendar: &mut Calendar, mut called_ms: u64) -> anyhow::Result<u64> {
     loop {
         // With `--close`, this process adopts the processes that a command leaves behind.
         os::reap_children();
+
+        // An update of the system may have changed the rules of the zone, and each call reads the new ones.
+        if let Ok(current) = Calendar::of(calendar.schedule()) {
+            *calendar = current;
+        }
 
         // The clock may have been set back.
         let now_ms = now_ms();
@@ -97,6 +109,20 @@ async fn next_time(calendar: &Calendar, mut called_ms: u64) -> anyhow::Result<u6
     }
 }
 
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay::calendar::Zone;
+
+    #[test]
+    fn every_time_without_a_call_is_named() {
+        const MINUTE: u64 = 60_000;
+        const START: u64 = 1_798_761_600_000;
+        let hourly = Calendar::new("@hourly", Zone::utc()).unwrap();
+
+        for (minute, expected) in [(60, &[][..]), (110, &[]), (118, &[60]), (190, &[60, 120])] {
+            let times = passed(&hourly, START..START + minute * MINUTE);
+            assert_eq!(times.map(|it| (it - START) / MINUTE).collect::<Vec<_>>(), expected);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! The flags that make a job of `roundelay lock`, and the command that lists and steers jobs.
 
 use super::WatchArgs;
+use crate::commands::is_keeper;
 use clap::{ArgGroup, Args};
 use roundelay::{
     LockName,
@@ -19,7 +20,7 @@ pub(crate) struct JobFlags {
     pub(crate) schedule: Option<String>,
 
     /// Time zone of the schedule, such as Europe/Berlin [default: that of this machine]
-    #[arg(long, value_name = "ZONE", value_parser = Zone::named, requires = "is_job")]
+    #[arg(long, value_name = "ZONE", value_parser = zone, requires = "is_job")]
     pub(crate) timezone: Option<Zone>,
 
     /// Keep running for all scheduled times, without cron
@@ -36,7 +37,7 @@ pub(crate) struct JobFlags {
 
     /// Run the job now, even if it is not due.
     ///
-    /// The group records the run, and a success makes up for missed ones.
+    /// The group records the run, and a success stands for the run that was due, if there was one.
     #[arg(long)]
     pub(crate) now: bool,
 
@@ -115,6 +116,11 @@ fn job_kinds() -> ArgGroup {
 
 fn schedule(text: &str) -> Result<String, CalendarError> {
     Ok(Calendar::new(text, Zone::utc())?.schedule().expression.to_string())
+}
+
+fn zone(text: &str) -> Result<Zone, CalendarError> {
+    // `--repeat` passes the zone of the machine to its calls, and that may have rules instead of a name.
+    if is_keeper() { Zone::new(text) } else { Zone::named(text) }
 }
 
 fn max_delay(text: &str) -> Result<Duration, &'static str> {

@@ -2,7 +2,7 @@
 
 use super::{UNTIL_GO, runs, start_command, trio};
 use crate::harness::{
-    Group, assert_contains,
+    Group, Process, assert_contains,
     calls::{connect, v1},
     is_alive, signal, wait_until,
 };
@@ -163,6 +163,47 @@ fn attempts_count_on_all_machines_and_failures_stay_visible() {
     let printing = format!("{other} -- sh -c echo $ROUNDELAY_SCHEDULED $ROUNDELAY_ATTEMPT; false");
     group.run(0, &printing).prints(1, "-02-29T00:00:00+00:00 1");
     group.run(3, &printing).prints(1, "-02-29T00:00:00+00:00 2");
+}
+
+#[test]
+fn success_by_hand_stands_for_the_run_that_was_due() {
+    let mut group = Group::joined(1, "");
+    let jobs = [YEARLY, "lock sync --every 1h"];
+    let waiting = jobs.map(|job| group.spawn(1, &format!("{job} --timeout 1h -- false")));
+
+    for (job, caller) in jobs.iter().zip(&waiting) {
+        caller.wait_stderr("trying again");
+        group.run(0, &format!("{job} -- false")).reports(1, "");
+        group.ok(0, &format!("{job} --now -- true"));
+    }
+
+    group.observe(1);
+    for mut caller in waiting {
+        caller.finish().reports(0, "web1 ran it");
+    }
+
+    let listed = &group.json(0, "jobs sync")["jobs"][0];
+    let failed_ms = listed["history"][0]["called_ms"].as_u64().unwrap();
+    assert_eq!(listed["next_ms"], failed_ms + HOUR * 9 / 10);
+}
+
+#[test]
+fn repeating_caller_keeps_its_time_zone() {
+    /// The last line of such a file has the rules of the zone.
+    const ZONES: [&str; 2] = ["AAA-1", "BBB-2"];
+    let group = Group::joined(1, "");
+    group.dir.write("localtime", ZONES[0]);
+
+    let line =
+        "lock tick --schedule '* * * * * *' --repeat -- sh -c echo $ROUNDELAY_SCHEDULED >> ran";
+    let caller = Process::spawn(group.command(0, line).env("TZ", group.dir.join("localtime")));
+    caller.wait_stderr(ZONES[0]);
+
+    group.dir.write("localtime", ZONES[1]);
+    let times = || group.dir.read("ran");
+    let before = times().lines().count();
+    wait_until("two more runs", || times().lines().count() >= before + 2);
+    assert!(times().lines().all(|time| time.ends_with("+01:00")), "{}", times());
 }
 
 #[test]
