@@ -1,6 +1,7 @@
 """Jobs, and the list of members."""
 
 import asyncio
+import sys
 from contextlib import AbstractContextManager, ExitStack, suppress
 
 import pytest
@@ -79,6 +80,44 @@ def test_job_is_paused_and_run_out_of_turn(topic: str) -> None:
             pass
     runs = [(run.exit_code, run.out_of_turn) for run in roundelay.history(topic)]
     assert runs == [(1, False), (0, False), (0, True)]
+
+
+@pytest.mark.usefixtures("local")
+def test_success_by_hand_stands_for_the_run_that_was_due(topic: str) -> None:
+    with roundelay.lock(topic, now=True) as by_hand:
+        pass
+
+    for request in (roundelay.lock(topic, every=HOUR), roundelay.lock(topic, schedule="0 0 29 2 *")):
+        with pytest.raises(roundelay.NotDue, match="due again") as skipped, request:
+            pass
+        assert (skipped.value.success.fence, skipped.value.success.out_of_turn) == (by_hand.fence, True)
+
+
+@pytest.mark.usefixtures("local")
+@pytest.mark.parametrize(("code", "warns"), [(0, True), (None, True), (3, False)])
+def test_exit_is_a_failure_and_not_silent(
+    topic: str, caplog: pytest.LogCaptureFixture, code: int | None, warns: bool
+) -> None:
+    def blocking() -> None:
+        with roundelay.lock(topic, every=HOUR):
+            sys.exit(code)
+
+    async def in_own_task() -> None:
+        async with aio.lock(topic, every=HOUR):
+            sys.exit(code)
+
+    async def in_handler() -> None:
+        async with aio.lock(topic, every=HOUR):
+            asyncio.get_running_loop().call_soon(sys.exit, code)
+            await asyncio.sleep(HOUR)
+
+    for program in (blocking, lambda: asyncio.run(in_own_task()), lambda: asyncio.run(in_handler())):
+        caplog.clear()
+        with pytest.raises(SystemExit):
+            program()
+        assert (f"the job {topic} was left by sys.exit(0)" in caplog.text) == warns
+
+    assert [run.exit_code for run in roundelay.history(topic)] == [1, 1, 1]
 
 
 def test_only_one_task_runs_a_job(other: str, topic: str) -> None:

@@ -226,13 +226,14 @@ class Session:
             lock._end(None)
         return lock._error()
 
-    def release(self, has_succeeded: bool) -> LockLost | None:
+    def release(self, error: BaseException | None) -> LockLost | None:
         """Releases the lock after `finish`, and waits until the next client can acquire it.
 
+        `error` is the exception that has ended the work.
         Returns an error if this is a job whose success may not be recorded.
         """
         lock = self._granted.result()
-        exit_code = (0 if has_succeeded else 1) if self._options.is_job else None
+        exit_code = (0 if error is None else 1) if self._options.is_job else None
         limit = _now() + RESTART_MAX
         try:
             # After a loss the agent may hang. Closing the connection releases the lock, too.
@@ -244,6 +245,13 @@ class Session:
                 time.sleep(RETRY)
         finally:
             self.close()
+
+        if self._options.is_job and _exits_with_zero(error):
+            _log.warning(
+                "the job %s was left by sys.exit(0), which counts as a failure, so it will run again; "
+                "if its work is done, call sys.exit after the with block",
+                self._options.job or self._name,
+            )
 
         if exit_code != 0 or self._unconfirmed is None:
             return None
@@ -437,6 +445,14 @@ class Session:
         if run.mismatch:
             name = self._options.job or self._name
             _log.warning("the job %s is not called the same way everywhere: %s", name, run.mismatch)
+
+
+def _exits_with_zero(error: BaseException | None) -> bool:
+    """Whether the process will report a success. A signal handler may still have ended the work halfway."""
+    # If another task or a handler of the event loop exits, `asyncio.run` cancels this task.
+    while error is not None and not isinstance(error, SystemExit | Exception):
+        error = error.__context__
+    return isinstance(error, SystemExit) and error.code in (None, 0)
 
 
 def log_loss(error: LockLost) -> None:
