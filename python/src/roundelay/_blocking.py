@@ -63,7 +63,7 @@ def lock(
         attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
             they do while the job is paused.
         max_delay: Seconds after a time of `schedule` from which no run starts. Later calls get `JobWithheld`.
-        now: Runs the job out of turn and records that. A success makes up for missed times.
+        now: Runs the job out of turn and records that. A success stands for the run that was due.
         grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
@@ -365,7 +365,7 @@ class _LockContextManager:
 
         self._interrupter.disarm()
         loss = self._session.finish()
-        unrecorded = self._session.release(has_succeeded=error is None)
+        unrecorded = self._session.release(error)
 
         loss = loss or unrecorded
         if loss and (error is None or error is self._interrupter.exception):

@@ -402,7 +402,7 @@ class _LockContextManager:
 
         # The default executor may be full of jobs that wait for this lock.
         executor = ThreadPoolExecutor(1)
-        released = executor.submit(self._session.release, has_succeeded=error is None)
+        released = executor.submit(self._session.release, error)
         executor.shutdown(wait=False)
         await _completion(released).wait()
 
