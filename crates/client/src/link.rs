@@ -40,6 +40,7 @@ pub enum Patience {
 pub struct Postponed(String);
 
 /// A connection that is replaced when it fails.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Link {
     pub agent: Agent,
     /// Whether the next error ends the work, because repeating it would be wrong.
