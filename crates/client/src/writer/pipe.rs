@@ -19,7 +19,7 @@ use std::{convert::Infallible, future::pending, sync::atomic::Ordering};
 use tokio::{sync::mpsc, time::sleep_until};
 use tonic::{Code, Status};
 
-const LOST: &str = "the agent is gone, and no other agent is known to have them, so they may be lost; earlier lines \
+const LOST: &str = "the agent is gone, and no other agent has confirmed this input, so it may be lost; earlier lines \
                     are safe, and later ones were not sent; `--wait 2` and `roundelay send` lose no answered line";
 
 /// The answers for the messages in a stream.
