@@ -163,7 +163,7 @@ impl Walk {
     fn gone(&mut self) {
         let mut follower = self.spawn("deliveries --from 1");
         let mut named = self.spawn("deliveries --from 1 --as patient");
-        let mut pipe = self.spawn("publish log --unknown-exit-code 9");
+        let mut pipe = self.spawn("send --unknown-exit-code 9");
         pipe.say("sent");
         for call in [&mut follower, &mut named, &mut pipe] {
             call.line();
