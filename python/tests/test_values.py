@@ -105,17 +105,18 @@ def test_released_agent_refuses_what_it_would_ignore(stack: ExitStack) -> None:
 
 
 def test_lock_carries_values_to_other_threads() -> None:
-    with group(2) as (first, second), ThreadPoolExecutor() as threads:
-        with roundelay.lock("state", agent=first.address):
-            roundelay.set("state", "v1", agent=first.address)
-            assert not roundelay.get("state", agent=first.address).may_be_old
+    # Of two members, only the first one can continue alone.
+    with group(2) as (other, own), ThreadPoolExecutor() as threads:
+        with roundelay.lock("state", agent=own.address):
+            roundelay.set("state", "v1", agent=own.address)
+            assert not roundelay.get("state", agent=own.address).may_be_old
 
-            second.send_signal(signal.SIGSTOP)
+            other.send_signal(signal.SIGSTOP)
             with pytest.raises(roundelay.Error):
-                threads.submit(roundelay.get, "state", timeout=1, agent=first.address).result()
+                threads.submit(roundelay.get, "state", timeout=1, agent=own.address).result()
             with pytest.raises(roundelay.OutcomeUnknown):
-                threads.submit(roundelay.set, "state", "v2", timeout=1, agent=first.address).result()
-            second.send_signal(signal.SIGCONT)
+                threads.submit(roundelay.set, "state", "v2", timeout=1, agent=own.address).result()
+            other.send_signal(signal.SIGCONT)
 
-        second.kill()
-        wait_until(lambda: roundelay.get("state", agent=first.address).may_be_old)
+        other.kill()
+        wait_until(lambda: roundelay.get("state", agent=own.address).may_be_old)

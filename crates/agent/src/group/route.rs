@@ -117,7 +117,7 @@ impl Route {
         call: impl Future<Output = Reply<T>>,
         deadline: Instant,
     ) -> Option<Reply<T>> {
-        let is_read = policy == Policy::Read;
+        let is_read = matches!(policy, Policy::Read | Policy::SlowRead);
         let given_up = async {
             // A suspended member does not answer, although its connection stays open.
             sleep(RETRY_DELAY).await;

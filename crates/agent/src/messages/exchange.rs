@@ -99,7 +99,7 @@ impl Messages {
             |mut member: Client, request| async move { member.exchange_values(request).await };
 
         loop {
-            let call = self.group.route.call(Policy::Read, request.clone(), own, relayed);
+            let call = self.group.route.call(Policy::SlowRead, request.clone(), own, relayed);
             let error = match Box::pin(call).await {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(error) => error,

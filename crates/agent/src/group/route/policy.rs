@@ -8,6 +8,8 @@ use tonic::Code;
 pub(crate) enum Policy {
     /// The call changes nothing, or its effect ends with its connection.
     Read,
+    /// Like [`Policy::Read`], for a call that waits for all members.
+    SlowRead,
     /// The call must take effect at most once.
     Write,
     /// The call is about one hold or run, and may take effect many times.
@@ -18,7 +20,7 @@ impl Policy {
     /// Whether another member should get the call after this failure.
     pub(crate) fn repeats(self, failure: Failure) -> bool {
         match self {
-            Self::Read => failure.is_temporary(),
+            Self::Read | Self::SlowRead => failure.is_temporary(),
             Self::Write => failure == Failure::RefusedForNow,
             // Only these failures are about the hold, so that every member would give them.
             Self::Idempotent => !matches!(

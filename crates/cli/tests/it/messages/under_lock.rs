@@ -18,7 +18,7 @@ fn holder_needs_the_members_but_no_observer() {
 
     under_lock(&group, 2, "set state/a 1").ok();
     under_lock(&group, 2, "set state/b 2").ok();
-    assert_eq!(group.ok(1, "get state/b"), "2", "each member has a confirmed value");
+    assert_eq!(group.ok(1, "get state/b"), "2\n", "each member has a confirmed value");
     under_lock(&group, 0, "publish state/a --remove").ok();
     under_lock(&group, 2, "get state/a").reports(5, "no value");
 
@@ -26,28 +26,29 @@ fn holder_needs_the_members_but_no_observer() {
     assert_eq!(listed["values"].as_array().unwrap().len(), 1);
     assert_eq!(listed["may_be_old"], false);
 
-    group.nodes[&1].signal("STOP");
-    assert_eq!(group.ok(0, "get state/b"), "2");
+    // Of two members, only the first one can continue alone.
+    group.nodes[&0].signal("STOP");
+    assert_eq!(group.ok(1, "get state/b"), "2\n");
     let mut waiting =
-        Process::spawn(group.command(0, "get state/b").env("ROUNDELAY_LOCK", "state"));
-    under_lock(&group, 0, "set state/b 3 --timeout 2s").reports(4, "no answer");
+        Process::spawn(group.command(1, "get state/b").env("ROUNDELAY_LOCK", "state"));
+    under_lock(&group, 1, "set state/b 3 --timeout 2s").reports(4, "no answer");
     under_lock(&group, 2, "get state/b --timeout 2s").reports(4, "no answer");
 
     waiting.wait_stderr("cannot reach a majority");
-    assert_eq!(group.json(0, "get state/b")["may_be_old"], true);
-    group.nodes[&1].signal("CONT");
-    assert_eq!(waiting.finish().ok(), "2");
+    assert_eq!(group.json(1, "get state/b")["may_be_old"], true);
+    group.nodes[&0].signal("CONT");
+    assert_eq!(waiting.finish().ok(), "2\n");
 }
 
 #[tokio::test]
 async fn guard_puts_the_calls_of_its_client_under_the_lock() {
     let group = agents(2, 0);
-    let client = Client::connect_to(&group.address(0)).await.unwrap();
+    let client = Client::connect_to(&group.address(1)).await.unwrap();
     let brief = client.with_timeout(secs(1));
 
     let guard = client.lock("state").await.unwrap();
     client.set("state", "1").await.unwrap();
-    group.nodes[&1].signal("STOP");
+    group.nodes[&0].signal("STOP");
     assert!(brief.get("state").await.is_err());
 
     drop(guard);
@@ -70,7 +71,7 @@ fn values_work_under_a_lock_beside_a_released_member() {
         for index in 0..3 {
             under_lock(&group, index, &format!("set state/{index} {index} --timeout 30s")).ok();
             let read = under_lock(&group, index, &format!("get state/{index} --timeout 30s"));
-            assert_eq!(read.ok(), index.to_string());
+            assert_eq!(read.ok(), format!("{index}\n"));
         }
     }
 }
