@@ -8,7 +8,8 @@ pub(super) const BIG: usize = 900_000;
 
 /// The commands without a row. They need many processes or seconds, and print through the same
 /// function as the other benchmarks.
-pub(super) const TOO_SLOW: [&str; 2] = ["bench fleet", "bench holds"];
+pub(super) const TOO_SLOW: [&str; 4] =
+    ["bench agent", "bench fleet", "bench gossip", "bench holds"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -76,7 +77,7 @@ pub(super) fn shared() -> Group {
     group.ok(0, "lock paused --every 1h -- true");
 
     group.dir.list(&["p1"], &group.ports[1..]);
-    group.dir.start("multicast p1 --record p1.rec").pipe("hello\n").ok();
+    group.dir.start("multicast p1 --no-generate --record p1.rec").pipe("hello\n").ok();
     group
 }
 
@@ -98,10 +99,10 @@ fn programs() -> Vec<Row> {
     vec![
         row("demo --nodes 2 --for 100ms", "0 violations"),
         row("agent --name p1 --machines machines.txt", "").after(listed).kind(Kind::Serves),
-        row("tokenring p1 --next p1", "p1").input("ring\n").after(listed),
-        row("gossip p1 --neighbors ''", "last").input("first\nlast\n").after(listed),
-        row("multicast p1", "last").input("first\nlast\n").after(listed),
-        row("multicast p1 --stay", "").after(listed).kind(Kind::Follows(Some(0))),
+        row("tokenring --name p1 --next p1", "p1").input("ring\n").after(listed),
+        row("gossip --name p1 --neighbors ''", "last").input("first\nlast\n").after(listed),
+        row("multicast p1 --no-generate", "last").input("first\nlast\n").after(listed),
+        row("multicast p1 --no-generate --stay", "").after(listed).kind(Kind::Follows(Some(0))),
         row("maelstrom echo", "init_ok").input(init),
     ]
 }
@@ -138,11 +139,6 @@ fn clients() -> Vec<Row> {
 
 fn tools() -> Vec<Row> {
     vec![
-        row("bench agent --nodes 2 --count 10 --calls 2", "verified"),
-        row(
-            "bench gossip --nodes 5 --settle 1ms --idle 1ms --count 1 --for 10ms --burst 1",
-            "verified",
-        ),
         row("bench lock --in-process --nodes 1 --for 50ms --warmup 1ms", "\n"),
         row("bench multicast --in-process --nodes 1 --count 10", "\n"),
         row("sim run --seed 1 --nodes 2 --storm 1s --quiet", "guarantees held"),
