@@ -36,7 +36,7 @@ class Rumor(_Content):
     reset: bool = field(default=False, compare=False, repr=False)
     """Whether it takes back a value that the group no longer has, as after a restore from a backup."""
     may_be_old: bool = field(default=False, compare=False, repr=False)
-    """Set by `get` and `values` if the agent is cut off or behind, so that its group may have a newer value."""
+    """Set by `get` and `values` if the agent cannot vouch for the value: its group may have a newer one."""
 
 
 @dataclass(frozen=True)
