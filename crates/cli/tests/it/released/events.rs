@@ -309,8 +309,8 @@ fn readers(program: &Path) -> Output {
 /// Clients and agents that need attention.
 fn faults(program: &Path) -> Output {
     let mut group = Group { program: program.into(), ..Group::new(3) };
-    group.join(1, "--lease 3s");
-    group.join(0, "--lease 4s");
+    group.join(1, "--data-dir $NAME --lease 3s");
+    group.join(0, "--data-dir $NAME --lease 4s");
     group.observe(2);
     let _holder = group.hold(2, "backup --ttl 1h");
     group[2].stop();
@@ -318,7 +318,7 @@ fn faults(program: &Path) -> Output {
     let _subscriber = group.spawn(0, "subscribe config --as reload --exec false");
 
     let mut output = run_until(&group, 0, "daemon -- sh -c exec 3<&0; read line <&3 &", "leftover");
-    output.push(wait_as(&group, "unrenewed", "locks", "unrenewed"));
+    output.push(wait_as(&group, "unrenewed", "locks backup", "unrenewed"));
     for check in ["lease", "lock", "subscriber"] {
         output.push(wait_as(&group, check, "doctor", &format!(r#""check":"{check}""#)));
     }
@@ -326,7 +326,12 @@ fn faults(program: &Path) -> Output {
     // The creator of a group breaks ties, so the first agent loses its majority.
     group.kill(&[1]);
     output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
-    output.extend(run_until(&group, 0, "report --schedule @yearly --repeat -- true", "dropped"));
+    output.extend(run_until(
+        &group,
+        0,
+        "report --schedule @yearly --repeat --timeout 1s -- true",
+        "dropped",
+    ));
     output
 }
 
@@ -344,7 +349,9 @@ fn demo(program: &Path) -> Output {
     ];
     let (output, dir) = (run_all(program, &lines), Dir::new());
     let mut tour = dir.start_other(program, "demo --tour --output json");
-    tour.wait_for("seen");
+    for kind in ["seen", "granted", "heard", "ordered"] {
+        tour.first(kind);
+    }
     tour.signal("TERM");
     tour.exit_code();
     [output, events("demo", &tour)].concat()

@@ -5,14 +5,14 @@ use super::{
     samples::open,
     trio::{Kind, Trio},
 };
-use crate::harness::{Dir, PROGRAM, wait_until};
+use crate::harness::{Dir, PROGRAM, assert_contains, wait_until};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{fs, path::Path};
 
 const FLAGS: &str = "--lease 3s";
 const FILE: &str = "web2/local-holds.json";
-/// Stands for the machine in the file, so that each test finds an earlier boot of its own.
+/// Stands for the machine that has written a sample.
 const MACHINE: &str = "$MACHINE";
 
 /// The description of the sample. Each lock has a hold for a week.
@@ -42,15 +42,21 @@ pub(super) fn write(program: &Path, name: &Path) {
     });
     group.kill(&[1]);
 
-    let records = group.dir.read(FILE);
-    let boot = &serde_json::from_str::<Value>(&records).unwrap()["boot"];
     let machine = this_machine(&group.dir).expect("the sample needs /etc/machine-id");
-    assert_eq!(boot["machine"], machine);
-
-    let records =
-        records.replace(&machine, MACHINE).replace(boot["id"].as_str().unwrap(), "earlier");
-    group.dir.write(FILE, records);
+    assert_contains(&group.dir.read(FILE), &format!("{machine:?}"));
     save(&group.dir, &["web1", "web2"], &sample, name);
+}
+
+/// Replaces the machine and its boot in a data directory, so that a sample means the same on every machine.
+pub(super) fn hide_machine(data_dir: &Path) {
+    let path = data_dir.join("local-holds.json");
+    let Ok(mut text) = fs::read_to_string(&path) else { return };
+
+    let content: Value = serde_json::from_str(&text).unwrap();
+    for (field, replacement) in [("machine", MACHINE), ("id", "earlier")] {
+        text = text.replace(content["boot"][field].as_str().unwrap(), replacement);
+    }
+    fs::write(path, text).unwrap();
 }
 
 fn start_observer(trio: &mut Trio) {
