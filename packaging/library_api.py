@@ -25,11 +25,7 @@ FORMAT = 57
 #: The libraries whose types the tests can name.
 LIBRARIES = {"std", "bytes", "futures_core", "tokio"}
 #: Items of those libraries whose public path is not `library::first_module::Name`.
-PATHS = {
-    "bytes::bytes::Bytes": "bytes::Bytes",
-    "futures_core::future::BoxFuture": "futures_util::future::BoxFuture",
-    "tokio::sync::Sender": "tokio::sync::mpsc::Sender",
-}
+PATHS = {"bytes::bytes::Bytes": "bytes::Bytes", "tokio::sync::Sender": "tokio::sync::mpsc::Sender"}
 PRELUDE = {
     *("AsRef", "Box", "Clone", "Copy", "Default", "Eq", "Fn", "FnMut", "FnOnce", "From", "Future", "Into"),
     *("IntoIterator", "Iterator", "Option", "Ord", "PartialEq", "PartialOrd", "Send", "Sized", "String"),
@@ -343,7 +339,9 @@ def check_type(scope: Scope, path: str, aliases: list[str], item: Json) -> Itera
         inside = scope.given({"Self": scope.type(block["for"])})
         for each in map(scope.crate.item, scope.crate.released(block["items"])):
             if function := each["inner"].get("function"):
-                yield check_function(inside, f"{path}::{each['name']}", function, block["generics"])
+                check = check_function(inside, f"{path}::{each['name']}", function, block["generics"])
+                # Serde generates methods whose bounds the tests cannot name.
+                yield from [] if "__S: _" in check or "__D: _" in check else [check]
             else:
                 constant = each["inner"]["assoc_const"]
                 yield f"const _: {inside.type(constant['type'])} = {path}::{each['name']};"

@@ -1,4 +1,4 @@
-//! The public API of release 2ca6885d. `make released` writes this file: do not edit it.
+//! The public API of release 05075c56. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -633,6 +633,8 @@ fn core__holds__Body() where core::holds::Body: Clone + Eq + PartialEq + Send + 
     let _ = |number: u64, refused: Vec<core::holds::HoldId>| -> It { It::Renewed { number, refused } };
     let _: It = It::AskTable;
     let _ = |table: bytes::Bytes, is_complete: bool| -> It { It::Table { table, is_complete } };
+    let _ = |number: u64| -> It { It::AskTimers { number } };
+    let _ = |number: u64, left: Vec<(core::holds::HoldId, std::time::Duration)>| -> It { It::Timers { number, left } };
 }
 
 fn core__holds__Change() where core::holds::Change: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -655,6 +657,8 @@ fn core__holds__Command() where core::holds::Command: Clone + Eq + PartialEq + S
     let _ = |ticket: core::tokenring::Ticket, is_on: bool| -> It { It::Switch { ticket, is_on } };
     let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, id: core::holds::HoldId| -> It { It::Return { ticket, lock, id } };
     let _ = |a0: core::tokenring::Ticket| -> It { It::Cancel(a0) };
+    let _ = |ticket: core::tokenring::Ticket, hold: Box<core::holds::Hold>| -> It { It::TakeAs { ticket, hold } };
+    let _ = |ticket: core::tokenring::Ticket, lock: core::tokenring::LockName, by: core::holds::Note, fences: Vec<u64>| -> It { It::BreakOnly { ticket, lock, by, fences } };
 }
 
 fn core__holds__Event() where core::holds::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::holds::Event> {
@@ -677,6 +681,8 @@ fn core__holds__Hold() where core::holds::Hold: Clone + Eq + PartialEq + Send + 
 }
 fn core__holds__Hold__encode(a0: &core::holds::Hold) -> Vec<u8> { core::holds::Hold::encode(a0) }
 fn core__holds__Hold__decode(a0: &[u8]) -> Option<core::holds::Hold> { core::holds::Hold::decode(a0) }
+fn core__holds__Hold__new(a0: core::holds::HoldId, a1: core::tokenring::LockName, a2: u64, a3: core::tokenring::Access, a4: u16, a5: core::holds::Terms) -> core::holds::Hold { core::holds::Hold::new(a0, a1, a2, a3, a4, a5) }
+fn core__holds__Hold__holder_fence(a0: &core::holds::Hold) -> u64 { core::holds::Hold::holder_fence(a0) }
 
 fn core__holds__HoldId() where core::holds::HoldId: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::fmt::Display + std::hash::Hash + std::str::FromStr<Err = core::holds::BadHoldId> {
     type It = core::holds::HoldId;
@@ -690,6 +696,7 @@ fn core__holds__Holds() where core::holds::Holds: Clone + Eq + PartialEq + Send 
 fn core__holds__Holds__get<'this>(a0: &'this core::holds::Holds, a1: core::holds::HoldId) -> Option<&'this core::holds::Hold> { core::holds::Holds::get(a0, a1) }
 fn core__holds__Holds__of_lock<'this>(a0: &'this core::holds::Holds, a1: &core::tokenring::LockName) -> impl Iterator<Item = &'this core::holds::Hold> { core::holds::Holds::of_lock(a0, a1) }
 fn core__holds__Holds__starting_at<'this>(a0: &'this core::holds::Holds, a1: Option<&core::tokenring::LockName>) -> impl Iterator<Item = &'this core::holds::Hold> { core::holds::Holds::starting_at(a0, a1) }
+fn core__holds__Holds__all<'this>(a0: &'this core::holds::Holds) -> impl Iterator<Item = &'this core::holds::Hold> { core::holds::Holds::all(a0) }
 fn core__holds__Holds__count(a0: &core::holds::Holds) -> usize { core::holds::Holds::count(a0) }
 fn core__holds__Holds__expiry(a0: &core::holds::Holds, a1: core::holds::HoldId) -> Option<core::time::Time> { core::holds::Holds::expiry(a0, a1) }
 fn core__holds__Holds__obstacle(a0: &core::holds::Holds) -> Option<core::holds::Refusal> { core::holds::Holds::obstacle(a0) }
@@ -718,6 +725,7 @@ fn core__holds__Mutation() where core::holds::Mutation: Clone + Copy + Eq + Ord 
     let _: It = It::AdmitsOld;
     let _: It = It::TrustsOwnDisk;
     let _: It = It::ReturnsClosed;
+    let _: It = It::KeepsFullTimers;
 }
 const _: &'static [core::holds::Mutation] = core::holds::Mutation::ALL;
 
@@ -745,6 +753,7 @@ fn core__holds__Refusal() where core::holds::Refusal: Clone + Eq + PartialEq + S
     let _ = |a0: core::id::Name| -> It { It::Running(a0) };
     let _ = |a0: core::tokenring::LockName| -> It { It::Detached(a0) };
     let _: It = It::Stalled;
+    let _: It = It::IdInUse;
 }
 
 fn core__holds__Renewal() where core::holds::Renewal: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1189,6 +1198,17 @@ fn core__mutation__Mutation() where core::mutation::Mutation: Clone + Copy + Eq 
 const _: &'static [core::mutation::Mutation] = core::mutation::Mutation::ALL;
 const fn core__mutation__Mutation__rule(a0: core::mutation::Mutation) -> &'static str { core::mutation::Mutation::rule(a0) }
 
+fn core__mutation__RestartMutation() where core::mutation::RestartMutation: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::mutation::RestartMutation;
+    let _: It = It::LossWaitsForAll;
+    let _: It = It::LossWaitsForNobody;
+    let _: It = It::LossWithoutMargin;
+    let _: It = It::LeavesBeforeSuccessor;
+    let _: It = It::LeavesOneByOne;
+    let _: It = It::StopsAtOwnEnd;
+    let _: It = It::SkipsNoEpoch;
+}
+
 fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Command: From<core::node::Command> {
     type It = core::node::Command;
     let _: It = It::Start;
@@ -1274,6 +1294,7 @@ fn core__protocol__Context__with_checks<'a, P>(a0: core::protocol::Context<'a, P
 fn core__protocol__Context__with_mutation<'a, P>(a0: core::protocol::Context<'a, P>, a1: Option<core::mutation::Mutation>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::with_mutation(a0, a1) }
 fn core__protocol__Context__planting<'a, P>(a0: core::protocol::Context<'a, P>, a1: Option<core::mutation::Mutation>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::planting(a0, a1) }
 fn core__protocol__Context__has<'a, P>(a0: &core::protocol::Context<'a, P>, a1: core::mutation::Mutation) -> bool where P: core::protocol::Protocol + ?Sized { core::protocol::Context::has(a0, a1) }
+fn core__protocol__Context__with_restart_mutation<'a, P>(a0: core::protocol::Context<'a, P>, a1: Option<core::mutation::RestartMutation>) -> core::protocol::Context<'a, P> where P: core::protocol::Protocol + ?Sized { core::protocol::Context::with_restart_mutation(a0, a1) }
 fn core__protocol__Context__now<'a, P>(a0: &core::protocol::Context<'a, P>) -> core::time::Time where P: core::protocol::Protocol + ?Sized { core::protocol::Context::now(a0) }
 fn core__protocol__Context__random<'a, P>(a0: &mut core::protocol::Context<'a, P>) -> u64 where P: core::protocol::Protocol + ?Sized { core::protocol::Context::random(a0) }
 fn core__protocol__Context__random_below<'a, P>(a0: &mut core::protocol::Context<'a, P>, a1: u64) -> u64 where P: core::protocol::Protocol + ?Sized { core::protocol::Context::random_below(a0, a1) }
@@ -1395,18 +1416,27 @@ fn core__roles__Command() where core::roles::Command: Clone + Eq + PartialEq + S
     let _ = |zone: Option<core::id::Name>, expected: usize| -> It { It::Configure { zone, expected } };
     let _ = |a0: usize| -> It { It::Resize(a0) };
     let _ = |origin: u64| -> It { It::Observe { origin } };
+    let _: It = It::HandOver;
+    let _ = |a0: bool| -> It { It::AcceptsConnections(a0) };
+    let _ = |a0: Vec<core::id::Name>| -> It { It::Expect(a0) };
 }
 
 fn core__roles__Event() where core::roles::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::roles::Event> {
     type It = core::roles::Event;
     let _ = |a0: std::sync::Arc<core::roles::Plan>| -> It { It::Plan(a0) };
     let _ = |observes: bool| -> It { It::Role { observes } };
+    let _: It = It::HandedOver;
 }
+
+use roundelay::roles::HAND_OVER_TIMEOUT as _;
+const _: std::time::Duration = core::roles::HAND_OVER_TIMEOUT;
 
 fn core__roles__Message() where core::roles::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::roles::Message> {
     type It = core::roles::Message;
     let _ = |a0: std::sync::Arc<core::roles::Plan>| -> It { It::Plan(a0) };
     let _ = |a0: core::id::Name| -> It { It::Zone(a0) };
+    let _ = |a0: Vec<core::id::InstanceId>| -> It { It::Leaving(a0) };
+    let _ = |view: u64, position: u64| -> It { It::Stopping { view, position } };
 }
 
 fn core__roles__Plan() where core::roles::Plan: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1474,15 +1504,23 @@ const _: u8 = core::rules::COMMON_GAPS;
 
 const _: u8 = core::rules::CURRENT;
 
+const _: u8 = core::rules::DEPARTURES;
+
+const _: u8 = core::rules::EARLY_LOSS;
+
 const _: u8 = core::rules::FIRST_BEAT;
 
 const _: u8 = core::rules::HOLDS;
+
+const _: u8 = core::rules::HOLD_TIMERS;
 
 const _: u8 = core::rules::JOBS;
 
 const _: u8 = core::rules::LAST_FETCH;
 
 const _: u8 = core::rules::ROLES;
+
+const _: u8 = core::rules::SAVED_JOBS;
 
 const _: u8 = core::rules::SCHEDULES;
 
@@ -1527,8 +1565,20 @@ fn core__scheduler__Attempt() where core::scheduler::Attempt: Clone + Eq + Parti
 }
 fn core__scheduler__Attempt__new(a0: core::jobs::Run) -> core::scheduler::Attempt { core::scheduler::Attempt::new(a0) }
 fn core__scheduler__Attempt__has_succeeded(a0: &core::scheduler::Attempt) -> bool { core::scheduler::Attempt::has_succeeded(a0) }
+fn core__scheduler__Attempt__is_withdrawn(a0: &core::scheduler::Attempt) -> bool { core::scheduler::Attempt::is_withdrawn(a0) }
 fn core__scheduler__Attempt__slot_ms(a0: &core::scheduler::Attempt) -> u64 { core::scheduler::Attempt::slot_ms(a0) }
 fn core__scheduler__Attempt__schedule<'this>(a0: &'this core::scheduler::Attempt) -> Option<&'this core::scheduler::Schedule> { core::scheduler::Attempt::schedule(a0) }
+
+fn core__scheduler__Cause() where core::scheduler::Cause: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Cause;
+    let _ = |it: It| -> roundelay::jobs::Cause { it };
+    let _: It = It::Missed;
+    let _: It = It::Late;
+    let _: It = It::Busy;
+    let _: It = It::Paused;
+    let _: It = It::MadeUp;
+    let _: It = It::Changed;
+}
 
 fn core__scheduler__ClockChange() where core::scheduler::ClockChange: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::scheduler::ClockChange;
@@ -1549,7 +1599,29 @@ fn core__scheduler__Command() where core::scheduler::Command: Clone + Eq + Parti
     let _ = |ticket: core::tokenring::Ticket, job: core::tokenring::LockName, is_paused: bool, machine: core::id::Name, time_ms: u64| -> It { It::Pause { ticket, job, is_paused, machine, time_ms } };
     let _ = |ticket: core::tokenring::Ticket, job: core::tokenring::LockName, fence: u64| -> It { It::Forget { ticket, job, fence } };
     let _ = |a0: core::tokenring::Ticket| -> It { It::Cancel(a0) };
+    let _ = |ticket: core::tokenring::Ticket, request: Box<core::scheduler::Request>, fence: u64| -> It { It::Withdraw { ticket, request, fence } };
+    let _ = |has_disk: bool| -> It { It::Configure { has_disk } };
+    let _ = |change: u64, is_ok: bool| -> It { It::Saved { change, is_ok } };
+    let _ = |is_leaving: bool| -> It { It::HandOver { is_leaving } };
+    let _ = |ticket: core::tokenring::Ticket, notice: Box<core::scheduler::Notice>| -> It { It::Announce { ticket, notice } };
 }
+
+const _: usize = core::scheduler::DEFINITIONS_MAX;
+
+fn core__scheduler__Definition() where core::scheduler::Definition: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Definition;
+    let _ = |it: It| -> roundelay::jobs::Definition { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { serial: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { follows: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::scheduler::Definition { lock: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Schedule>| if let core::scheduler::Definition { schedule: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { period_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { announced_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { from_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Definition { owed_ms: old, .. } = it { *old = new };
+}
+fn core__scheduler__Definition__new(a0: core::tokenring::LockName, a1: Option<core::scheduler::Schedule>, a2: u64, a3: u64) -> core::scheduler::Definition { core::scheduler::Definition::new(a0, a1, a2, a3) }
+fn core__scheduler__Definition__describes(a0: &core::scheduler::Definition, a1: &core::scheduler::Attempt) -> bool { core::scheduler::Definition::describes(a0, a1) }
 
 fn core__scheduler__Event() where core::scheduler::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::scheduler::Event> {
     type It = core::scheduler::Event;
@@ -1557,8 +1629,21 @@ fn core__scheduler__Event() where core::scheduler::Event: Clone + Eq + PartialEq
     let _ = |a0: Vec<core::tokenring::LockName>| -> It { It::Changed(a0) };
 }
 
+fn core__scheduler__Gap() where core::scheduler::Gap: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Gap;
+    let _ = |it: It| -> roundelay::jobs::Gap { it };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Gap { serial: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Gap { from_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Gap { until_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::scheduler::Cause| if let core::scheduler::Gap { cause: old, .. } = it { *old = new };
+}
+fn core__scheduler__Gap__new(a0: u64, a1: u64, a2: u64, a3: core::scheduler::Cause) -> core::scheduler::Gap { core::scheduler::Gap::new(a0, a1, a2, a3) }
+
 use roundelay::jobs::HISTORY_MAX as _;
 const _: usize = core::scheduler::HISTORY_MAX;
+
+use roundelay::jobs::IDLE_DAYS as _;
+const _: u64 = core::scheduler::IDLE_DAYS;
 
 fn core__scheduler__Job() where core::scheduler::Job: Clone + Eq + From<core::jobs::Record> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::scheduler::Job;
@@ -1568,7 +1653,12 @@ fn core__scheduler__Job() where core::scheduler::Job: Clone + Eq + From<core::jo
     let _ = |it: &mut It, new: Option<core::scheduler::Pause>| if let core::scheduler::Job { pause: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<core::scheduler::Announcement>| if let core::scheduler::Job { announcement: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: u64| if let core::scheduler::Job { forgotten: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::scheduler::Definition>| if let core::scheduler::Job { definitions: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<core::scheduler::Gap>| if let core::scheduler::Job { gaps: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Job { called_ms: old, .. } = it { *old = new };
 }
+fn core__scheduler__Job__definition(a0: &core::scheduler::Job) -> Option<core::scheduler::Definition> { core::scheduler::Job::definition(a0) }
+fn core__scheduler__Job__needs(a0: &core::scheduler::Job, a1: &core::scheduler::Notice) -> bool { core::scheduler::Job::needs(a0, a1) }
 fn core__scheduler__Job__skip_for(a0: &core::scheduler::Job, a1: &core::scheduler::Request) -> Option<core::scheduler::Skip> { core::scheduler::Job::skip_for(a0, a1) }
 fn core__scheduler__Job__skip_without_lock(a0: &core::scheduler::Job, a1: &core::scheduler::Request) -> Option<core::scheduler::Skip> { core::scheduler::Job::skip_without_lock(a0, a1) }
 fn core__scheduler__Job__new(a0: core::tokenring::LockName) -> core::scheduler::Job { core::scheduler::Job::new(a0) }
@@ -1582,6 +1672,8 @@ fn core__scheduler__Job__lock<'this>(a0: &'this core::scheduler::Job) -> &'this 
 fn core__scheduler__Job__allows(a0: &core::scheduler::Job, a1: &core::tokenring::LockName) -> bool { core::scheduler::Job::allows(a0, a1) }
 fn core__scheduler__Job__to_record(a0: &core::scheduler::Job) -> core::jobs::Record { core::scheduler::Job::to_record(a0) }
 fn core__scheduler__Job__merge(a0: &mut core::scheduler::Job, a1: core::scheduler::Job) { core::scheduler::Job::merge(a0, a1) }
+fn core__scheduler__Job__settled_ms(a0: &core::scheduler::Job, a1: u64) -> Option<u64> { core::scheduler::Job::settled_ms(a0, a1) }
+fn core__scheduler__Job__settled_by(a0: &core::scheduler::Job, a1: u64, a2: u64) -> Option<core::scheduler::Cause> { core::scheduler::Job::settled_by(a0, a1, a2) }
 
 fn core__scheduler__Message() where core::jobs::Message: From<&'static core::scheduler::Message>, core::scheduler::Message: Clone + Eq + From<core::jobs::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::scheduler::Message> {
     type It = core::scheduler::Message;
@@ -1591,6 +1683,17 @@ fn core__scheduler__Message() where core::jobs::Message: From<&'static core::sch
     let _ = |it: &mut It, new: Vec<std::sync::Arc<core::scheduler::Job>>| if let core::scheduler::Message { jobs: old, .. } = it { *old = new };
 }
 fn core__scheduler__Message__new(a0: u64, a1: u64, a2: bool, a3: Vec<std::sync::Arc<core::scheduler::Job>>) -> core::scheduler::Message { core::scheduler::Message::new(a0, a1, a2, a3) }
+
+fn core__scheduler__Notice() where core::scheduler::Notice: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::scheduler::Notice;
+    let _ = |it: It| -> roundelay::jobs::Notice { it };
+    let _ = |it: &mut It, new: core::scheduler::Request| if let core::scheduler::Notice { request: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: core::tokenring::LockName| if let core::scheduler::Notice { lock: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Notice { now_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::scheduler::Schedule>| if let core::scheduler::Notice { synonym: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Notice { has_given_up: old, .. } = it { *old = new };
+}
+fn core__scheduler__Notice__new(a0: core::scheduler::Request, a1: core::tokenring::LockName, a2: u64) -> core::scheduler::Notice { core::scheduler::Notice::new(a0, a1, a2) }
 
 fn core__scheduler__Pause() where core::scheduler::Pause: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::scheduler::Pause;
@@ -1610,6 +1713,7 @@ fn core__scheduler__Refusal() where core::scheduler::Refusal: Clone + Eq + Parti
     let _: It = It::TooMany;
     let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
     let _: It = It::Unknown;
+    let _ = |a0: Vec<core::id::Name>| -> It { It::Unsaved(a0) };
 }
 
 fn core__scheduler__Report() where core::scheduler::Report: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1627,9 +1731,13 @@ fn core__scheduler__Request() where core::scheduler::Request: Clone + Eq + Parti
     let _ = |it: &mut It, new: core::jobs::Call| if let core::scheduler::Request { call: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: core::scheduler::Timing| if let core::scheduler::Request { timing: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<std::num::NonZeroU32>| if let core::scheduler::Request { attempts: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<u64>| if let core::scheduler::Request { max_delay_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::scheduler::Request { repeats: old, .. } = it { *old = new };
 }
 fn core__scheduler__Request__new(a0: core::tokenring::LockName, a1: core::jobs::Call, a2: core::scheduler::Timing) -> core::scheduler::Request { core::scheduler::Request::new(a0, a1, a2) }
 fn core__scheduler__Request__schedule<'this>(a0: &'this core::scheduler::Request) -> Option<&'this core::scheduler::Schedule> { core::scheduler::Request::schedule(a0) }
+fn core__scheduler__Request__scheduled_ms(a0: &core::scheduler::Request) -> Option<u64> { core::scheduler::Request::scheduled_ms(a0) }
+fn core__scheduler__Request__catches_up(a0: &core::scheduler::Request) -> bool { core::scheduler::Request::catches_up(a0) }
 fn core__scheduler__Request__longest_wait(a0: &core::scheduler::Request) -> Option<std::time::Duration> { core::scheduler::Request::longest_wait(a0) }
 fn core__scheduler__Request__next_due_ms(a0: &core::scheduler::Request, a1: u64) -> u64 { core::scheduler::Request::next_due_ms(a0, a1) }
 
@@ -1647,6 +1755,7 @@ fn core__scheduler__Scheduler() where core::scheduler::Scheduler: Clone + Eq + P
 fn core__scheduler__Scheduler__new(a0: core::id::NodeId) -> core::scheduler::Scheduler { core::scheduler::Scheduler::new(a0) }
 fn core__scheduler__Scheduler__jobs<'this>(a0: &'this core::scheduler::Scheduler) -> impl Iterator<Item = &'this std::sync::Arc<core::scheduler::Job>> { core::scheduler::Scheduler::jobs(a0) }
 fn core__scheduler__Scheduler__job(a0: &core::scheduler::Scheduler, a1: &core::tokenring::LockName) -> std::sync::Arc<core::scheduler::Job> { core::scheduler::Scheduler::job(a0, a1) }
+fn core__scheduler__Scheduler__changes(a0: &core::scheduler::Scheduler) -> u64 { core::scheduler::Scheduler::changes(a0) }
 fn core__scheduler__Scheduler__old_member<'a>(a0: &'a core::view::View, a1: &core::scheduler::Request, a2: &core::tokenring::LockName) -> Option<&'a core::view::Member> { core::scheduler::Scheduler::old_member(a0, a1, a2) }
 
 fn core__scheduler__Skip() where core::scheduler::Skip: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1657,6 +1766,8 @@ fn core__scheduler__Skip() where core::scheduler::Skip: Clone + Eq + PartialEq +
     let _ = |a0: core::scheduler::Attempt| -> It { It::Exhausted(a0) };
     let _ = |a0: core::scheduler::Attempt| -> It { It::Broken(a0) };
     let _ = |a0: core::scheduler::Announcement| -> It { It::New(a0) };
+    let _ = |a0: core::scheduler::Cause| -> It { It::Settled(a0) };
+    let _: It = It::Late;
 }
 
 fn core__scheduler__Slot() where core::scheduler::Slot: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1693,6 +1804,7 @@ fn core__stack__Command() where core::stack::Command: Clone + Eq + From<core::no
     let _ = |a0: core::roles::Command| -> It { It::Roles(a0) };
     let _ = |a0: core::values::Command| -> It { It::Values(a0) };
     let _ = |a0: core::scheduler::Command| -> It { It::Scheduler(a0) };
+    let _ = |dead: Vec<core::id::Name>, fence_above: u64| -> It { It::Recover { dead, fence_above } };
 }
 
 fn core__stack__Config() where core::stack::Config: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1726,6 +1838,15 @@ fn core__stack__GroupConfig() where core::stack::GroupConfig: Clone + Eq + Parti
     let _ = |founding: core::bootstrap::Config, change: core::change::Config, lock: Option<core::tokenring::Config>, order: Option<core::multicast::Config>| -> It { core::stack::GroupConfig { founding, change, lock, order } };
 }
 
+fn core__stack__LastView() where core::stack::LastView: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::stack::LastView;
+    let _ = |it: &mut It, new: u64| if let core::stack::LastView { origin: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::stack::LastView { number: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<(core::id::Name, core::id::InstanceId)>| if let core::stack::LastView { members: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::stack::LastView { stored: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::LastView { has_left: old, .. } = it { *old = new };
+}
+
 fn core__stack__Message() where core::node::Message: TryFrom<core::stack::Message, Error = core::stack::Message>, core::stack::Message: Clone + Eq + From<core::bootstrap::Message> + From<core::change::Message> + From<core::detector::Message> + From<core::gossip::Message> + From<core::holds::Message> + From<core::jobs::Message> + From<core::multicast::Message> + From<core::node::Message> + From<core::roles::Message> + From<core::scheduler::Message> + From<core::tokenring::Message> + From<core::values::Message> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::stack::Message;
     let _ = |a0: core::detector::Message| -> It { It::Detector(a0) };
@@ -1742,9 +1863,28 @@ fn core__stack__Message() where core::node::Message: TryFrom<core::stack::Messag
     let _ = |a0: core::scheduler::Message| -> It { It::Scheduler(a0) };
 }
 
+fn core__stack__Progress() where core::stack::Progress: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::stack::Progress;
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { is_informed: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_member_without_values: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_compared: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { is_isolated: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<core::time::Time>| if let core::stack::Progress { lacks_since: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { misses_values: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::stack::Progress { changes: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_rumors: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { fetches_rumors: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_jobs: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { owes_values: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { owes_jobs: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_receiver: old, .. } = it { *old = new };
+}
+
 fn core__stack__Stack() where core::stack::Stack: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::stack::Message, Timer = core::stack::Timer, Command = core::stack::Command, Event = core::stack::Event> + std::fmt::Debug + std::hash::Hash {
     type It = core::stack::Stack;
 }
+fn core__stack__Stack__progress(a0: &core::stack::Stack) -> core::stack::Progress { core::stack::Stack::progress(a0) }
+fn core__stack__Stack__last_view(a0: &core::stack::Stack) -> Option<core::stack::LastView> { core::stack::Stack::last_view(a0) }
 fn core__stack__Stack__within(a0: core::stack::Config, a1: &core::gossip::Roster, a2: std::time::Duration) -> core::stack::Stack { core::stack::Stack::within(a0, a1, a2) }
 fn core__stack__Stack__share_table(a0: &mut core::stack::Stack, a1: &mut core::gossip::SharedTables) { core::stack::Stack::share_table(a0, a1) }
 fn core__stack__Stack__values<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::values::Values> { core::stack::Stack::values(a0) }
@@ -1754,6 +1894,7 @@ fn core__stack__Stack__for_replay(a0: &core::recording::Header) -> core::stack::
 fn core__stack__Stack__omit(a0: &mut core::stack::Stack, a1: core::holds::Mutation) { core::stack::Stack::omit(a0, a1) }
 fn core__stack__Stack__id(a0: &core::stack::Stack) -> core::id::NodeId { core::stack::Stack::id(a0) }
 fn core__stack__Stack__instance(a0: &core::stack::Stack) -> core::id::InstanceId { core::stack::Stack::instance(a0) }
+fn core__stack__Stack__advises_hold(a0: &core::stack::Stack, a1: core::time::Time) -> bool { core::stack::Stack::advises_hold(a0, a1) }
 fn core__stack__Stack__status(a0: &core::stack::Stack) -> core::stack::Status { core::stack::Stack::status(a0) }
 fn core__stack__Stack__brief_status(a0: &core::stack::Stack) -> core::stack::Status { core::stack::Stack::brief_status(a0) }
 fn core__stack__Stack__round_trip(a0: &core::stack::Stack, a1: core::id::NodeId) -> Option<std::time::Duration> { core::stack::Stack::round_trip(a0, a1) }
@@ -2065,6 +2206,7 @@ fn core__tokenring__TokenRing__has_permits(a0: &core::tokenring::TokenRing) -> b
 fn core__tokenring__TokenRing__lease_until(a0: &core::tokenring::TokenRing, a1: core::time::Time) -> core::time::Time { core::tokenring::TokenRing::lease_until(a0, a1) }
 fn core__tokenring__TokenRing__new(a0: core::tokenring::Config) -> core::tokenring::TokenRing { core::tokenring::TokenRing::new(a0) }
 fn core__tokenring__TokenRing__status(a0: &core::tokenring::TokenRing) -> core::tokenring::Status { core::tokenring::TokenRing::status(a0) }
+fn core__tokenring__TokenRing__embargo_until(a0: &core::tokenring::TokenRing, a1: &core::tokenring::LockName) -> core::time::Time { core::tokenring::TokenRing::embargo_until(a0, a1) }
 fn core__tokenring__TokenRing__lock_statuses(a0: &core::tokenring::TokenRing, a1: std::ops::Bound<&core::tokenring::LockName>, a2: usize) -> Vec<core::tokenring::LockStatus> { core::tokenring::TokenRing::lock_statuses(a0, a1, a2) }
 fn core__tokenring__TokenRing__tokens<'this>(a0: &'this core::tokenring::TokenRing) -> impl Iterator<Item = (&'this core::tokenring::LockName, u64)> { core::tokenring::TokenRing::tokens(a0) }
 fn core__tokenring__TokenRing__known<'this>(a0: &'this core::tokenring::TokenRing) -> impl Iterator<Item = &'this core::tokenring::LockName> { core::tokenring::TokenRing::known(a0) }
@@ -2093,6 +2235,10 @@ fn core__values__Command() where core::values::Command: Clone + Eq + PartialEq +
     type It = core::values::Command;
     let _ = |a0: Vec<std::sync::Arc<core::values::Value>>| -> It { It::Load(a0) };
     let _ = |ticket: core::gossip::Ticket, topic: core::gossip::Topic, payload: Option<bytes::Bytes>| -> It { It::Set { ticket, topic, payload } };
+    let _: It = It::Compare;
+    let _: It = It::HandOver;
+    let _: It = It::Stay;
+    let _ = |a0: u64| -> It { It::Saved(a0) };
 }
 
 fn core__values__Event() where core::stack::Event: From<core::values::Event>, core::values::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -2113,6 +2259,8 @@ fn core__values__Message() where core::stack::Message: From<core::values::Messag
     let _ = |request: u64, last: u64, versions: Vec<(core::gossip::Topic, core::gossip::Version)>| -> It { It::Changes { request, last, versions } };
     let _ = |request: u64, topics: Vec<core::gossip::Topic>| -> It { It::Want { request, topics } };
     let _ = |request: u64, covered: u64, values: Vec<std::sync::Arc<core::values::Value>>| -> It { It::Values { request, covered, values } };
+    let _ = |a0: core::values::Summary| -> It { It::Leaving(a0) };
+    let _ = |a0: core::values::Summary| -> It { It::Kept(a0) };
 }
 
 const _: usize = core::values::REMOVALS_MAX;
@@ -2176,6 +2324,7 @@ fn core__values__Values() where core::values::Values: Clone + Eq + PartialEq + S
 fn core__values__Values__new(a0: core::id::InstanceId) -> core::values::Values { core::values::Values::new(a0) }
 fn core__values__Values__table<'this>(a0: &'this core::values::Values) -> &'this core::values::Table { core::values::Values::table(a0) }
 fn core__values__Values__is_informed(a0: &core::values::Values) -> bool { core::values::Values::is_informed(a0) }
+fn core__values__Values__unkept<'this>(a0: &'this core::values::Values) -> impl Iterator<Item = &'this std::sync::Arc<core::values::Value>> { core::values::Values::unkept(a0) }
 
 fn core__view__Ballot() where core::view::Ballot: Clone + Copy + Default + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::view::Ballot;
@@ -2398,6 +2547,7 @@ fn roundelay__Group__of<S>(a0: impl IntoIterator<Item = S>) -> roundelay::Group 
 fn roundelay__Group__automatic(a0: roundelay::Group, a1: bool) -> roundelay::Group { roundelay::Group::automatic(a0, a1) }
 fn roundelay__Group__zone(a0: roundelay::Group, a1: impl Into<String>) -> roundelay::Group { roundelay::Group::zone(a0, a1) }
 fn roundelay__Group__expect(a0: roundelay::Group, a1: usize) -> roundelay::Group { roundelay::Group::expect(a0, a1) }
+fn roundelay__Group__expect_names(a0: roundelay::Group, a1: impl IntoIterator<Item = core::id::Name>) -> roundelay::Group { roundelay::Group::expect_names(a0, a1) }
 fn roundelay__Group__delay_joins(a0: roundelay::Group, a1: std::time::Duration) -> roundelay::Group { roundelay::Group::delay_joins(a0, a1) }
 fn roundelay__Group__avoid(a0: roundelay::Group, a1: u64) -> roundelay::Group { roundelay::Group::avoid(a0, a1) }
 fn roundelay__Group__next(a0: roundelay::Group, a1: impl Into<String>) -> roundelay::Group { roundelay::Group::next(a0, a1) }
@@ -2414,9 +2564,11 @@ fn roundelay__Guard() where roundelay::Guard: Send + Sync + Unpin + std::fmt::De
     type It = roundelay::Guard;
 }
 async fn roundelay__Guard__hold(a0: &roundelay::Guard, a1: core::holds::Terms) -> Result<core::holds::Hold, roundelay::holds::HoldError> { is_send(roundelay::Guard::hold(a0, a1)).await }
+async fn roundelay__Guard__hold_as(a0: &roundelay::Guard, a1: core::holds::HoldId, a2: core::holds::Terms) -> Result<core::holds::Hold, roundelay::holds::HoldError> { is_send(roundelay::Guard::hold_as(a0, a1, a2)).await }
 async fn roundelay__Guard__detach(a0: roundelay::Guard, a1: core::holds::Terms) -> Result<core::holds::Hold, roundelay::holds::HoldError> { is_send(roundelay::Guard::detach(a0, a1)).await }
 async fn roundelay__Guard__begin_job(a0: &roundelay::Guard, a1: core::jobs::Call) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_job(a0, a1)).await }
 async fn roundelay__Guard__begin_request(a0: &roundelay::Guard, a1: core::scheduler::Request) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_request(a0, a1)).await }
+async fn roundelay__Guard__begin_request_after(a0: &roundelay::Guard, a1: core::scheduler::Request, a2: std::time::Duration) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_request_after(a0, a1, a2)).await }
 async fn roundelay__Guard__finish_job(a0: &roundelay::Guard, a1: roundelay::jobs::Running, a2: u32) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::finish_job(a0, a1, a2)).await }
 async fn roundelay__Guard__forget_job(a0: &roundelay::Guard) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_job(a0)).await }
 async fn roundelay__Guard__forget_named_job(a0: &roundelay::Guard, a1: core::tokenring::LockName) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_named_job(a0, a1)).await }
@@ -2512,6 +2664,7 @@ fn roundelay__Multicast__with_id(a0: roundelay::Multicast, a1: core::id::Message
 async fn roundelay__Multicast__send(a0: &roundelay::Multicast, a1: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::SendError> { is_send(roundelay::Multicast::send(a0, a1)).await }
 async fn roundelay__Multicast__submit(a0: &roundelay::Multicast, a1: impl Into<bytes::Bytes> + Send) -> Result<(), roundelay::SendError> { is_send(roundelay::Multicast::submit(a0, a1)).await }
 async fn roundelay__Multicast__enqueue(a0: &roundelay::Multicast, a1: bytes::Bytes) -> Result<impl Future<Output = Result<u64, roundelay::SendError>> + use<>, roundelay::SendError> { is_send(roundelay::Multicast::enqueue(a0, a1)).await }
+async fn roundelay__Multicast__enqueue_all(a0: &roundelay::Multicast, a1: Vec<bytes::Bytes>) -> Result<impl Future<Output = Vec<Result<u64, roundelay::SendError>>> + use<>, roundelay::SendError> { is_send(roundelay::Multicast::enqueue_all(a0, a1)).await }
 
 fn roundelay__Node() where roundelay::Node: Clone + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::Node;
@@ -2533,25 +2686,33 @@ fn roundelay__Node__subscribe_fifo(a0: &roundelay::Node, a1: Option<core::gossip
 async fn roundelay__Node__brought_by(a0: &roundelay::Node, a1: &[roundelay::Rumor]) -> Vec<Option<String>> { is_send(roundelay::Node::brought_by(a0, a1)).await }
 async fn roundelay__Node__holders<N>(a0: &roundelay::Node, a1: N) -> Result<roundelay::Holders, roundelay::LockError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>>, N: Send { is_send(roundelay::Node::holders(a0, a1)).await }
 fn roundelay__Node__watch_holders<N>(a0: &roundelay::Node, a1: N) -> Result<roundelay::HolderChanges, roundelay::LockError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::watch_holders(a0, a1) }
+async fn roundelay__Node__lost_lease(a0: &roundelay::Node, a1: core::tokenring::LockName) -> Option<(u64, std::time::Duration)> { is_send(roundelay::Node::lost_lease(a0, a1)).await }
 async fn roundelay__Node__known_locks(a0: &roundelay::Node, a1: std::ops::Bound<core::tokenring::LockName>, a2: usize) -> Vec<core::tokenring::LockStatus> { is_send(roundelay::Node::known_locks(a0, a1, a2)).await }
 async fn roundelay__Node__holds_status(a0: &roundelay::Node) -> roundelay::holds::HoldsStatus { is_send(roundelay::Node::holds_status(a0)).await }
+async fn roundelay__Node__advises_hold(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::advises_hold(a0)).await }
 async fn roundelay__Node__known_holds(a0: &roundelay::Node, a1: std::ops::Bound<core::tokenring::LockName>, a2: usize) -> Vec<roundelay::holds::Listed> { is_send(roundelay::Node::known_holds(a0, a1, a2)).await }
+async fn roundelay__Node__wait_any_hold(a0: &roundelay::Node) { is_send(roundelay::Node::wait_any_hold(a0)).await }
+async fn roundelay__Node__holds_where(a0: &roundelay::Node, a1: impl Fn(&core::holds::Hold, std::time::Duration) -> bool + Send + 'static + Send) -> Vec<roundelay::holds::Listed> { is_send(roundelay::Node::holds_where(a0, a1)).await }
 fn roundelay__Node__hold_terms(a0: &roundelay::Node, a1: std::time::Duration) -> core::holds::Terms { roundelay::Node::hold_terms(a0, a1) }
 async fn roundelay__Node__renew_hold<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<core::holds::Hold, roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::renew_hold(a0, a1, a2)).await }
 async fn roundelay__Node__renew_holds(a0: &roundelay::Node, a1: Vec<core::holds::HoldId>) -> Result<Vec<core::holds::Renewal>, roundelay::holds::HoldError> { is_send(roundelay::Node::renew_holds(a0, a1)).await }
 async fn roundelay__Node__unlock<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<(), roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::unlock(a0, a1, a2)).await }
 async fn roundelay__Node__end_hold<N>(a0: &roundelay::Node, a1: N, a2: core::holds::HoldId) -> Result<(), roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::end_hold(a0, a1, a2)).await }
 async fn roundelay__Node__break_lock<N>(a0: &roundelay::Node, a1: N, a2: core::holds::Note) -> Result<Vec<core::holds::Hold>, roundelay::holds::HoldError> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::break_lock(a0, a1, a2)).await }
+async fn roundelay__Node__break_holders(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: Vec<u64>, a3: core::holds::Note) -> Result<Vec<core::holds::Hold>, roundelay::holds::HoldError> { is_send(roundelay::Node::break_holders(a0, a1, a2, a3)).await }
 async fn roundelay__Node__switch_holds(a0: &roundelay::Node, a1: bool) -> Result<u64, roundelay::holds::HoldError> { is_send(roundelay::Node::switch_holds(a0, a1)).await }
 async fn roundelay__Node__return_hold(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: core::holds::HoldId) -> Result<roundelay::Guard, roundelay::holds::HoldError> { is_send(roundelay::Node::return_hold(a0, a1, a2)).await }
 fn roundelay__Node__job_call(a0: &roundelay::Node, a1: std::time::Duration) -> core::jobs::Call { roundelay::Node::job_call(a0, a1) }
 async fn roundelay__Node__jobs(a0: &roundelay::Node) -> Vec<core::jobs::Record> { is_send(roundelay::Node::jobs(a0)).await }
 async fn roundelay__Node__job_histories(a0: &roundelay::Node) -> Vec<std::sync::Arc<core::scheduler::Job>> { is_send(roundelay::Node::job_histories(a0)).await }
+fn roundelay__Node__next_job_change(a0: &roundelay::Node) -> impl Future<Output = ()> + use<> { roundelay::Node::next_job_change(a0) }
 async fn roundelay__Node__job(a0: &roundelay::Node, a1: core::tokenring::LockName) -> Option<std::sync::Arc<core::scheduler::Job>> { is_send(roundelay::Node::job(a0, a1)).await }
 async fn roundelay__Node__read_job(a0: &roundelay::Node, a1: core::tokenring::LockName) -> Result<Option<std::sync::Arc<core::scheduler::Job>>, roundelay::jobs::JobError> { is_send(roundelay::Node::read_job(a0, a1)).await }
 async fn roundelay__Node__wait_for_job<T>(a0: &roundelay::Node, a1: &core::tokenring::LockName, a2: impl Fn(&core::scheduler::Job) -> Option<T> + Send) -> T where T: Send { is_send(roundelay::Node::wait_for_job(a0, a1, a2)).await }
+async fn roundelay__Node__announce_job(a0: &roundelay::Node, a1: core::scheduler::Notice) -> Result<Option<core::scheduler::Skip>, roundelay::jobs::JobError> { is_send(roundelay::Node::announce_job(a0, a1)).await }
 async fn roundelay__Node__pause_job(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: bool, a3: core::id::Name) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::pause_job(a0, a1, a2, a3)).await }
 async fn roundelay__Node__report_run(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: u64, a3: core::scheduler::Report) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::report_run(a0, a1, a2, a3)).await }
+async fn roundelay__Node__withdraw_runs(a0: &roundelay::Node, a1: core::scheduler::Request, a2: u64) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::withdraw_runs(a0, a1, a2)).await }
 async fn roundelay__Node__finish_job_of(a0: &roundelay::Node, a1: core::tokenring::LockName, a2: u64, a3: core::jobs::Outcome) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::finish_job_of(a0, a1, a2, a3)).await }
 fn roundelay__Node__lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::lock(a0, a1) }
 fn roundelay__Node__try_lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<core::tokenring::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::try_lock(a0, a1) }
@@ -2568,6 +2729,8 @@ async fn roundelay__Node__start_group(a0: &roundelay::Node) -> Result<core::view
 async fn roundelay__Node__start_without(a0: &roundelay::Node, a1: impl IntoIterator<Item = core::id::Name> + Send) -> Result<core::view::View, core::bootstrap::StartError> { is_send(roundelay::Node::start_without(a0, a1)).await }
 async fn roundelay__Node__allow_absent(a0: &roundelay::Node) { is_send(roundelay::Node::allow_absent(a0)).await }
 async fn roundelay__Node__force(a0: &roundelay::Node, a1: impl IntoIterator<Item = core::id::Name> + Send) -> Result<core::view::View, roundelay::ForceError> { is_send(roundelay::Node::force(a0, a1)).await }
+async fn roundelay__Node__recover(a0: &roundelay::Node, a1: impl IntoIterator<Item = core::id::Name> + Send, a2: u64) -> Result<core::view::View, roundelay::ForceError> { is_send(roundelay::Node::recover(a0, a1, a2)).await }
+async fn roundelay__Node__last_view(a0: &roundelay::Node) -> Option<core::stack::LastView> { is_send(roundelay::Node::last_view(a0)).await }
 async fn roundelay__Node__forget(a0: &roundelay::Node, a1: core::id::Name) -> Result<(), roundelay::ForgetError> { is_send(roundelay::Node::forget(a0, a1)).await }
 async fn roundelay__Node__add_neighbor(a0: &roundelay::Node, a1: core::id::Name, a2: impl Into<String> + Send) { is_send(roundelay::Node::add_neighbor(a0, a1, a2)).await }
 fn roundelay__Node__failed_links(a0: &roundelay::Node) -> Vec<roundelay::FailedLink> { roundelay::Node::failed_links(a0) }
@@ -2581,6 +2744,7 @@ async fn roundelay__Node__links(a0: &roundelay::Node) -> Vec<roundelay::LinkStat
 fn roundelay__Node__now(a0: &roundelay::Node) -> core::time::Time { roundelay::Node::now(a0) }
 fn roundelay__Node__traffic(a0: &roundelay::Node) -> roundelay::Traffic { roundelay::Node::traffic(a0) }
 fn roundelay__Node__check_data_dir(a0: &roundelay::Node) -> Result<(), roundelay::StorageError> { roundelay::Node::check_data_dir(a0) }
+fn roundelay__Node__is_refused_for_clock(a0: &roundelay::Node) -> bool { roundelay::Node::is_refused_for_clock(a0) }
 fn roundelay__Node__credentials(a0: &roundelay::Node) -> Option<roundelay::Credentials> { roundelay::Node::credentials(a0) }
 async fn roundelay__Node__has_slow_transfers(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::has_slow_transfers(a0)).await }
 async fn roundelay__Node__leave(a0: &roundelay::Node) { is_send(roundelay::Node::leave(a0)).await }
@@ -2591,6 +2755,7 @@ async fn roundelay__Node__wait_role(a0: &roundelay::Node, a1: bool) { is_send(ro
 fn roundelay__Node__plan(a0: &roundelay::Node) -> Option<std::sync::Arc<core::roles::Plan>> { roundelay::Node::plan(a0) }
 async fn roundelay__Node__wait_plan(a0: &roundelay::Node, a1: impl FnMut(&core::roles::Plan) -> bool + Send) -> std::sync::Arc<core::roles::Plan> { is_send(roundelay::Node::wait_plan(a0, a1)).await }
 async fn roundelay__Node__resize(a0: &roundelay::Node, a1: usize) -> Result<(), roundelay::roles::ResizeError> { is_send(roundelay::Node::resize(a0, a1)).await }
+async fn roundelay__Node__hand_over(a0: &roundelay::Node) { is_send(roundelay::Node::hand_over(a0)).await }
 fn roundelay__Node__standing(a0: &roundelay::Node) -> core::stray::Standing { roundelay::Node::standing(a0) }
 async fn roundelay__Node__wait_standing(a0: &roundelay::Node, a1: impl FnMut(&core::stray::Standing) -> bool + Send) -> core::stray::Standing { is_send(roundelay::Node::wait_standing(a0, a1)).await }
 async fn roundelay__Node__find_other_group(a0: &roundelay::Node) -> Option<core::stray::Contact> { is_send(roundelay::Node::find_other_group(a0)).await }
@@ -2601,6 +2766,10 @@ async fn roundelay__Node__value(a0: &roundelay::Node, a1: &core::gossip::Topic) 
 async fn roundelay__Node__save_values(a0: &roundelay::Node) -> Result<(), roundelay::values::RetainError> { is_send(roundelay::Node::save_values(a0)).await }
 fn roundelay__Node__value_changes(a0: &roundelay::Node) -> roundelay::values::ValueChanges { roundelay::Node::value_changes(a0) }
 async fn roundelay__Node__has_caught_up(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::has_caught_up(a0)).await }
+async fn roundelay__Node__progress(a0: &roundelay::Node) -> core::stack::Progress { is_send(roundelay::Node::progress(a0)).await }
+fn roundelay__Node__compare_values(a0: &roundelay::Node) { roundelay::Node::compare_values(a0) }
+fn roundelay__Node__hand_over_values(a0: &roundelay::Node, a1: bool) { roundelay::Node::hand_over_values(a0, a1) }
+async fn roundelay__Node__unkept_topics(a0: &roundelay::Node) -> Vec<core::gossip::Topic> { is_send(roundelay::Node::unkept_topics(a0)).await }
 
 fn roundelay__NotReady() where roundelay::NotReady: Clone + Eq + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = roundelay::NotReady;
@@ -2627,6 +2796,7 @@ fn roundelay__Publisher() where roundelay::Publisher<'static>: Clone + Send + Sy
 }
 fn roundelay__Publisher__with_id(a0: roundelay::Publisher<'_>, a1: core::id::MessageId) -> roundelay::Publisher<'_> { roundelay::Publisher::with_id(a0, a1) }
 async fn roundelay__Publisher__enqueue(a0: &roundelay::Publisher<'_>, a1: bytes::Bytes) -> Result<impl Future<Output = Result<u64, roundelay::PublishError>> + use<>, roundelay::PublishError> { is_send(roundelay::Publisher::enqueue(a0, a1)).await }
+async fn roundelay__Publisher__enqueue_all(a0: &roundelay::Publisher<'_>, a1: Vec<bytes::Bytes>) -> Result<impl Future<Output = Vec<Result<u64, roundelay::PublishError>>> + use<>, roundelay::PublishError> { is_send(roundelay::Publisher::enqueue_all(a0, a1)).await }
 async fn roundelay__Publisher__retain(a0: &roundelay::Publisher<'_>, a1: impl Into<bytes::Bytes> + Send) -> Result<u64, roundelay::values::RetainError> { is_send(roundelay::Publisher::retain(a0, a1)).await }
 async fn roundelay__Publisher__remove(a0: &roundelay::Publisher<'_>) -> Result<u64, roundelay::values::RetainError> { is_send(roundelay::Publisher::remove(a0)).await }
 
@@ -2743,6 +2913,8 @@ fn roundelay__calendar__Calendar__of(a0: &core::scheduler::Schedule) -> Result<r
 fn roundelay__calendar__Calendar__schedule<'this>(a0: &'this roundelay::calendar::Calendar) -> &'this core::scheduler::Schedule { roundelay::calendar::Calendar::schedule(a0) }
 fn roundelay__calendar__Calendar__zone<'this>(a0: &'this roundelay::calendar::Calendar) -> &'this roundelay::calendar::Zone { roundelay::calendar::Calendar::zone(a0) }
 fn roundelay__calendar__Calendar__next_after(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<u64> { roundelay::calendar::Calendar::next_after(a0, a1) }
+fn roundelay__calendar__Calendar__latest(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<u64> { roundelay::calendar::Calendar::latest(a0, a1) }
+fn roundelay__calendar__Calendar__warning(a0: &roundelay::calendar::Calendar, a1: u64, a2: bool) -> Option<String> { roundelay::calendar::Calendar::warning(a0, a1, a2) }
 fn roundelay__calendar__Calendar__request(a0: &roundelay::calendar::Calendar, a1: core::tokenring::LockName, a2: core::id::Name, a3: u64, a4: bool) -> Option<core::scheduler::Request> { roundelay::calendar::Calendar::request(a0, a1, a2, a3, a4) }
 fn roundelay__calendar__Calendar__agrees_with(a0: &roundelay::calendar::Calendar, a1: &roundelay::calendar::Calendar, a2: u64) -> bool { roundelay::calendar::Calendar::agrees_with(a0, a1, a2) }
 
@@ -2759,7 +2931,14 @@ fn roundelay__calendar__Zone__local() -> Result<roundelay::calendar::Zone, round
 fn roundelay__calendar__Zone__utc() -> roundelay::calendar::Zone { roundelay::calendar::Zone::utc() }
 fn roundelay__calendar__Zone__name<'this>(a0: &'this roundelay::calendar::Zone) -> &'this core::holds::Note { roundelay::calendar::Zone::name(a0) }
 fn roundelay__calendar__Zone__format(a0: &roundelay::calendar::Zone, a1: u64) -> String { roundelay::calendar::Zone::format(a0, a1) }
+fn roundelay__calendar__Zone__rfc3339(a0: &roundelay::calendar::Zone, a1: u64) -> Option<String> { roundelay::calendar::Zone::rfc3339(a0, a1) }
 fn roundelay__calendar__Zone__last_jump(a0: &roundelay::calendar::Zone, a1: u64) -> Option<core::scheduler::ClockChange> { roundelay::calendar::Zone::last_jump(a0, a1) }
+
+const _: &str = roundelay::file::DAMAGED;
+
+const _: &str = roundelay::file::IDS;
+
+const _: &str = roundelay::file::LOCAL_HOLDS;
 
 fn roundelay__file__Staged() where roundelay::file::Staged: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::file::Staged;
@@ -2801,6 +2980,7 @@ fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq +
     let _ = |a0: core::holds::Note| -> It { It::Broken(a0) };
     let _: It = It::BadTtl;
     let _ = |a0: core::tokenring::BadLockName| -> It { It::BadName(a0) };
+    let _: It = It::IdInUse;
 }
 
 fn roundelay__holds__HoldsStatus() where roundelay::holds::HoldsStatus: Clone + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
@@ -2826,11 +3006,13 @@ fn roundelay__jobs__JobError() where roundelay::jobs::JobError: Clone + Eq + Par
     let _: It = It::TooMany;
     let _ = |a0: core::tokenring::LockName| -> It { It::OtherLock(a0) };
     let _: It = It::Unknown;
+    let _ = |a0: Vec<String>| -> It { It::Unsaved(a0) };
 }
 
 fn roundelay__jobs__Running() where roundelay::jobs::Running: Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay::jobs::Running;
 }
+fn roundelay__jobs__Running__slot<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Slot> { roundelay::jobs::Running::slot(a0) }
 fn roundelay__jobs__Running__previous<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::jobs::Run> { roundelay::jobs::Running::previous(a0) }
 fn roundelay__jobs__Running__previous_attempt<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Attempt> { roundelay::jobs::Running::previous_attempt(a0) }
 
