@@ -147,7 +147,7 @@ test-bench: python-if-possible build-tests ## the driver and the probes of `make
 	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
 
 test-older: BEFORE = $(RELEASES)
-test-older: before python-env build-tests ## groups and clients of the releases before the newest one
+test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
 	@$(require_before)
 	$(call run_tests,--test it) --ignored older_release
 	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) -m older_release

@@ -28,9 +28,6 @@ def releases_with(name: str) -> list[str]:
     return found
 
 
-*OLDER, NEWEST = releases_with("python")
-
-
 def unpack(commit: str, name: str, home: Path) -> Path:
     home.mkdir()
     run("tar", "-xzf", HOME / commit / f"{name}.tar.gz", cwd=home)
@@ -144,7 +141,7 @@ def changes(path: str, was: object, now: object) -> Iterator[str]:
         yield f"{path} has another type"
 
 
-@pytest.mark.parametrize("commit", [*OLDER, NEWEST])
+@pytest.mark.parametrize("commit", releases_with("python"))
 def test_names_and_signatures_are_kept(commit: str, tmp_path: Path) -> None:
     released = load(unpack(commit, "python", tmp_path / "client"))
     assert list(changes("roundelay", released, roundelay)) == []
@@ -186,9 +183,7 @@ def test_subscriber_continues_after_its_journal(commit: str, tmp_path: Path) -> 
             assert [value.topic for value in values] == [unread]
 
 
-@pytest.mark.parametrize(
-    "commit", [*(pytest.param(each, marks=pytest.mark.older_release) for each in OLDER), NEWEST]
-)
+@pytest.mark.parametrize("commit", releases_with("python"))
 def test_released_client_passes_its_tests_with_this_agent(commit: str, tmp_path: Path) -> None:
     release = unpack(commit, "python", tmp_path / "client")
 
