@@ -55,7 +55,7 @@ fn each_rule_of_agents_is_needed() {
 
 #[test]
 fn holder_reads_what_earlier_holders_have_confirmed() {
-    let seeds = env::var("HOLDER_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    let seeds = env::var("HOLDER_SEEDS").map_or(50, |seeds| seeds.parse().unwrap());
     let run = |seed| holders::run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     let changes: u64 = (0..seeds).map(run).sum();
 

@@ -59,7 +59,7 @@ impl Stack {
                 let answer = values::Message::Exchanged {
                     request,
                     summary: None,
-                    is_saved: true,
+                    is_saved: false,
                     is_complete: false,
                 };
                 cx.send(from, Message::Values(answer));

@@ -91,15 +91,14 @@ impl Run {
 
         let silent = Rc::clone(&stalled);
         let delay_max = ms(dice.pick(&[10, 300, 1500]));
+        let loss = dice.pick(&[0, 700]);
         machines.sim.network.add([
             Rule::duplication(20),
             Rule::new(None, move |packet, dice| match packet.message {
                 _ if [Some(packet.from), Some(packet.to)].contains(&silent.get()) => Verdict::Drop,
                 Message::Values(_) if dice.chance(50) => Verdict::Drop,
-                Message::Values(_)
-                | Message::Gossip(gossip::Message::Rumor(_) | gossip::Message::Rumors { .. }) => {
-                    Verdict::DeliverAfter(dice.up_to(delay_max))
-                }
+                Message::Values(_) => Verdict::DeliverAfter(dice.up_to(delay_max)),
+                Message::Gossip(message) if is_rumor(message) && dice.chance(loss) => Verdict::Drop,
                 _ => Verdict::Pass,
             }),
         ]);
@@ -271,4 +270,9 @@ impl Run {
     fn stack(&self, machine: usize) -> Option<&Stack> {
         self.machines.sim.machine(self.machines.id(machine))
     }
+}
+
+fn is_rumor(message: &gossip::Message) -> bool {
+    use gossip::Message::{Delegated, Rumor, Rumors};
+    matches!(message, Rumor(_) | Rumors { .. } | Delegated { .. })
 }

@@ -240,10 +240,12 @@ impl Values {
         };
         let has_read_all = answers().filter(is_read).count() == others.len();
 
-        // After a power failure, the group continues with any majority. One of its disks has to have the change.
+        // After a power failure, the group continues with any majority. One of its disks has to have the change. If
+        // too few members keep values for that, all of those have to save it.
+        let keepers = || answers().filter(|(_, answer)| answer.summary.is_some());
         let own_disk = usize::from(is_saved(self.saved, round.summary.end));
-        let disks = own_disk + answers().filter(|(_, answer)| answer.is_saved).count();
-        let is_durable = 2 * disks > others.len() + 1;
+        let disks = own_disk + keepers().filter(|(_, answer)| answer.is_saved).count();
+        let is_durable = 2 * disks > others.len() + 1 || disks == keepers().count() + 1;
 
         // K11: if all members are new, a missing value may have been confirmed before they came. A complete member has
         // taken part in each exchange since, so a value that it lacks was never confirmed.

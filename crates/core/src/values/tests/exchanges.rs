@@ -62,6 +62,17 @@ fn exchange_waits_for_all_members_and_a_majority_of_disks() {
 }
 
 #[test]
+fn member_without_values_is_no_disk() {
+    let mut node = member(small_values(3));
+    let request = request_in(node.command(Command::Exchange(1)));
+    let library = Message::Exchanged { request, summary: None, is_saved: true, is_complete: false };
+    receive(&mut node, 1, library);
+
+    assert!(!answer(&mut node, 2, request, false));
+    assert!(answer(&mut node, 2, request, true));
+}
+
+#[test]
 fn later_ticket_and_later_view_need_new_answers() {
     let mut node = member(small_values(3));
     let first = request_in(node.command(Command::Exchange(1)));
