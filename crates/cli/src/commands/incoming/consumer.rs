@@ -163,7 +163,9 @@ impl Consumer<'_> {
         number: u64,
         replaced: &BTreeMap<String, Replacement>,
     ) -> anyhow::Result<()> {
-        if let Some(topic) = replaced.keys().next().filter(|_| !self.stop.is_requested()) {
+        // A replacement beyond `--count` is left for the next run, like any other message.
+        let is_cut_short = self.stop.is_requested() || self.left == 0;
+        if let Some(topic) = replaced.keys().next().filter(|_| !is_cut_short) {
             anyhow::bail!(
                 "the handler has not got the current value of {topic}; run the command again"
             );
