@@ -101,7 +101,11 @@ impl Writer {
             ended = self.read_answers(link, listener, answers, &mut unconfirmed) => ended,
             never = self.backlog.forward(batches) => match never {},
         };
-        let status = ended.inspect_err(|_| link.is_final = true)?;
+        let status = ended.inspect_err(|_| {
+            // A frozen agent may never pass its lines on.
+            self.backlog.note_lost(unconfirmed.count);
+            link.is_final = true;
+        })?;
         if unconfirmed.may_be_lost(Failure::of(&status)) {
             self.backlog.note_lost(unconfirmed.count);
             anyhow::bail!(LOST);
