@@ -245,7 +245,7 @@ pub struct Job {
     /// A cron expression, such as "0 2 * * 1-5". The call belongs to its latest time, which has one success in the group.
     #[prost(string, tag = "5")]
     pub schedule: ::prost::alloc::string::String,
-    /// Run the job out of turn, without an effect on other calls.
+    /// Run the job now. A success stands for the run that was due.
     #[prost(bool, tag = "6")]
     pub now: bool,
     /// The time zone of the caller, such as "Europe/Berlin". Empty: that of the agent.
