@@ -10,11 +10,13 @@ use roundelay_client::{
     connection::Client,
 };
 use std::{sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tonic::Status;
 
 /// After this time, a call fails with the reason for its wait. Clients repeat it within their own limits.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a waiting call checks for a majority. Without one, it fails early, so that the user learns the reason.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const NO_MAJORITY: &str = "values under a lock need the members, and the agent cannot reach a majority of them; \
                            `roundelay doctor` says what to do";
@@ -117,10 +119,19 @@ impl Messages {
         &self,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let ended = self.unless_closed(timeout(TIMEOUT, Box::pin(work))).await?;
-        ended.map_err(|_| {
-            unavailable(if self.group.has(Need::Majority) { TOO_SLOW } else { NO_MAJORITY })
-        })?
+        let cut_off = async {
+            sleep(CHECK_INTERVAL).await;
+            while self.group.has(Need::Majority) {
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+
+        tokio::select! {
+            biased;
+            ended = self.unless_closed(Box::pin(work)) => ended?,
+            () = cut_off => Err(unavailable(NO_MAJORITY)),
+            () = sleep(TIMEOUT) => Err(unavailable(TOO_SLOW)),
+        }
     }
 
     fn has_earlier_member(&self) -> bool {

@@ -5,6 +5,7 @@ use roundelay_client::{
     api::{readiness::Subject, v1, versions::doubt},
     calls::{CHECK_DELAY, CHECK_DELAY_MAX, members, status},
     connection::Agent,
+    link::runs_under_lock,
     writer::{Channel, Retention},
 };
 use roundelay_program::output::Output;
@@ -21,14 +22,14 @@ const BEHIND: &str =
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
     "too few agents have received it; `roundelay members` shows the agents that are up";
-const UNORDERED: &str =
+const SLOW_MEMBER: &str =
     "the members have not yet confirmed it; `roundelay status` shows which one is slow";
 
 /// What the answer to a message depends on.
 #[derive(Clone, Copy)]
 enum Awaited {
-    /// Its position in the order.
-    Position,
+    /// The members, which order it, or exchange a value under a lock.
+    Members,
     /// Room in the agent for a published message.
     Room,
     /// The values from before the start of the agent, and its disk.
@@ -46,8 +47,9 @@ pub(super) struct Delay {
 impl Delay {
     pub(super) fn new(channel: &Channel) -> Self {
         let awaited = match channel {
-            Channel::Order => Awaited::Position,
+            Channel::Order => Awaited::Members,
             Channel::Topic { audience: None, retention: Retention::None, .. } => Awaited::Room,
+            Channel::Topic { audience: None, .. } if runs_under_lock() => Awaited::Members,
             Channel::Topic { audience: None, .. } => Awaited::Value,
             Channel::Topic { .. } => Awaited::Audience,
         };
@@ -73,9 +75,9 @@ impl Delay {
     /// Without a fault, only a long delay has a reason. A large message takes a few seconds anyway.
     async fn reason(&self, agent: &Agent, is_long: bool) -> anyhow::Result<Option<String>> {
         let reason = match self.awaited {
-            Awaited::Position => match obstacle(&status(agent).await?) {
+            Awaited::Members => match obstacle(&status(agent).await?) {
                 Some(obstacle) => return Ok(Some(obstacle)),
-                None => is_long.then_some(UNORDERED),
+                None => is_long.then_some(SLOW_MEMBER),
             },
             Awaited::Value => is_long.then_some(UNSAVED),
             Awaited::Audience => is_long.then_some(TOO_FEW),
