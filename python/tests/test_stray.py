@@ -31,6 +31,12 @@ def test_jobs_of_a_stray_may_be_old(stray: FakeAgent, caplog: pytest.LogCaptureF
     assert not roundelay.jobs()[0].may_be_old
 
 
+def test_stray_does_not_deny_a_job(stray: FakeAgent) -> None:
+    stray.methods["Jobs"] = lambda *_: {}
+    with pytest.raises(roundelay.Unavailable, match=WARNING):
+        roundelay.jobs()
+
+
 def test_stray_does_not_deny_a_value(stray: FakeAgent) -> None:
     stray.methods["Values"] = lambda *_: {}
     with pytest.raises(roundelay.Unavailable, match=WARNING):

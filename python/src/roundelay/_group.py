@@ -39,11 +39,13 @@ def members(timeout: float | None, agent: _api.Address | None) -> Steps[list[Mem
 
 def jobs(timeout: float | None, agent: _api.Address | None) -> Steps[list[Job]]:
     answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent)
+    _require_jobs(answer, may_be_old)
     return [to_job(job, may_be_old) for job in answer.jobs]
 
 
 def history(name: str, timeout: float | None, agent: _api.Address | None) -> Steps[list[Run]]:
     answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
+    _require_jobs(answer, may_be_old)
     job = next((job for job in answer.jobs if name == (job.name or job.lock)), None)
 
     if job is None:
@@ -77,6 +79,12 @@ def _read(
         return (yield from question.ask(method, fields)), doubt is not None
 
     return (yield from question.repeat(attempt))
+
+
+def _require_jobs(answer: _api.Proto, may_be_old: bool) -> None:
+    """An empty answer has no place for the doubt, and the right group may have jobs."""
+    if may_be_old and not answer.jobs:
+        raise Unavailable(f"the agent knows no such job, but it {Doubt.STRAY}")
 
 
 def _doubt_of_members(status: _api.Proto) -> Doubt | None:
