@@ -42,7 +42,7 @@ pub fn print(bytes: impl AsRef<[u8]>) {
     }
 }
 
-/// Like [`print`], for a result that the reader must get.
+/// Like [`print()`], for a result that the reader must get.
 pub fn try_print(bytes: impl AsRef<[u8]>) -> io::Result<()> {
     let mut stdout = Stdout::lock();
     stdout.write_all(bytes.as_ref()).and_then(|()| stdout.flush())

@@ -95,7 +95,9 @@ pub(super) fn save(dir: &Dir, what: &[&str], description: &impl Serialize, name:
 
 /// Packs these entries of a directory.
 fn pack(dir: &Path, what: &[&str], name: &Path) {
-    what.iter().for_each(|entry| local_holds::hide_machine(&dir.join(entry)));
+    for entry in what {
+        local_holds::hide_machine(&dir.join(entry));
+    }
 
     let packed = name.with_extension("tar.gz");
     Dir::new().shell(&format!(
