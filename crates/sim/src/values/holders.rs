@@ -1,7 +1,7 @@
 //! Lets one holder of a lock after the other read and replace a value (K10), on links that are slow for values. Meanwhile
 //! members crash, join and are cut off.
 
-use super::machines::Machines;
+use super::machines::{LEASE, Machines};
 use crate::{
     dice::{Dice, ms},
     network::{Rule, Verdict},
@@ -138,10 +138,21 @@ impl Run {
         let machine = self.any_machine();
         self.stalled.set(Some(self.machines.id(machine)));
 
-        let until = self.machines.sim.now() + self.dice.up_to(2 * TURN_MAX);
-        self.wait("the time stands still", |run| run.machines.sim.now() >= until)?;
+        let outage = self.dice.up_to(2 * TURN_MAX);
+        self.work(outage)?;
         self.stalled.set(None);
+
+        // A view change may still begin. A crash during it could leave the group without a majority.
+        self.work(LEASE)?;
         self.await_common_view()
+    }
+
+    fn work(&mut self, span: Duration) -> Checked {
+        let until = self.machines.sim.now() + span;
+        while self.machines.sim.now() < until {
+            self.tick()?;
+        }
+        Ok(())
     }
 
     fn await_common_view(&mut self) -> Checked {
