@@ -77,6 +77,14 @@ impl GroupState {
         Box::pin(self.settle(need)).await.map_err(|doubt| self.refusal(doubt))
     }
 
+    /// Returns when a check finds no majority. The first check comes after one interval, too.
+    pub(crate) async fn cut_off(&self, interval: Duration) {
+        sleep(interval).await;
+        while self.has(Need::Majority) {
+            sleep(interval).await;
+        }
+    }
+
     /// Waits until locks may be granted. The callers pass in the order of their arrival.
     pub(crate) async fn admit_to_lock(&self) -> Result<(), Status> {
         let _turn = self.lock_queue.lock().await;

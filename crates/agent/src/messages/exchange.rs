@@ -119,17 +119,10 @@ impl Messages {
         &self,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let cut_off = async {
-            sleep(CHECK_INTERVAL).await;
-            while self.group.has(Need::Majority) {
-                sleep(CHECK_INTERVAL).await;
-            }
-        };
-
         tokio::select! {
             biased;
             ended = self.unless_closed(Box::pin(work)) => ended?,
-            () = cut_off => Err(unavailable(NO_MAJORITY)),
+            () = self.group.cut_off(CHECK_INTERVAL) => Err(unavailable(NO_MAJORITY)),
             () = sleep(TIMEOUT) => Err(unavailable(TOO_SLOW)),
         }
     }

@@ -36,10 +36,7 @@ use roundelay_client::{
 };
 use roundelay_program::Shutdown;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::{
-    sync::oneshot,
-    time::{sleep, timeout},
-};
+use tokio::{sync::oneshot, time::timeout};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// The parts of the agent that calls use.
@@ -92,13 +89,8 @@ impl Service {
         check_in_use(&sessions.acquirer.holds_status().await)?;
 
         let renewed = timeout(GROUP_TIMEOUT, sessions.acquirer.releaser.calls.renew(request));
-        let cut_off = async {
-            // The observer may find a member with a majority meanwhile.
-            sleep(ANSWER_TIMEOUT).await;
-            while self.calls.group.has(Need::Majority) {
-                sleep(ANSWER_TIMEOUT).await;
-            }
-        };
+        // The observer may find a member with a majority before the first check.
+        let cut_off = self.calls.group.cut_off(ANSWER_TIMEOUT);
         let renewed = tokio::select! {
             renewed = renewed => renewed,
             () = cut_off => return Err(unavailable("the agent cannot reach a majority of the group")),
