@@ -48,8 +48,7 @@ pub(crate) struct Shared {
     pub(crate) wants_fifo: AtomicBool,
     /// The number of the last change of a value.
     pub(crate) values_end: watch::Sender<u64>,
-    /// The last ticket for an exchange of values, and the last one that is finished.
-    pub(crate) exchange_ticket: AtomicU64,
+    /// The ticket of the last finished exchange of values.
     pub(crate) exchanged: watch::Sender<u64>,
     pub(crate) job_watchers: JobWatchers,
     /// Whether the table of holds had an entry at the last timer.
@@ -118,7 +117,6 @@ impl Shared {
             fifo_rumors: Subscribers::new(),
             wants_fifo: AtomicBool::new(false),
             values_end: watch::Sender::new(0),
-            exchange_ticket: AtomicU64::new(0),
             exchanged: watch::Sender::new(0),
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),

@@ -31,7 +31,7 @@ use roundelay_core::{
     stack::{Progress, Stack},
     values::{Command, Refusal},
 };
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
 /// The reason why a value was not changed, or not saved.
@@ -155,7 +155,7 @@ impl Node {
     /// If a member runs a version without [exchanges](roundelay_core::rules::EXCHANGES), this returns at once.
     pub async fn exchange_values(&self) {
         let shared = self.shared();
-        let ticket = shared.exchange_ticket.fetch_add(1, Ordering::SeqCst) + 1;
+        let ticket = shared.ticket();
         self.requests().send_now(Request::Values(Command::Exchange(ticket)));
 
         let mut exchanged = shared.exchanged.subscribe();
