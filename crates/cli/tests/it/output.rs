@@ -10,9 +10,9 @@ use table::{BIG, Kind, Row, TOO_SLOW};
 
 /// The number of runs that start at the same time.
 const WORKERS: usize = 8;
-/// The time for which a slow reader does not read. It exceeds the wait of a stopped command.
+/// A slow reader pauses this long. A stopped command gives up sooner.
 const PAUSE: Duration = secs(2);
-/// The time between two lines of input, in which a command notices that its reader has exited.
+/// The pause between two lines of input. It lets a command notice that its reader has exited.
 const LINE_GAP: Duration = ms(300);
 
 /// A command that still runs, with its own agents if it has any.
