@@ -169,8 +169,9 @@ impl Roles {
 
     /// Returns the only group that this node may begin to follow, if its plan names one that still has members.
     pub(crate) fn group_to_join(&self, gossip: &Gossip) -> Option<u64> {
-        let is_joiner = self.me.is_automatic() && self.founders.is_empty();
-        let plan = self.plan().filter(|plan| is_joiner && !Fleet(gossip).has_outlived(plan))?;
+        let plan = self
+            .plan()
+            .filter(|plan| self.me.is_automatic() && !Fleet(gossip).has_outlived(plan))?;
 
         // Members of earlier versions send no plan after a recovery, which changes the id.
         Fleet(gossip).remains_of(plan, &self.me.name).is_none().then_some(plan.group_id)

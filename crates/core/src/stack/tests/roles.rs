@@ -105,6 +105,33 @@ fn volunteers_do_not_wait_for_each_other() {
     }
 }
 
+/// The members are not in the list of the founders, so only the plan can lead those to the group.
+#[test]
+fn founders_without_records_do_not_wait_for_each_other() {
+    let founder = |i: usize, instance| automatic(i, 2, instance, Storage::Memory);
+    let mut fleet = Group::new(5, 1, |i| Stack::new(founder(i, i as u128)));
+    fleet.start();
+    fleet.configure(0, "", 5);
+    fleet.run(10_000 * MS);
+
+    let dead = [0, 1, 3, 4];
+    for i in dead {
+        fleet.kill(i);
+    }
+    fleet.run(5000 * MS);
+    fleet.force(2, &dead);
+    fleet.run(5000 * MS);
+    fleet.check_roles(1);
+
+    (0..2).for_each(|i| fleet.replace(founder(i, 100 + i as u128)));
+    for (i, contact) in [(0, 1), (1, 0)] {
+        let join = gossip::Command::Join { name: name(contact), address: format!("{contact}") };
+        fleet.command(i, Command::Gossip(join));
+    }
+    fleet.run(20_000 * MS);
+    fleet.check_roles(3);
+}
+
 #[test]
 fn observer_with_less_storage_is_not_promoted() {
     let mut fleet = fleet(3, 1);
