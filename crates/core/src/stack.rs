@@ -365,15 +365,23 @@ impl Protocol for Stack {
             self.show_view_to_values(cx);
         }
 
-        if cx.checks_invariants()
-            && let Some(group) = &self.group
-        {
-            group.check_invariants(self.leaving, cx.now());
+        if cx.checks_invariants() {
+            self.check_invariants(cx.now());
         }
     }
 }
 
 impl Stack {
+    #[cold]
+    fn check_invariants(&self, now: Time) {
+        if let Some(group) = &self.group {
+            group.check_invariants(self.leaving, now);
+        }
+        if let Some(role) = &self.role {
+            role.roles.machine.check_invariants(self.view());
+        }
+    }
+
     fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
         let record = saved.as_ref().map(|saved| Box::new(saved.record.clone().into()));
 

@@ -143,6 +143,18 @@ impl Departure {
         }
     }
 
+    /// Panics if an invariant is violated.
+    pub(super) fn check_invariants(&self, is_round_set: bool) {
+        let is_under_way = self.wait.is_some() || self.owes_answer || self.draining_since.is_some();
+        assert!(!is_under_way || self.has_begun(), "only the application begins a departure");
+
+        if matches!(self.wait, Some(Wait::Successor | Wait::Window)) {
+            assert!(is_round_set, "a timer ends each wait");
+        } else {
+            assert!(!self.owes_answer, "the application drains once the place is settled");
+        }
+    }
+
     /// A new view starts a new step, so that a successor that joins late still has time to catch up.
     fn deadline(&self, since: Time) -> Time {
         if let Some(draining_since) = self.draining_since {

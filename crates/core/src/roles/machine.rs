@@ -3,6 +3,8 @@
 //! The inputs only note what has happened. [`Roles::update`] follows each of them, because the decision also needs the
 //! state of gossip and of the group.
 
+mod invariants;
+
 use super::{
     Command, Event, Message, Timer,
     departure::{Departure, Exit, Progress, Situation},
