@@ -3,6 +3,7 @@
 mod case;
 mod counts;
 mod diagram;
+mod excuses;
 mod export;
 mod fleet;
 mod gossip;

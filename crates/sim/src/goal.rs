@@ -2,7 +2,7 @@
 //!
 //! * `observe` records what the applications ask for, and which answers they get.
 //! * `check` lists the goals that are not reached yet.
-//! * `stuck` recognizes groups that cannot continue, and so cannot reach their goals.
+//! * `standstill` explains why a group cannot continue, and so cannot reach its goals.
 //! * `background` lists the messages that an idle group may send.
 //! * `counts` has the statistics of a run.
 
@@ -10,11 +10,12 @@ mod background;
 mod check;
 mod counts;
 mod observe;
-mod stuck;
+mod standstill;
 
 pub use background::is_background;
 pub(crate) use background::is_search_of_old_member;
 pub use counts::Counts;
+pub(crate) use standstill::Fate;
 
 use crate::invariant::Instance;
 use roundelay_core::{gossip::Origin, tokenring::LockName, view::View};
@@ -72,6 +73,7 @@ const SPREAD: Goal = goal("rumors_spread", "docs/internals/gossip.md: everybody"
 pub(crate) const JOINED: Goal = goal("members_agree", "docs/internals/gossip.md: members");
 /// In a stable network, prefix delegation must send one copy to each node.
 pub(crate) const ONE_COPY: Goal = goal("one_copy", "docs/internals/gossip.md: prefix delegation");
+pub(crate) const CONVERGED: Goal = goal("values_converge", "docs/internals/values.md: checks");
 
 pub(crate) const FILLED: Goal = goal("view_filled", "docs/internals/roles.md: promotion");
 pub(crate) const RETIRED: Goal = goal("surplus_retired", "docs/internals/roles.md: retirement");
@@ -93,7 +95,7 @@ pub(crate) struct Goals {
     views: BTreeMap<Instance, u64>,
     /// The view of the last beat of each instance, even if it only votes or has left since.
     beats: BTreeMap<Instance, u64>,
-    newest: Option<View>,
+    pub(crate) newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
     /// The last view that began with a loss, or 0.
@@ -130,6 +132,10 @@ impl Goals {
     /// The last position that an instance has delivered, or 0.
     pub(crate) fn delivered(&self, who: Instance) -> u64 {
         self.delivered.get(&who).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn has_left(&self, who: Instance) -> bool {
+        self.left.contains(&who)
     }
 
     /// Returns the decided views from this number on.

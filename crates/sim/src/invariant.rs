@@ -18,6 +18,7 @@ mod admission;
 mod answers;
 mod arrivals;
 mod bounded_turns;
+mod branches;
 mod causal_order;
 mod circulation;
 mod common_end;
@@ -53,17 +54,19 @@ mod view_synchrony;
 mod views;
 mod whole_snapshots;
 
+pub(crate) use branches::Branches;
 pub(crate) use exclusion::may_share;
 
 use crate::{sim::Step, system::SystemUnderTest};
 use roundelay_core::{
-    gossip::Origin,
+    gossip::{self, Origin, Topic},
     id::{InstanceId, NodeId},
     multicast::LogEntry,
     protocol::{Effect, EffectOf, Input, InputOf, To},
     stack::{self, Stack},
     time::Time,
     tokenring::LockName,
+    values,
     view::{Member, Record},
 };
 
@@ -92,6 +95,21 @@ impl<'a> Seen<'a> {
             Effect::Save(record) => (!record.is_blank()).then_some(Self::Saved(record)),
             Effect::Append(entry) => Some(Self::Appended(entry)),
             Effect::SetTimer { .. } | Effect::CancelTimer(_) | Effect::Trim(_) => None,
+        }
+    }
+
+    /// Returns the ticket, the topic and the payload of a request for a rumor. A change of a value is one, too.
+    fn publication(self) -> Option<(u64, &'a Topic, &'a [u8])> {
+        let Self::Input(Input::Command(command)) = self else { return None };
+
+        match command {
+            stack::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }) => {
+                Some((*ticket, topic, payload))
+            }
+            stack::Command::Values(values::Command::Set { ticket, topic, payload }) => {
+                Some((*ticket, topic, payload.as_deref().unwrap_or_default()))
+            }
+            _ => None,
         }
     }
 
@@ -159,6 +177,8 @@ trait Invariant {
     /// Whether the property can be checked in an incomplete history. Such a history has all inputs
     /// of some nodes from the start, but other nodes may have acted, too.
     const ALLOWS_GAPS: bool = false;
+    /// Whether the property holds for the nodes of all branches together.
+    const SPANS_BRANCHES: bool = false;
 
     /// Checks one observation of the instance `who`. The `facts` already include it.
     ///
@@ -171,6 +191,10 @@ trait Invariant {
 struct Facts {
     /// Whether the history may be incomplete. Only `views` is kept up to date then.
     has_gaps: bool,
+    /// Whether the node of the current step is on another branch.
+    is_elsewhere: bool,
+    /// Whether there are other branches.
+    has_rivals: bool,
     views: views::Views,
     reach: reach::Reach,
     arrivals: arrivals::Arrivals,
@@ -178,9 +202,15 @@ struct Facts {
 
 impl Facts {
     fn see(&mut self, who: Instance, seen: Seen<'_>) {
-        self.views.see(who, seen);
         if !self.has_gaps {
             self.reach.see(who, seen);
+        }
+        if self.is_elsewhere {
+            return;
+        }
+
+        self.views.see(who, seen);
+        if !self.has_gaps {
             self.arrivals.see(who, seen, &self.views);
         }
     }
@@ -293,10 +323,10 @@ impl Invariants {
 /// An error has the name and the source of the violated invariant, and the details.
 type Verdict = Result<(), (&'static str, &'static str, String)>;
 
-/// Passes an observation to an invariant, unless it needs a complete history and there is none.
+/// Passes an observation to an invariant, unless the history is too incomplete for it, or of another branch.
 #[inline]
 fn check<I: Invariant>(it: &mut I, who: Instance, seen: Seen<'_>, facts: &Facts) -> Verdict {
-    if facts.has_gaps && !I::ALLOWS_GAPS {
+    if (facts.has_gaps && !I::ALLOWS_GAPS) || (facts.is_elsewhere && !I::SPANS_BRANCHES) {
         return Ok(());
     }
     it.check(who, seen, facts).map_err(|what| (I::NAME, I::SOURCE, what))

@@ -7,8 +7,9 @@
 //!   applications, and `clients` the machines that use holds.
 //! * [`invariant`] has the safety properties, which are checked after every step. [`goal`] has the
 //!   liveness properties, which must hold once the faults are over. `limits` has the bounds of a
-//!   node's memory.
-//! * [`run`] runs a scenario, and returns a report or the first violation.
+//!   node's memory, and `places` the size and the storage that a view should have.
+//! * [`run`] runs a scenario, and returns a report or the first violation. [`excuse`] names all that a
+//!   report does not vouch for.
 //! * [`replay`] repeats the recorded runs of real nodes, and checks them in the same way.
 //! * [`story`] plays scripts, and writes readable transcripts.
 //! * [`attempt`] runs a scenario, and reports a panic as a failure.
@@ -16,7 +17,7 @@
 //! * [`trace`] prints each step of a run as one line.
 //! * [`gossip`] spreads rumors among thousands of nodes, and compares our strategy with published
 //!   ones.
-//! * [`values`] checks that retained values converge.
+//! * [`values`] checks how agents use retained values.
 //! * [`jobs`] calls one job for weeks, while operators change, pause and run it.
 //! * [`fleet`] runs thousands of whole nodes, and measures how their group replaces a member.
 //!
@@ -28,6 +29,7 @@ mod attempt;
 mod clients;
 mod cron;
 pub mod dice;
+pub mod excuse;
 pub mod fault;
 pub mod fleet;
 pub mod goal;
@@ -36,6 +38,7 @@ pub mod invariant;
 pub mod jobs;
 mod limits;
 mod network;
+mod places;
 mod queue;
 pub mod replay;
 pub mod run;

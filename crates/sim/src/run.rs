@@ -5,16 +5,19 @@
 
 mod fleet;
 mod instances;
+mod leaving;
 mod links;
 mod operator;
 mod outcome;
+mod progress;
+mod values;
 
 use crate::{
     clients::Clients,
     dice::{Dice, ms},
-    fault::Fault,
+    excuse::{Excuse, Excuses},
     goal::{EMPTIED, Goals, Unmet, is_background, is_search_of_old_member},
-    invariant::{Instance, Invariants, Seen},
+    invariant::{Branches, Instance, Invariants, Seen},
     limits::{self, Meter},
     network::Partition,
     queue::Queue,
@@ -27,8 +30,11 @@ use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
-use roundelay_core::{change, gossip, holds, id::NodeId, protocol::Input, stack, time::Time};
+use roundelay_core::{
+    change, gossip, holds, id::NodeId, protocol::Input, roles, stack, time::Time,
+};
 use std::collections::{BTreeMap, BTreeSet};
+use values::Values;
 
 /// A run with more steps than this counts as endless.
 const STEPS_MAX: u64 = 2_000_000;
@@ -55,33 +61,24 @@ pub fn run<P: SystemUnderTest>(
     let mut run = Run::new(scenario, watch);
     run.advance(Time::ZERO + scenario.fault_time)?;
     run.sim.heal();
-    let healing = run.reach_goals()?;
-    if !run.stuck {
+    let healing = run.recover()?;
+    if run.standstill.is_none() {
         run.overcome_incidents()?;
     }
+
     // The observers of a group that has stopped for good go on volunteering.
-    if !run.stuck || scenario.fleet.is_none() {
+    if run.standstill.is_none() || scenario.fleet.is_none() {
         run.expect_silence()?;
     }
 
-    if !run.stuck {
-        let operator = Operator::new(scenario, &mut run.sim, &mut run.clients, run.watch);
+    if run.standstill.is_none() {
         if scenario.has_operator() {
-            run.goals.counts.stuck += u64::from(!operator.run()?);
+            run.standstill = Operator::new(&mut run).run()?;
         } else if scenario.fault_plan.drills {
-            operator.drill()?;
+            Operator::new(&mut run).drill()?;
         }
     }
-
-    run.goals.counts.add(run.clients.counts());
-    Ok(Report {
-        hash: run.sim.trace_hash(),
-        steps: run.sim.steps(),
-        time: run.sim.now().since(Time::ZERO),
-        healing,
-        counts: run.goals.counts,
-        faults: run.sim.tally(),
-    })
+    Ok(run.report(healing))
 }
 
 /// Returns how long the group may go on sending after all goals are reached.
@@ -98,14 +95,16 @@ fn settling_time(scenario: &Scenario) -> Duration {
     if scenario.gossip_retains() { longest } else { longest.max(SETTLE_WITH_DROPS) }
 }
 
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Run<'a, P: SystemUnderTest> {
     scenario: &'a Scenario,
     watch: &'a mut dyn FnMut(&Step<'_, P>),
     sim: Simulator<P>,
     /// The random stream for everything around each node.
     dice: BTreeMap<NodeId, Dice>,
-    invariants: Invariants,
+    branches: Branches,
+    /// The values, if the applications set any.
+    values: Option<Values>,
+    excuses: Excuses,
     goals: Goals,
     applications: BTreeMap<NodeId, Application>,
     clients: Clients<'a>,
@@ -118,18 +117,16 @@ struct Run<'a, P: SystemUnderTest> {
     planned_until: Time,
     /// Whether only background messages are allowed.
     quiet: bool,
-    /// Whether the group has stopped for good, as specified.
-    stuck: bool,
+    /// The reason, if the group has stopped for good.
+    standstill: Option<Excuse>,
     /// Whether the incidents of a fleet have begun. They decide which machines run.
     has_incidents: bool,
-    /// Whether the operator of a fleet has used `force`, which ends the single chain of views.
-    has_forced: bool,
-    /// Nodes that will crash at the next opportunity.
-    crashing: BTreeSet<NodeId>,
+    /// Earlier instances whose disks their nodes still have.
+    inherited: BTreeSet<Instance>,
     /// Instances that were asked to leave.
     leavers: BTreeSet<Instance>,
-    /// The number of nodes that crashed before the group existed.
-    crashed_early: usize,
+    /// Those of them whose hand-over has ended.
+    departed: BTreeSet<Instance>,
     meter: Meter,
     /// The links of nodes that join a gossip network.
     links: Links,
@@ -141,6 +138,10 @@ struct Run<'a, P: SystemUnderTest> {
 enum Control {
     /// The application of this instance leaves the group.
     Leave(Instance),
+    /// This instance has handed over its place, or gives that up.
+    Depart(Instance),
+    /// This instance must have left by that time.
+    LimitLeave(Instance, Time),
     /// The process of this instance ends.
     Stop(Instance),
     /// A node crashes, now or at the next opportunity.
@@ -176,12 +177,20 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         // All goals would count as reached while no node runs yet.
         let starts = scenario.nodes.iter().map(|node| node.start);
         let planned_until = starts.fold(Time::ZERO + scenario.fault_time, Time::max);
+
+        let mut invariants = Invariants::new(scenario.ring.clone(), scenario.turn());
+        for observer in scenario.nodes.iter().filter(|node| node.config.group.is_none()) {
+            invariants.add_observer(observer.id());
+        }
+
         let mut run = Self {
             scenario,
             watch,
             sim,
             dice: scenario.ids().map(|node| (node, dice.split())).collect(),
-            invariants: Invariants::new(scenario.ring.clone(), scenario.turn()),
+            branches: Branches::new(invariants),
+            values: scenario.has_values().then(Values::default),
+            excuses: Excuses::default(),
             goals: Goals::default(),
             applications: scenario.nodes.iter().map(application).collect(),
             clients: Clients::new(scenario),
@@ -190,19 +199,47 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             controls: Queue::new(),
             planned_until,
             quiet: false,
-            stuck: false,
+            standstill: None,
             has_incidents: false,
-            has_forced: false,
-            crashing: BTreeSet::new(),
+            inherited: BTreeSet::new(),
             leavers: BTreeSet::new(),
-            crashed_early: 0,
+            departed: BTreeSet::new(),
             meter: Meter::default(),
             links: Links::default(),
             steps_max: STEPS_MAX * (pairs / STEPS_MAX_NODES.pow(2)).max(1),
         };
+
+        for node in &scenario.nodes {
+            run.configure(node.id(), node.start);
+        }
         run.plan_faults();
         run.plan_fleet();
         run
+    }
+
+    fn report(mut self, healing: Duration) -> Report {
+        let scenario = self.scenario;
+        let no_group =
+            (scenario.group && !scenario.group_can_start()).then_some(Excuse::NoBootstrap);
+        let drops = (!scenario.gossip_retains()).then_some(Excuse::DroppedRumors);
+        for excuse in [self.standstill, self.branches.excuse, no_group, drops].into_iter().flatten()
+        {
+            self.excuses.note(excuse);
+        }
+
+        let mut counts = self.goals.counts;
+        counts.add(self.clients.counts());
+        counts.stuck = u64::from(self.standstill.is_some());
+
+        Report {
+            hash: self.sim.trace_hash(),
+            steps: self.sim.steps(),
+            time: self.sim.now().since(Time::ZERO),
+            healing,
+            counts,
+            faults: self.sim.tally(),
+            excuses: self.excuses,
+        }
     }
 
     fn plan_faults(&mut self) {
@@ -266,43 +303,6 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         self.controls.push(at, control);
     }
 
-    /// Runs until all goals are reached. Returns the time since the last planned event.
-    fn reach_goals(&mut self) -> Result<Duration, Failure> {
-        loop {
-            let now = self.sim.now();
-            self.planned_until = self.planned_until.max(self.clients.busy_until());
-            if now >= self.planned_until {
-                let mut unmet = self.goals.unmet(self.scenario, &self.running());
-                unmet.extend(self.clients.unmet(&self.sim));
-                if unmet.is_empty() {
-                    unmet = self.unmet_roles();
-                }
-                if unmet.is_empty() {
-                    unmet = self.unmet_members();
-                }
-                let waited = now.since(self.planned_until);
-                if unmet.is_empty() {
-                    return Ok(waited);
-                }
-                if waited > self.scenario.patience {
-                    let record = |node| self.sim.disk(node).record();
-                    let is_stuck =
-                        self.goals.is_stuck(&self.running(), self.scenario.is_durable(), record)
-                            && self.may_be_stuck();
-                    if !is_stuck || self.has_incidents {
-                        return Err(Failure::Unreached(unmet));
-                    }
-                    self.stuck = true;
-                    self.goals.counts.stuck += 1;
-                    return Ok(waited);
-                }
-            }
-            // A fleet waits much longer, and checking costs more than its steps.
-            let is_fleet = self.scenario.fleet.is_some();
-            self.advance(now + POLL_INTERVAL * if is_fleet { 10 } else { 1 })?;
-        }
-    }
-
     /// Checks that the nodes become idle.
     fn expect_silence(&mut self) -> Result<(), Failure> {
         self.finish_joining()?;
@@ -314,25 +314,13 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         self.expect_one_copy_each()
     }
 
-    /// Whether the group may have stopped for good. There are three causes: a disk was lost, the
-    /// last member left while the others were cut off, or the group needs a joiner that has left.
-    fn may_be_stuck(&self) -> bool {
-        let tally = self.sim.tally();
-        // After a power cut, a total order without durable logs needs all members (V5).
-        let forgets = self.scenario.protocols.order && !self.scenario.is_durable();
-        let needs_all = forgets && tally.of(Fault::PowerCut) > 0;
-        tally.of(Fault::RestartWithoutDisk) > 0
-            || self.goals.is_abandoned()
-            || (needs_all && self.goals.lists_departed_joiner())
-    }
-
     fn running(&self) -> Vec<Instance> {
         self.sim.running().map(|(node, _)| self.instances[&node]).collect()
     }
 
     /// Checks that idle nodes have empty buffers.
     fn expect_nothing_left(&self) -> Result<(), Failure> {
-        if self.stuck {
+        if self.standstill.is_some() {
             return Ok(());
         }
         let had_restarts = !self.restarted.is_empty();
@@ -363,8 +351,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         (self.watch)(&step);
         let (node, time, who) = (step.node, step.time, self.instances[&step.node]);
         let name = || self.scenario.name(node).into();
-        let checked = if self.has_forced { Ok(()) } else { self.invariants.check(who, &step) };
-        checked
+        self.branches
+            .check(who, &step)
+            .and_then(|()| self.values.as_mut().map_or(Ok(()), |values| values.check(&step)))
             .and_then(|()| self.meter.measure(self.scenario, &step))
             .map_err(|violation| Failure::Violation { violation, name: name() })?;
         self.clients.observe(&step)?;
@@ -374,7 +363,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             let Seen::Sent(to, message) = seen else { continue };
             self.links.count_copies(to, message);
             if self.quiet
-                && !is_background(message, self.scenario, self.stuck)
+                && !is_background(message, self.scenario, self.standstill.is_some())
                 && !is_search_of_old_member(who, message)
             {
                 let message = format!("{message:?}");
@@ -392,7 +381,8 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     fn react(&mut self, who: Instance, reaction: Reaction) {
-        let Reaction { commands, links, saves, has_started, has_left, gives_way } = reaction;
+        let Reaction { commands, links, saves, has_started, has_handed_over, has_left, gives_way } =
+            reaction;
         let (node, now) = (who.node, self.sim.now());
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
@@ -411,10 +401,13 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         for event in &links {
             self.on_link_event(node, event);
         }
-        if gives_way && self.has_forced {
+        if gives_way && self.branches.has_forked() {
             // An agent restarts, and joins the group that has replaced its own.
             self.control(now, Control::Stop(who));
             self.control(now + ms(100), Control::Restart(node, true));
+        }
+        if has_handed_over {
+            self.depart(who);
         }
         if has_left && !self.scenario.all_leave {
             // The process sends its remaining messages before it ends.
@@ -425,6 +418,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
 }
 
 /// The reaction of a node's application and driver to a step.
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 struct Reaction {
     /// The commands of the application, with their delays.
     commands: Vec<(Duration, stack::Command)>,
@@ -432,6 +426,7 @@ struct Reaction {
     links: Vec<gossip::Event>,
     saves: Vec<holds::Save>,
     has_started: bool,
+    has_handed_over: bool,
     has_left: bool,
     /// Whether the node gives way to a group that `force` has created without it.
     gives_way: bool,
@@ -447,6 +442,9 @@ impl Reaction {
             stack::Event::Gossip(event) => Some(event.clone()),
             _ => None,
         });
+        let has_handed_over = step
+            .events()
+            .any(|event| matches!(event, stack::Event::Roles(roles::Event::HandedOver)));
         let has_left = step.events().any(|event| matches!(event, stack::Event::LeaveDone));
         let saves = step.events().filter_map(|event| match event {
             stack::Event::Holds(holds::Event::Save(save)) => Some(holds::Save::clone(save)),
@@ -460,6 +458,7 @@ impl Reaction {
             links: links.collect(),
             saves: saves.collect(),
             has_started,
+            has_handed_over,
             has_left,
             gives_way,
         }

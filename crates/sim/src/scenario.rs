@@ -11,12 +11,13 @@ mod instances;
 mod part;
 mod settings;
 mod shape;
+mod values;
 mod workload;
 
 pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
-pub(crate) use fleet::{Fleet, Incident, Intervention, Machine, Shutdown};
+pub(crate) use fleet::{Fleet, Incident, Intervention, Machine, Shutdown, Stop, Targets};
 pub use holds::HoldTask;
 pub(crate) use holds::{Habit, HoldAction, Usage};
 pub use instances::set_instance;
@@ -255,9 +256,15 @@ impl Scenario {
         self.group_can_start() && lock.is_some_and(|lock| lock.idle.is_some())
     }
 
-    /// Whether messages are on disk before they are acknowledged. All nodes have the same setting.
+    /// Whether the first node has messages on disk before it acknowledges them. Only in a fleet do the others differ.
     pub fn is_durable(&self) -> bool {
-        self.group_config().and_then(|group| group.order.as_ref()).is_some_and(|it| it.durable)
+        self.has_log(self.nodes[0].id())
+    }
+
+    pub(crate) fn has_log(&self, node: NodeId) -> bool {
+        let plan = self.nodes.iter().find(|plan| plan.id() == node);
+        let order = plan.and_then(|plan| plan.config.group.as_ref()?.order.as_ref());
+        order.is_some_and(|order| order.durable)
     }
 
     /// Whether joiners ask for snapshots. All nodes have the same setting.

@@ -8,6 +8,7 @@ use roundelay_core::{
     stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Wait},
+    values,
 };
 use std::collections::BTreeMap;
 
@@ -29,6 +30,15 @@ pub enum Task {
     Send(usize),
     /// Publish a rumor of this size.
     Publish(usize),
+    /// Change a value.
+    Set {
+        /// The number of its topic.
+        topic: usize,
+        /// Its size. `None` removes the value.
+        bytes: Option<usize>,
+        /// The time of day on the machine.
+        time_ms: u64,
+    },
     /// Leave the group.
     Leave,
     /// Do nothing. It replaces a removed task, so that the others keep their numbers.
@@ -197,6 +207,18 @@ impl Application {
             Task::Job(work) => self.cron.call(ticket, self.now + after, work),
             Task::Send(bytes) => {
                 Command::Order(multicast::Command::Send { ticket, payload: self.text(bytes) })
+            }
+            Task::Set { topic, bytes, time_ms } => {
+                let mut stamp = gossip::Stamp::default();
+                stamp.time_ms = time_ms;
+
+                let topic = gossip::Topic::new(&format!("t{topic}")).expect("a topic");
+                let payload = bytes.map(|bytes| self.text(bytes));
+                Command::Values(values::Command::Set {
+                    ticket,
+                    topic: topic.with_stamp(stamp),
+                    payload,
+                })
             }
             Task::Publish(bytes) => {
                 let payload = self.text(bytes);

@@ -1,51 +1,7 @@
-//! Fleets, whose groups keep their own voters.
+//! Large fleets, whose groups keep their own voters.
 
-use roundelay_core::{Effect, change::Body, rules, stack::Message};
-use roundelay_sim::{
-    Fault, Scenario, attempt,
-    fault::Tally,
-    fleet::{self, Unfinished},
-    goal::Counts,
-};
+use roundelay_sim::fleet::{self, Unfinished};
 use std::time::Duration;
-
-const FLEETS: u64 = 80;
-
-#[test]
-fn random_fleets_pass_and_change_their_roles() {
-    let mut counts = Counts::default();
-    let mut faults = Tally::default();
-    let mut old_proposals = 0;
-
-    for seed in (0..FLEETS).map(|number| number * 10 + 9) {
-        let result = attempt(&Scenario::fleet(seed), &mut |step| {
-            let proposes = step.effects.iter().any(|effect| {
-                let Effect::Send { message: Message::Change(sent), .. } = effect else {
-                    return false;
-                };
-                matches!(sent.body, Body::Accept { .. })
-            });
-            let is_old = rules::known_to(step.machine.instance()) < rules::ROLES;
-            old_proposals += u64::from(proposes && is_old);
-        });
-
-        let report = result.unwrap_or_else(|it| panic!("roundelay sim run --seed {seed}: {it}"));
-        counts.add(&report.counts);
-        faults.add(&report.faults);
-    }
-
-    assert!(counts.stuck <= FLEETS / 10, "{} groups have lost a quorum for good", counts.stuck);
-    for (count, least, what) in [
-        (counts.promoted, 100, "promotions"),
-        (counts.retired, 100, "retirements"),
-        (counts.replaced, 30, "replaced machines"),
-        (counts.outlasted, 10, "incidents that holders outlast"),
-        (faults.of(Fault::Force), 3, "recoveries"),
-        (old_proposals, 3, "proposals with older rules"),
-    ] {
-        assert!(count >= least, "only {count} {what} in {FLEETS} fleets");
-    }
-}
 
 #[test]
 fn few_of_many_observers_volunteer_for_a_dead_member() {

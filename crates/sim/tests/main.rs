@@ -23,4 +23,5 @@ mod replay;
 mod restart;
 mod rules;
 mod shrink;
+mod sweep;
 mod values;

@@ -3,12 +3,12 @@
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::{Scenario, attempt, run::Failure, shrink::shrink};
 
-/// Returns the first seeds that fail with this mutation.
+/// Returns the first seeds that violate an invariant with this mutation. Runs that miss a goal take much longer.
 fn failing(mutation: Mutation) -> impl Iterator<Item = (Scenario, Failure)> {
     (0..1000).map(Scenario::new).filter_map(move |mut scenario| {
         scenario.settings.mutation = Some(mutation);
         let failure = attempt(&scenario, &mut |_| ()).err()?;
-        Some((scenario, failure))
+        matches!(failure, Failure::Violation { .. }).then_some((scenario, failure))
     })
 }
 

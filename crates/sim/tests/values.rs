@@ -1,29 +1,10 @@
-//! Retained values converge under partitions, restarts and wrong clocks.
+//! Agents know when they have the retained values, and holders of a lock read the newest one.
 
 use roundelay_sim::values::{
     agents::{self, Omission},
-    holders, run,
+    holders,
 };
 use std::env;
-
-#[test]
-fn values_converge() {
-    let seeds = env::var("VALUE_SEEDS").map_or(200, |seeds| seeds.parse().unwrap());
-    let reports =
-        (0..seeds).map(|seed| run(seed, true).unwrap_or_else(|why| panic!("seed {seed}: {why}")));
-    let (changes, restarts, fetched) = reports.fold((0, 0, 0), |sum, report| {
-        (sum.0 + report.changes, sum.1 + report.restarts, sum.2 + report.fetched)
-    });
-
-    println!("{seeds} runs: {changes} changes, {restarts} restarts, {fetched} fetched values");
-    assert!(changes > 20 * seeds && restarts > 3 * seeds && fetched > 10 * seeds);
-}
-
-#[test]
-fn rumors_alone_are_not_enough() {
-    let failures = (0..20).filter_map(|seed| run(seed, false).err());
-    assert!(failures.filter(|why| why.contains("different values")).count() > 2);
-}
 
 #[test]
 fn agents_vouch_only_for_what_they_have() {

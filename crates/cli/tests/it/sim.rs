@@ -35,7 +35,7 @@ fn runs_are_reproducible() {
     let [one, two] = [(); 2].map(|()| sim("run --seed 11").ok());
     assert_eq!(one, two);
     assert!(one.starts_with("seed 11: "), "{one}");
-    assert_contains(&one, "all guarantees held\n  hash ");
+    assert_contains(&one, " guarantees held\n  hash ");
     assert_ne!(one, sim("run --seed 12").ok());
 }
 
@@ -84,9 +84,12 @@ fn sweep_is_independent_of_threads() {
         assert!(!one[field].is_null(), "{field}");
         assert_eq!(one[field], two[field], "{field}");
     }
+    assert_eq!(one["excuses"], two["excuses"]);
+    assert!(one["excuses"]["standstill"]["majority_lost"].is_number(), "{one}");
     assert_eq!(one["seeds"], 50);
     assert_eq!(one["violations"], 0);
-    let other = last(&events("sweep --seeds 1..21"), "summary");
+    let other = last(&events("sweep --seeds 1..21 --keep-going"), "summary");
+    assert_eq!(other["failed_seeds"], json!([]));
     assert_ne!(one["hash"], other["hash"]);
 }
 
@@ -94,8 +97,8 @@ fn sweep_is_independent_of_threads() {
 fn sweep_prints_totals() {
     let Ended { stdout, stderr, .. } =
         sim("sweep --seeds 5..25 --protocol gossip --nodes 4").prints(0, "");
-    assert!(stdout.starts_with("20 seeds, 5..25: all guarantees held\n  hash "), "{stdout}");
-    for word in ["seeds/s", "per second of CPU time", "rumors"] {
+    assert!(stdout.starts_with("20 seeds, 5..25: all checked guarantees held\n  hash "), "{stdout}");
+    for word in ["seeds/s", "per second of CPU time", "\n  waived ", "dropped rumors"] {
         assert_contains(&stdout, word);
     }
     assert!(!stdout.contains("grants"), "{stdout}");
@@ -216,13 +219,13 @@ fn story_without_a_rule_describes_its_own_run() {
 
 #[test]
 fn sweep_page_is_written() {
-    let parts = ["<td>all guarantees held", "<td>exclusion", "deliveries</text>"];
+    let parts = ["<td>waived", "<td>exclusion", "deliveries</text>"];
     check_page(&Dir::new(), "sweep --seeds 0..20", &parts);
 }
 
 #[test]
 fn run_page_is_written() {
     let fault = "~ for 3.4 s p6 → p2 is cut";
-    let parts = ["<td>all guarantees held", "deliveries</text>", "p1 ! asked", fault];
+    let parts = [" guarantees held", "deliveries</text>", "p1 ! asked", fault];
     check_page(&Dir::new(), "run --seed 7 --quiet", &parts);
 }

@@ -165,7 +165,7 @@ The output begins with the names of the faults and tasks in the run, for --witho
 without a number selects all of its kind; blackout:2-4 selects three of them. The rest of the run stays \
 as similar as possible.
 
-Exit codes: 0 all guarantees held; 1 a guarantee was violated; 2 invalid usage.")]
+Exit codes: 0 no violation; 1 a guarantee was violated; 2 invalid usage.")]
 pub struct Run {
     /// Seed that determines the whole run
     #[arg(long, value_name = "S")]
@@ -210,7 +210,11 @@ run, and then reduces the run to the faults and tasks that are needed. The hash 
 every run; it is the same on every machine and with any --jobs. Without --protocol and --nodes, a seed \
 that ends in 9 is a fleet: it has more machines than members, and its group keeps its own voters.
 
-Exit codes: 0 all guarantees held; 1 a guarantee was violated; 2 invalid usage; 130 interrupted.")]
+The summary counts the runs in which a group waits for ever, a check was waived, or an incident was \
+skipped, each by its reason. These are no violations: a group that has lost most of its disks has to \
+wait.
+
+Exit codes: 0 no violation; 1 a guarantee was violated; 2 invalid usage; 130 interrupted.")]
 pub struct Sweep {
     /// Seeds from A up to B, without B
     #[arg(long, value_name = "A..B", value_parser = seeds)]
@@ -222,6 +226,10 @@ pub struct Sweep {
     /// Number of runs at the same time [default: one per CPU core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
+
+    /// Go on after a seed fails, and list all that do, without reducing their runs
+    #[arg(long)]
+    pub keep_going: bool,
 
     /// Write a page with the work, the faults and the checked guarantees to this file
     #[arg(long, value_name = "FILE")]

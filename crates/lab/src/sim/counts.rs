@@ -2,7 +2,12 @@
 
 use crate::page::{Bar, bars};
 use roundelay_program::output::grouped;
-use roundelay_sim::{Fault, fault::Tally, goal::Counts};
+use roundelay_sim::{
+    Fault,
+    excuse::{Excuse, Excuses, Kind},
+    fault::Tally,
+    goal::Counts,
+};
 use serde::{Serialize, Serializer};
 
 /// Named counters. They are serialized as a JSON object.
@@ -23,6 +28,7 @@ pub(super) fn work(counts: &Counts) -> Counters {
         ("outlasted", counts.outlasted),
         ("deliveries", counts.deliveries),
         ("rumors", counts.rumors),
+        ("values", counts.values),
         ("leaves", counts.leaves),
         ("refused_starts", counts.refused_starts),
         ("views", counts.views),
@@ -42,6 +48,12 @@ pub(super) fn work(counts: &Counts) -> Counters {
 pub(super) fn faults(tally: &Tally) -> Counters {
     let count = |fault: &Fault| (snake_case(&format!("{fault:?}")), tally.of(*fault));
     Counters(Fault::ALL.iter().map(count).collect())
+}
+
+/// The runs that have needed each excuse of this kind.
+pub(super) fn excuses(excuses: &Excuses, kind: Kind) -> Counters {
+    let count = |excuse: &Excuse| (snake_case(&format!("{excuse:?}")), excuses.of(*excuse));
+    Counters(Excuse::ALL.iter().filter(|excuse| excuse.kind() == kind).map(count).collect())
 }
 
 /// Bar charts of the work and the faults.
@@ -72,6 +84,10 @@ impl Counters {
     fn nonzero(&self) -> impl Iterator<Item = (String, u64)> {
         let nonzero = self.0.iter().filter(|(_, count)| *count > 0);
         nonzero.map(|(name, count)| (name.replace('_', " "), *count))
+    }
+
+    pub(super) fn sum(&self) -> u64 {
+        self.0.iter().map(|(_, count)| count).sum()
     }
 
     pub(super) fn text(&self) -> String {

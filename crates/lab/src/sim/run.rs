@@ -2,7 +2,7 @@
 
 mod page;
 
-use super::{case::Case, counts, stdout::Stdout};
+use super::{case::Case, counts, excuses, stdout::Stdout};
 use crate::{args::sim::Run, json::Object};
 use page::Recorder;
 use roundelay_program::{Usage, output::grouped};
@@ -79,7 +79,7 @@ fn print_heading(case: &Case, out: &mut Stdout) {
 }
 
 fn print(report: &Report, out: &mut Stdout) {
-    let Report { hash, steps, time, healing, counts, faults } = report;
+    let Report { hash, steps, time, healing, counts, faults, excuses } = report;
     let (hash, work, faults) =
         (format!("{hash:016x}"), counts::work(counts), counts::faults(faults));
     if out.is_json {
@@ -87,15 +87,21 @@ fn print(report: &Report, out: &mut Stdout) {
             .with("hash", hash)
             .with("steps", steps)
             .with("seconds", time.as_secs_f64())
-            .with("healing_seconds", healing.as_secs_f64());
+            .with("healing_seconds", healing.as_secs_f64())
+            .with("excuses", excuses::by_kind(excuses));
         return out.line(event.with("counts", work).with("faults", faults));
     }
-    out.line("\nall guarantees held");
+    out.line(format!("\n{}", excuses::verdict(excuses)));
     out.row("hash", hash);
     out.row("simulated", format!("{} steps in {time:.1?}", grouped(*steps)));
-    out.row("recovered", format!("{healing:.1?} after the last fault and all work"));
+    if counts.stuck == 0 {
+        out.row("recovered", format!("{healing:.1?} after the last fault and all work"));
+    }
     out.row("done", work.text());
     out.row("faults", faults.text());
+    for [label, text] in excuses::rows(excuses) {
+        out.row(&label, text);
+    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use roundelay_core::{gossip::Origin, view::View};
 use std::collections::BTreeMap;
 
 impl Goals {
-    /// Lists the goals that the running instances have not reached.
+    /// Lists the goals of the group that the running instances have not reached.
     pub(crate) fn unmet(&self, scenario: &Scenario, running: &[Instance]) -> Vec<Unmet> {
         let mut unmet = UnmetList { scenario, all: Vec::new() };
 
@@ -20,6 +20,13 @@ impl Goals {
         if scenario.group_can_start() {
             self.check_group(running, &mut unmet);
         }
+
+        unmet.all
+    }
+
+    /// Lists the goals of gossip that are not reached. They need no quorum.
+    pub(crate) fn unmet_rumors(&self, scenario: &Scenario, running: &[Instance]) -> Vec<Unmet> {
+        let mut unmet = UnmetList { scenario, all: Vec::new() };
         if scenario.protocols.gossip {
             self.check_rumors(running, &mut unmet);
         }

@@ -29,6 +29,8 @@ pub struct Counts {
     pub deliveries: u64,
     /// Received rumors, over all nodes.
     pub rumors: u64,
+    /// Changes of values, over all nodes.
+    pub values: u64,
     /// Members that left gracefully.
     pub leaves: u64,
     /// Refused bootstraps.
@@ -49,7 +51,7 @@ pub struct Counts {
     pub lost: u64,
     /// Regenerated tokens.
     pub regenerated: u64,
-    /// Groups that lost the memory of a quorum, and stopped as specified.
+    /// Groups that wait for ever, each with an [excuse](crate::excuse::Kind::Standstill).
     pub stuck: u64,
 }
 
@@ -69,6 +71,7 @@ impl Counts {
         self.outlasted += other.outlasted;
         self.deliveries += other.deliveries;
         self.rumors += other.rumors;
+        self.values += other.values;
         self.leaves += other.leaves;
         self.refused_starts += other.refused_starts;
         self.views += other.views;

@@ -8,7 +8,7 @@ use roundelay_core::{
     id::mix64,
     multicast,
     protocol::Input,
-    roles, stack, tokenring,
+    roles, stack, tokenring, values,
     view::View,
 };
 
@@ -61,7 +61,8 @@ impl Goals {
                 self.unsent.insert((who, *ticket));
                 self.is_sending = true;
             }
-            stack::Command::Gossip(gossip::Command::Publish { ticket, .. }) => {
+            stack::Command::Gossip(gossip::Command::Publish { ticket, .. })
+            | stack::Command::Values(values::Command::Set { ticket, .. }) => {
                 self.unpublished.insert((who, *ticket));
             }
             stack::Command::Gossip(gossip::Command::Follow { sequence }) => {
@@ -71,7 +72,9 @@ impl Goals {
                 self.in_order.entry(who).or_default();
             }
             stack::Command::Start => *self.starting.entry(who).or_default() += 1,
-            stack::Command::Leave => _ = self.leaving.insert(who),
+            stack::Command::Leave | stack::Command::Roles(roles::Command::HandOver) => {
+                self.leaving.insert(who);
+            }
             _ => {}
         }
     }
@@ -101,6 +104,7 @@ impl Goals {
                 self.counts.promoted += 1;
                 self.observers.remove(&who);
             }
+            stack::Event::Values(values::Event::Changed(_)) => self.counts.values += 1,
             stack::Event::LeaveDone => {
                 self.counts.leaves += 1;
                 self.leaving.remove(&who);
@@ -110,7 +114,7 @@ impl Goals {
         }
     }
 
-    pub(super) fn on_view(&mut self, who: Instance, view: &View, joins: bool) {
+    fn on_view(&mut self, who: Instance, view: &View, joins: bool) {
         self.starting.remove(&who);
         self.views.insert(who, view.number);
         self.on_decided(view);

@@ -1,6 +1,7 @@
 //! Admission: views list only the nodes that the rules of roles allow.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
+use crate::places;
 use roundelay_core::{
     change::Body,
     id::NodeId,
@@ -99,7 +100,7 @@ impl Admission {
             self.last_members.insert((who, Instance { node: last.name.id(), id: last.instance }));
         }
 
-        if plan.accepts(who.id) {
+        if places::suit(plan, who.id) {
             self.accepted.insert(who);
             self.observers.entry(who).and_modify(|was_accepted| *was_accepted = true);
         } else {
@@ -115,8 +116,8 @@ impl Admission {
         let newcomers = voters.filter(|it| is_automatic(*it) && before.position(it.node).is_none());
         let limit = match newcomers.count() {
             0 => usize::MAX,
-            1 => plan.places() + 1,
-            _ => plan.places(),
+            1 => places::count(plan) + 1,
+            _ => places::count(plan),
         };
         ensure!(staying <= limit, "admits automatic nodes beyond the size: {plan:?}");
         Ok(())

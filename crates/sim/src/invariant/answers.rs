@@ -1,7 +1,7 @@
 //! Answers: every request gets at most one answer, and no answer comes without a request.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
-use roundelay_core::{gossip, holds, multicast, protocol::Input, stack, tokenring};
+use roundelay_core::{gossip, holds, multicast, protocol::Input, stack, tokenring, values};
 use std::collections::BTreeMap;
 
 /// Each ticket gets one answer. A lock is granted or refused; after a grant, it is released or lost
@@ -32,6 +32,7 @@ impl Invariant for Answers {
     const SOURCE: &str = "crates/core/src/protocol.rs, 5: a command is answered by an event";
     const PAPER: &str = "Herlihy and Wing 1990: each call has one response";
     const ALLOWS_GAPS: bool = true;
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
@@ -66,7 +67,8 @@ fn request(command: &stack::Command) -> Option<Request> {
             | Switch { ticket, .. },
         ) => Request::Holds(ticket),
         stack::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),
-        stack::Command::Gossip(gossip::Command::Publish { ticket, .. }) => Request::Gossip(ticket),
+        stack::Command::Gossip(gossip::Command::Publish { ticket, .. })
+        | stack::Command::Values(values::Command::Set { ticket, .. }) => Request::Gossip(ticket),
         _ => return None,
     })
 }

@@ -54,7 +54,11 @@ impl Invariant for Durability {
             Seen::Input(Input::Start(saved)) => {
                 self.has_lost_disk |= saved.is_none() && self.members.contains(&who.node);
             }
-            Seen::Saved(_) => _ = self.members.insert(who.node),
+            Seen::Saved(record) => {
+                self.members.insert(who.node);
+                // With `force`, an operator declares disks lost.
+                self.has_lost_disk |= record.installed.lineage.is_some();
+            }
             Seen::Input(Input::Appended(number)) => {
                 self.logs.entry(who).or_default().on_durable(*number);
             }

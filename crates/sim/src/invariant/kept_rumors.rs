@@ -26,6 +26,7 @@ impl Invariant for KeptRumors {
     const SOURCE: &str =
         "docs/internals/gossip.md, Retention and back-pressure: three kinds are never dropped";
     const PAPER: &str = "Demers et al. 1987: a rumor is kept until it is known to be known";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

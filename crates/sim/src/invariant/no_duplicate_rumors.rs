@@ -3,8 +3,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen, numbers::chunks_max};
 use bytes::Bytes;
 use roundelay_core::{
-    gossip::{Command, Event, Heard, Origin, Topic},
-    protocol::Input,
+    gossip::{Event, Heard, Origin, Topic},
     stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,17 +22,14 @@ impl Invariant for NoDuplicateRumors {
     const NAME: &str = "no_duplicate_rumors";
     const SOURCE: &str = "docs/internals/gossip.md: once";
     const PAPER: &str = "Demers et al. 1987; Leitão, Pereira and Rodrigues 2007 (Plumtree)";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         let own = who.origin();
         match seen {
-            Seen::Input(Input::Command(stack::Command::Gossip(Command::Publish {
-                ticket,
-                topic,
-                payload,
-            }))) => {
-                self.asked.insert((own, *ticket), content(topic, payload));
+            Seen::Input(_) if let Some((ticket, topic, payload)) = seen.publication() => {
+                self.asked.insert((own, ticket), content(topic, payload));
             }
             Seen::Emitted(stack::Event::Gossip(event)) => match event {
                 Event::Heard(heard) => self.on_heard(who, heard)?,
@@ -86,9 +82,9 @@ impl NoDuplicateRumors {
 }
 
 /// Combines the topic and the payload of a rumor. Neither may change.
-fn content(topic: &Topic, payload: &Bytes) -> Bytes {
+fn content(topic: &Topic, payload: &[u8]) -> Bytes {
     if topic.is_default() {
-        return payload.clone();
+        return Bytes::copy_from_slice(payload);
     }
     [topic.as_str().as_bytes(), b": ", payload].concat().into()
 }

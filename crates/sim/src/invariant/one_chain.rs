@@ -6,7 +6,7 @@ use roundelay_core::{
     id::InstanceId,
     protocol::Input,
     stack,
-    view::{Ballot, Member, Record, Saved, Value, View},
+    view::{Ballot, EPOCH_VIEWS, Member, Record, Saved, Value, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,10 +46,10 @@ impl Invariant for OneChain {
     const ALLOWS_GAPS: bool = true;
 
     #[inline]
-    fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
+    fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Emitted(stack::Event::View { view, joins, loss, position }) => {
-                self.on_view(who, (view.clone(), *position, *loss), *joins)?;
+                self.on_view(who, (view.clone(), *position, *loss), *joins, facts)?;
             }
             // The next instance with this disk must keep the promises of the previous one.
             Seen::Input(Input::Start(Some(saved))) => {
@@ -73,7 +73,7 @@ impl Invariant for OneChain {
 }
 
 impl OneChain {
-    fn on_view(&mut self, who: Instance, this: Installed, joins: bool) -> Checked {
+    fn on_view(&mut self, who: Instance, this: Installed, joins: bool, facts: &Facts) -> Checked {
         let (ref view, position, loss) = this;
         let number = view.number;
         let first = self.views.entry(number).or_insert_with(|| this.clone());
@@ -81,21 +81,26 @@ impl OneChain {
         if let Some(value) = self.values.get(&number) {
             agree(value, &this)?;
         }
-        self.expect_next(who, view, joins)?;
+        self.expect_next(who, view, joins, facts)?;
         expect_ring(view)?;
         match self.views.get(&(number - 1)) {
             Some((before, base, _)) if position < *base => {
                 Err(format!("view {number} begins at {position}, {before:?} at {base}"))
             }
             Some((before, ..)) if loss => expect_new_incarnations(before, view),
-            Some((before, base, _)) => self.expect_succession((before, *base), view),
+            Some((before, base, _)) => self.expect_succession((before, *base), view, facts),
             None => Ok(()),
         }
     }
 
     /// Checks whether one view can follow another. A member that restarted with its log counts like
     /// one that never stopped (T9).
-    fn expect_succession(&self, (before, base): (&View, u64), view: &View) -> Checked {
+    fn expect_succession(
+        &self,
+        (before, base): (&View, u64),
+        view: &View,
+        facts: &Facts,
+    ) -> Checked {
         let is_new = |member: &Member| member.incarnation == view.number;
         let mut old = 0;
         let mut last = None;
@@ -106,7 +111,10 @@ impl OneChain {
             // before (V6).
             let started_in = self.started_in.get(&member.life);
             let is_unaware = base == 0 && started_in.is_some_and(|it| *it < before.number);
-            let remembers = !self.has_order || is_unaware || self.logged.contains(&member.life);
+            // An incomplete history may lack the start of a member, which shows what it had saved.
+            let is_unknown = facts.has_gaps && started_in.is_none();
+            let remembers =
+                !self.has_order || is_unknown || is_unaware || self.logged.contains(&member.life);
             let returns = is_new(member) && remembers && place > last;
             if !stays && !returns {
                 break;
@@ -122,7 +130,7 @@ impl OneChain {
     }
 
     /// Checks whether an instance may install this view now.
-    fn expect_next(&mut self, who: Instance, view: &View, joins: bool) -> Checked {
+    fn expect_next(&mut self, who: Instance, view: &View, joins: bool, facts: &Facts) -> Checked {
         let number = view.number;
         let Some(me) = view.position_of(who.node, who.id) else {
             return Err(format!("installs a view that does not include it: {view:?}"));
@@ -133,7 +141,11 @@ impl OneChain {
             _ if joins => last.is_none_or(|last| last < number) && incarnation == number,
             // A node that starts a group alone may begin with a later view (H10).
             None => incarnation == 1 && (number == 1 || view.len() == 1),
-            Some(last) => number == last + 1 && incarnation <= last,
+            Some(last) => {
+                // The winner among two branches may skip whole epochs (V12).
+                let skips = facts.has_rivals && number > last && (number - last) % EPOCH_VIEWS == 1;
+                (number == last + 1 || skips) && incarnation <= last
+            }
         };
         ensure!(follows, "installs view {number} after {last:?}, joins: {joins}, {incarnation}");
         Ok(())

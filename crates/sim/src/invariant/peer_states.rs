@@ -31,6 +31,7 @@ impl Invariant for PeerStates {
     const NAME: &str = "peer_states";
     const SOURCE: &str = "crates/core/src/detector.rs: up, suspect, down, left";
     const PAPER: &str = "Chandra and Toueg 1996: a detector may be wrong";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

@@ -13,6 +13,7 @@ impl Invariant for Recovery {
     const NAME: &str = "recovery";
     const SOURCE: &str = "docs/internals/views.md: recovery without quorum (V9)";
     const PAPER: &str = "Gilbert and Lynch 2002: a node cannot tell a failure from a partition";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, _: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

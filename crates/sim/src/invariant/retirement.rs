@@ -27,6 +27,7 @@ impl Invariant for Retirement {
     const NAME: &str = "retirement";
     const SOURCE: &str = "docs/internals/roles.md: retirement (R7)";
     const PAPER: &str = "Gray and Cheriton 1989: a lease is honoured until it ends";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

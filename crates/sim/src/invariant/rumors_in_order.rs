@@ -20,6 +20,7 @@ impl Invariant for RumorsInOrder {
     const SOURCE: &str = "docs/internals/gossip.md: in order";
     const PAPER: &str = "Hadzilacos and Toueg 1994: FIFO order";
     const ALLOWS_GAPS: bool = true;
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

@@ -5,7 +5,7 @@ use super::{
     numbers::{Numbers, chunks_max, rumors_in},
 };
 use roundelay_core::{
-    gossip::{Command, Event, Have, Message, Origin, Range},
+    gossip::{Event, Have, Message, Origin, Range},
     protocol::Input,
     stack,
 };
@@ -28,17 +28,14 @@ impl Invariant for TrueDigests {
     const SOURCE: &str = "docs/internals/gossip.md, Streams and Repair: the rumors that a node has";
     const PAPER: &str = "Demers et al. 1987, 1.3: anti-entropy";
     const ALLOWS_GAPS: bool = true;
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(stack::Command::Gossip(Command::Publish {
-                ticket,
-                payload,
-                ..
-            }))) => {
+            Seen::Input(_) if let Some((ticket, _, payload)) = seen.publication() => {
                 let chunks = chunks_max(payload.len());
-                self.asked.insert((who, *ticket), chunks);
+                self.asked.insert((who, ticket), chunks);
                 *self.own.entry(who).or_default() += chunks;
             }
             Seen::Emitted(stack::Event::Gossip(Event::Refused { ticket, .. })) => {

@@ -19,6 +19,7 @@ impl Invariant for TrueReach {
     const NAME: &str = "true_reach";
     const SOURCE: &str = "docs/internals/gossip.md: followed rumors";
     const PAPER: &str = "Segall 1983: propagation of information with feedback";
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {

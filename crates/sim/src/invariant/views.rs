@@ -37,6 +37,11 @@ impl Views {
         self.current.get(&who).copied()
     }
 
+    /// Returns the number of the last view, and the last position before it.
+    pub(super) fn last(&self) -> (u64, u64) {
+        self.bases.last_key_value().map_or((0, 0), |(number, base)| (*number, *base))
+    }
+
     /// Returns the current view of an instance.
     pub(super) fn of(&self, who: Instance) -> Option<&View> {
         self.installed.get(self.current.get(&who)?)

@@ -1,6 +1,6 @@
 //! The parts of a run that only a fleet has.
 //!
-//! * This file starts its machines, and acts for the operator during the faults.
+//! * This file starts its machines, and resizes the group or stops several machines during the faults.
 //! * `goals` says when the roles are right.
 //! * `incidents` come one at a time after the faults, and the group must overcome each of them.
 //! * `shutdown` stops machines one by one, or all at once.
@@ -12,8 +12,9 @@ mod shutdown;
 use super::{Control, Run};
 use crate::{
     dice::ms,
+    excuse::Excuse,
     invariant::Instance,
-    scenario::{Intervention, Machine},
+    scenario::{Intervention, Machine, Outage, Stop, Targets},
     system::SystemUnderTest,
 };
 use roundelay_core::{id::NodeId, roles, stack::Command, time::Time};
@@ -22,12 +23,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn plan_fleet(&mut self) {
         let Some(fleet) = &self.scenario.fleet else { return };
 
-        for node in &self.scenario.nodes {
-            self.configure(node.id(), node.start);
-            if node.config.group.is_none() {
-                self.invariants.add_observer(node.id());
-            }
-        }
         for spare in self.scenario.spares() {
             self.sim.stop(spare.id());
         }
@@ -37,7 +32,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Passes the settings of roles to an instance that starts at this time.
-    pub(super) fn configure(&mut self, node: NodeId, start: Time) {
+    pub(super) fn configure_roles(&mut self, node: NodeId, start: Time) {
         let Some(fleet) = &self.scenario.fleet else { return };
 
         let zone = fleet.zones.get(&node).cloned();
@@ -51,22 +46,35 @@ impl<P: SystemUnderTest> Run<'_, P> {
             let next = self.sim.now() + ms(500);
             if next < Time::ZERO + self.scenario.fault_time {
                 self.control(next, Control::Intervene(intervention));
+            } else {
+                self.excuses.note(Excuse::Intervention);
             }
             return;
         }
 
         match intervention {
             Intervention::Resize(size) => self.resize(size),
-            Intervention::Departure => {
-                // A group ends with its last machine, and those that return would create another one.
-                let members = self.members();
-                let is_observer = |who: &Instance| !members.contains(&who.node) && self.stays(*who);
-                let has_observer = self.running().iter().any(is_observer);
+            Intervention::Stop(stop) => self.plan_stop(stop),
+        }
+    }
 
-                for node in members.into_iter().skip(usize::from(!has_observer)) {
-                    self.leave(node);
-                }
-            }
+    fn plan_stop(&mut self, Stop { targets, is_crash, spread }: Stop) {
+        let members = self.members();
+        let mut dice = self.dice_of(members[0]).split();
+
+        let mut chosen = self.running();
+        chosen.retain(|who| match targets {
+            Targets::SomeMembers => members.contains(&who.node) && dice.chance(500),
+            Targets::Members => members.contains(&who.node),
+            Targets::Observers => !members.contains(&who.node),
+            Targets::All => true,
+        });
+
+        for who in chosen {
+            let at = self.sim.now() + dice.up_to(spread);
+            let span = dice.span(ms(1), ms(6000));
+            let outage = Outage { node: who.node, at, crash_point: None, span, keeps_disk: true };
+            self.control(at, if is_crash { Control::Crash(outage) } else { Control::Leave(who) });
         }
     }
 
@@ -79,11 +87,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
             let node = self.dice_of(*first).pick(&members);
             self.sim.command(node, Command::Roles(roles::Command::Resize(size)));
         }
-    }
-
-    fn leave(&mut self, node: NodeId) {
-        self.leavers.insert(self.instances[&node]);
-        self.sim.command(node, Command::Leave);
     }
 
     /// Returns the running members of the newest view.

@@ -1,49 +1,27 @@
-//! Nodes that stop, crash, leave and restart.
+//! Nodes that start, crash and restart.
 
 use super::{Control, POLL_INTERVAL, Run};
 use crate::{
     dice::{Dice, ms},
+    excuse::Excuse,
     invariant::Instance,
-    scenario::{Machine, Outage},
+    scenario::Outage,
     system::SystemUnderTest,
     work::{Application, Plan},
 };
-use roundelay_core::{
-    gossip::Neighbors, id::NodeId, protocol::Input, roles::Storage, stack, time::Time, view::View,
-};
+use roundelay_core::{gossip::Neighbors, id::NodeId, protocol::Input, time::Time, view::View};
 
 impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn apply(&mut self, control: Control) {
-        let now = self.sim.now();
         match control {
-            Control::Leave(who) => {
-                if self.is_alive(who) && self.may_leave(who) && !self.has_incidents {
-                    self.leavers.insert(who);
-                    self.sim.command(who.node, stack::Command::Leave);
-                }
-            }
             // The instance may have crashed in the meantime.
-            Control::Stop(who) if !self.is_alive(who) => {}
-            Control::Stop(Instance { node, .. }) => {
-                self.sim.stop(node);
-                self.on_end(node);
-                // Some nodes that have left restart, and join again.
-                let fault_time = self.scenario.fault_time;
-                let dice = self.dice_of(node);
-                let (returns, after) = (dice.chance(300), dice.span(POLL_INTERVAL, fault_time));
-                if returns && !self.has_incidents {
-                    let keeps_disk =
-                        self.scenario.fleet.is_some() && self.dice_of(node).chance(500);
-                    self.control(now + after, Control::Restart(node, keeps_disk));
-                }
-            }
-            Control::Crash(outage) if self.may_crash(outage.node) => self.crash(outage),
-            // The crash is tried again later, until the period of faults ends.
-            Control::Crash(_) => {
-                if now + POLL_INTERVAL < Time::ZERO + self.scenario.fault_time {
-                    self.control(now + POLL_INTERVAL, control);
-                }
-            }
+            Control::Leave(who) | Control::Stop(who) if !self.is_alive(who) => {}
+            Control::Leave(_) if self.has_incidents => {}
+            Control::Leave(who) => self.leave(who.node),
+            Control::Depart(who) => self.depart(who),
+            Control::LimitLeave(who, until) => self.limit_leave(who, until),
+            Control::Stop(who) => self.stop(who.node),
+            Control::Crash(outage) => self.crash(outage),
             Control::PowerCut(number) => self.cut_power(number),
             Control::Intervene(intervention) => self.intervene(intervention),
             Control::Dial { from, to } => self.dial(from, to),
@@ -70,53 +48,14 @@ impl<P: SystemUnderTest> Run<'_, P> {
         views.max_by_key(|view| view.number)
     }
 
-    /// Whether the group can continue without this node. It cannot if too few members would
-    /// remember enough for a decision. While a decision is pending, nobody knows which members will
-    /// make the next one, so no member may crash then.
-    fn may_crash(&self, node: NodeId) -> bool {
-        if !self.scenario.group {
-            return true;
-        }
-        let Some(newest) = self.newest_view() else {
-            let fleet = self.scenario.fleet.as_ref();
-            let founders = fleet.map_or(self.scenario.nodes.len(), |fleet| fleet.founders);
-            return self.crashed_early < (founders - 1) / 2;
-        };
-        let mut members = newest.members.iter().map(Instance::of);
-        let is_settled = |who: Instance| {
-            let status = self.sim.machine(who.node).and_then(|it| it.node().status().change);
-            status.is_some_and(|status| !status.wedged && status.view.as_ref() == Some(newest))
-        };
-        let remains = |who: Instance| {
-            who.node != node && self.is_alive(who) && !self.crashing.contains(&who.node)
-        };
-        members.clone().filter(|who| self.is_alive(*who)).all(is_settled)
-            && self.goals.can_decide(newest, remains)
-            && members.any(|other| other.node != node && self.stays(other))
-    }
-
-    /// Whether another member keeps the group, because the group ends with its last member. This
-    /// does not matter if all processes go on after leaving.
-    fn may_leave(&self, who: Instance) -> bool {
-        if self.scenario.joined && !self.scenario.group {
-            return self.running().into_iter().any(|other| other != who && self.stays(other));
-        }
-        let Some(newest) = self.newest_view() else { return false };
-        let mut others = newest.members.iter().map(Instance::of).filter(|other| *other != who);
-        self.scenario.all_leave || others.any(|other| self.stays(other))
-    }
-
-    pub(super) fn stays(&self, who: Instance) -> bool {
-        self.is_alive(who) && !self.crashing.contains(&who.node) && !self.leavers.contains(&who)
+    pub(super) fn kill(&mut self, node: NodeId) {
+        self.sim.crash(node);
+        self.on_end(node);
     }
 
     fn crash(&mut self, outage: Outage) {
         let node = outage.node;
-        if self.scenario.group && self.newest_view().is_none() {
-            self.crashed_early += 1;
-        }
         if let Some(crash_point) = outage.crash_point {
-            self.crashing.insert(node);
             self.sim.plan_crash(node, crash_point);
         } else {
             self.sim.crash(node);
@@ -150,7 +89,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Ends an instance of a node.
     pub(super) fn on_end(&mut self, node: NodeId) {
         let now = self.sim.now();
-        self.crashing.remove(&node);
         self.end_links(node);
         self.clients.on_end(node, now);
         self.goals.on_end(self.instances[&node]);
@@ -174,9 +112,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn restart(&mut self, node: NodeId, keeps_disk: bool) {
         let scenario = self.scenario;
         let mut config = scenario.draw_next_instance(node, self.dice_of(node));
-        let has_disk = Machine::of(&config) != Machine::Automatic(Storage::Memory);
-        let is_last_copy = !self.has_incidents && !self.others_know_newest(node);
-        let keeps_disk = (keeps_disk && has_disk) || is_last_copy;
+        let keeps_disk = self.pass_on_disk(node, keeps_disk);
         // A data directory also lists the members of the last view.
         if let Some(record) = self.sim.disk(node).record().filter(|_| keeps_disk)
             && let Some(gossip) = &mut config.gossip
@@ -189,19 +125,38 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.restarted.insert(node);
         // A node that started the group alone joins it after a restart.
         let starts = scenario.node(node).starts() && !scenario.is_open();
-        let plan = Plan::draw_after_restart(self.dice_of(node), scenario.protocols, starts);
+        let mut plan = Plan::draw_after_restart(self.dice_of(node), scenario.protocols, starts);
+        if self.values.is_some() {
+            plan.draw_values(self.dice_of(node), ms(1000));
+        }
         self.applications.insert(node, Application::new(config.name.as_str(), plan));
         self.sim.restart_stack(config, keeps_disk);
         self.configure(node, self.sim.now());
+        self.planned_until = self.planned_until.max(self.sim.now() + POLL_INTERVAL);
     }
 
-    /// Whether the disk of another node has the newest view on any disk. Otherwise, a restarted
-    /// node would start another group.
-    fn others_know_newest(&self, node: NodeId) -> bool {
-        let number = |node| self.sim.disk(node).record().map_or(0, |r| r.installed.view.number);
-        let newest = self.scenario.ids().map(number).max().unwrap_or(0);
-        let stays = |id: &NodeId| !self.leavers.iter().any(|who| who.node == *id);
-        self.scenario.others(node).filter(stays).any(|other| number(other) == newest)
+    /// Gives an instance that starts at this time its settings and its values.
+    pub(super) fn configure(&mut self, node: NodeId, start: Time) {
+        self.configure_roles(node, start);
+        self.load_values(node, start);
+    }
+
+    /// Decides whether the next instance of a node gets the disk of the last one.
+    fn pass_on_disk(&mut self, node: NodeId, is_planned: bool) -> bool {
+        let has_view = |node| self.sim.disk(node).record().is_some_and(|it| !it.is_blank());
+        let is_last_copy = has_view(node) && !self.scenario.others(node).any(has_view);
+        let is_lost = !is_planned || !self.scenario.machine(node).has_disk();
+
+        if is_lost && !is_last_copy {
+            self.inherited.retain(|who| who.node != node);
+            return false;
+        }
+
+        if is_lost {
+            self.excuses.note(Excuse::LastDiskLoss);
+        }
+        self.inherited.insert(self.instances[&node]);
+        true
     }
 
     pub(super) fn dice_of(&mut self, node: NodeId) -> &mut Dice {

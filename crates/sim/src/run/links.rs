@@ -97,7 +97,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let others = || self.scenario.others(node);
         let mut next = others().skip_while(|other| *other != contact).skip(1).chain(others());
         if bootstrap.is_some_and(|bootstrap| bootstrap.run.is_none())
-            && !self.stuck
+            && self.standstill.is_none()
             && let Some(next) = next.find(|other| self.sim.runs(*other))
         {
             self.join_through(node, next);
@@ -254,8 +254,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.advance(self.sim.now() + LAST_RUMOR)?;
         let copies = self.links.copies;
         // Gossip needs no quorum, so the count applies even if the group has stopped for good.
-        let mut unmet =
-            if self.stuck { Vec::new() } else { self.goals.unmet(self.scenario, &running) };
+        let mut unmet = self.goals.unmet_rumors(self.scenario, &running);
+        if self.standstill.is_none() {
+            unmet.extend(self.goals.unmet(self.scenario, &running));
+        }
         if copies + 1 != running.len() {
             let what = format!("the last rumor took {copies} copies for {} members", running.len());
             unmet.push(ONE_COPY.unmet(what));

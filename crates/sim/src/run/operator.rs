@@ -1,20 +1,22 @@
 //! The last part of some runs: an operator splits the group, and its branches must reunite (V12).
 //!
 //! The operator restarts machines, restores backups, and uses `force` wherever a node advises it,
-//! although the missing members are only cut off. That breaks the single chain of views on which
-//! the other invariants rely, so this part has checks of its own.
+//! although the missing members are only cut off. The invariants hold on each branch that `force`
+//! creates, and `ledger` checks the fences across all branches.
 //!
 //! Other runs end with a `drill`, in which the operator makes no such mistakes.
 
 mod drill;
 mod ledger;
 
-use super::Failure;
+use super::{Failure, Run};
 use crate::{
     clients::Clients,
     dice::Dice,
+    excuse::{Excuse, Excuses},
     fault::Fault,
     goal::{GRANTED, REUNITED},
+    invariant::{Branches, Instance},
     network::{Partition, Rule, Shape},
     scenario::Scenario,
     sim::{Disk, Simulator, Step},
@@ -49,6 +51,8 @@ pub(super) struct Operator<'a, 's, P: SystemUnderTest> {
     sim: &'a mut Simulator<P>,
     clients: &'a mut Clients<'s>,
     watch: &'a mut dyn FnMut(&Step<'_, P>),
+    branches: &'a mut Branches,
+    excuses: &'a mut Excuses,
     dice: Dice,
     nodes: Vec<NodeId>,
     /// The nodes that are cut off from the others.
@@ -67,18 +71,17 @@ pub(super) struct Operator<'a, 's, P: SystemUnderTest> {
 }
 
 impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
-    pub(super) fn new(
-        scenario: &'a Scenario,
-        sim: &'a mut Simulator<P>,
-        clients: &'a mut Clients<'s>,
-        watch: &'a mut dyn FnMut(&Step<'_, P>),
-    ) -> Self {
+    pub(super) fn new(run: &'a mut Run<'s, P>) -> Self {
+        let Run { scenario, sim, clients, watch, branches, excuses, .. } = run;
+
         Self {
             nodes: sim.running().map(|(node, _)| node).collect(),
             scenario,
             sim,
             clients,
-            watch,
+            watch: *watch,
+            branches,
+            excuses,
             dice: Dice::new(scenario.seed ^ STREAM),
             island: Vec::new(),
             backups: Vec::new(),
@@ -91,23 +94,27 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
         }
     }
 
-    /// Returns false if the group has stopped for good, as specified.
-    pub(super) fn run(mut self) -> Result<bool, Failure> {
+    /// Returns the reason if the group has stopped for good.
+    pub(super) fn run(mut self) -> Result<Option<Excuse>, Failure> {
         if self.nodes.len() < 2 {
-            return Ok(true);
+            self.excuses.note(Excuse::Split);
+            return Ok(None);
         }
+
+        self.branches.may_split = true;
         for _ in 0..self.dice.between(1, 3) {
             self.interfere()?;
         }
         self.clients.dismiss(self.sim.now());
         self.cut_off(Vec::new());
         self.sim.heal();
-        let is_whole = self.reunite()?;
-        if is_whole {
-            self.expect_larger_fences()?;
-            self.expect_no_holds()?;
+        if !self.reunite()? {
+            return Ok(Some(Excuse::LostInRestore));
         }
-        Ok(is_whole)
+
+        self.expect_larger_fences()?;
+        self.expect_no_holds()?;
+        Ok(None)
     }
 
     /// Takes backups, restarts some machines, and then acts during a partition.
@@ -127,13 +134,18 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
         island.truncate(1 + self.dice.index(self.nodes.len() - 1));
         self.cut_off(island.clone());
         self.work()?;
-        self.clients.expect_branches();
+        if !self.scenario.holds.is_empty() {
+            self.excuses.note(Excuse::HoldsInSplit);
+            self.clients.expect_branches();
+        }
         if self.scenario.fault_plan.restores {
             let round = self.dice.index(self.backups.len() / self.nodes.len());
             let share = self.dice.pick(&[500, 1000]);
             for node in island {
                 let backup = self.backups.iter().filter(|(of, _)| *of == node).nth(round).cloned();
                 if self.dice.chance(share) {
+                    // Old copies of disks create branches with the same group id and the same view numbers.
+                    self.branches.excuse = Some(Excuse::HistoryAfterRestore);
                     self.restart(node, backup.map(|(_, disk)| disk));
                 }
             }
@@ -341,6 +353,11 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
             };
 
             (self.watch)(&step);
+            let who = Instance { node: step.node, id: step.machine.node().instance() };
+            self.branches.check(who, &step).map_err(|violation| Failure::Violation {
+                violation,
+                name: self.scenario.name(who.node).into(),
+            })?;
             self.clients.observe(&step)?;
             let (node, events) = (step.node, step.events().cloned().collect::<Vec<_>>());
             for event in events {

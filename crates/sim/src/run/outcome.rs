@@ -1,6 +1,7 @@
 //! The result of a run.
 
 use crate::{
+    excuse::Excuses,
     fault::Tally,
     goal::{Counts, Unmet},
     invariant::Violation,
@@ -23,6 +24,8 @@ pub struct Report {
     pub counts: Counts,
     /// Counts of the injected faults.
     pub faults: Tally,
+    /// The reasons for which the run has demanded less than usual.
+    pub excuses: Excuses,
 }
 
 /// The failure of a run.

@@ -88,7 +88,7 @@ impl Scenario {
             fault_time,
             patience: Duration::from_mins(1),
         };
-        scenario.draw_operator().draw_joined_links().draw_holds()
+        scenario.draw_operator().draw_joined_links().draw_holds().draw_values()
     }
 
     /// Lets gossip choose the links in some groups, as it does among agents. A run keeps its

@@ -317,6 +317,8 @@ impl FaultPlan {
     ) {
         let nodes = dice.shuffled(nodes.iter().copied());
         let crashes = dice.between(1, crashes_max as u64) as usize;
+        // A group that loses no disk has no excuse for a standstill.
+        let kept = dice.pick(&[1000, 700]);
         for node in nodes.into_iter().take(crashes) {
             let (between, failed_save) =
                 (Some(CrashPoint::BetweenEffects), Some(CrashPoint::FailedSave));
@@ -324,7 +326,7 @@ impl FaultPlan {
             // Most records are saved early in a run.
             let is_early = crash_point == failed_save && dice.chance(500);
             let at = if is_early { Time::ZERO } else { Time::ZERO + dice.up_to(fault_time) };
-            let (span, keeps_disk) = (dice.span(ms(1), fault_time), dice.chance(700));
+            let (span, keeps_disk) = (dice.span(ms(1), fault_time), dice.chance(kept));
             self.outages.push(Outage { node, at, crash_point, span, keeps_disk });
         }
     }

@@ -49,8 +49,25 @@ pub(crate) struct Fleet {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intervention {
     Resize(usize),
-    /// All members leave at once.
-    Departure,
+    Stop(Stop),
+}
+
+/// Several machines stop in a random order, and return later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stop {
+    pub(crate) targets: Targets,
+    /// Whether they crash, or leave.
+    pub(crate) is_crash: bool,
+    /// The longest time between the first and the last.
+    pub(crate) spread: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Targets {
+    SomeMembers,
+    Members,
+    Observers,
+    All,
 }
 
 /// Something that a working fleet must overcome.
@@ -112,6 +129,10 @@ impl Machine {
         }
     }
 
+    pub(crate) fn has_disk(self) -> bool {
+        self != Self::Automatic(Storage::Memory)
+    }
+
     /// Adapts the settings of a fixed member to this kind of machine.
     fn configure(self, config: &mut stack::Config, usual: Storage) {
         let storage = if let Self::Automatic(storage) = self { storage } else { usual };
@@ -151,16 +172,20 @@ impl Scenario {
 
         // Only a steady observer replaces a member, so some faults last beyond its youth.
         let is_long = dice.chance(150);
-        let fault_time = dice.span(ms(3000), ms(12_000)) + ms(40_000) * u32::from(is_long);
+        let fault_time = dice.span(ms(5000), ms(14_000)) + ms(40_000) * u32::from(is_long);
 
         let mut nodes = draw_nodes(&mut dice, machines, founders, fault_time);
         settings::draw_stalls(&mut dice.split(), &mut nodes[..machines], fault_time);
-        let fault_plan = draw_faults(&mut dice, &nodes[..machines], fault_time);
+
+        // Machines without disks rarely fail together, since the run would end with its group.
+        let has_disks = nodes.iter().all(|node| Machine::of(&node.config).has_disk());
+        let is_harsh = has_disks || dice.chance(200);
+        let fault_plan = draw_faults(&mut dice, &nodes[..machines], fault_time, is_harsh);
         let fleet = Fleet {
             machines,
             founders,
             zones: draw_zones(&mut dice, &nodes, machines),
-            interventions: draw_interventions(&mut dice, size, fault_time),
+            interventions: draw_interventions(&mut dice, size, fault_time, is_harsh),
             incidents: draw_incidents(&mut dice, size),
         };
 
@@ -182,7 +207,7 @@ impl Scenario {
             patience: PATIENCE,
         };
         scenario.use_defaults_of_agents();
-        scenario.draw_holds()
+        scenario.draw_holds().draw_values()
     }
 
     pub(crate) fn machine(&self, node: NodeId) -> Machine {
@@ -310,17 +335,28 @@ fn draw_zones(dice: &mut Dice, nodes: &[NodePlan], machines: usize) -> BTreeMap<
     zones
 }
 
-fn draw_faults(dice: &mut Dice, nodes: &[NodePlan], fault_time: Duration) -> FaultPlan {
+fn draw_faults(
+    dice: &mut Dice,
+    nodes: &[NodePlan],
+    fault_time: Duration,
+    is_harsh: bool,
+) -> FaultPlan {
     let ids: Vec<NodeId> = nodes.iter().map(NodePlan::id).collect();
-    let mut fault_plan = FaultPlan::draw(dice, &ids, fault_time, ids.len());
+    let crashes_max = if is_harsh { ids.len() } else { 2 };
+    let mut fault_plan = FaultPlan::draw(dice, &ids, fault_time, crashes_max);
     fault_plan.draw_bandwidth(dice);
     fault_plan.draw_crash_loop(dice, &ids, fault_time);
 
-    // No group outlasts a power cut if its members keep nothing.
-    let forgets =
-        |node: &NodePlan| Machine::of(&node.config) == Machine::Automatic(Storage::Memory);
-    if dice.chance(150) && !nodes.iter().any(forgets) {
+    if dice.chance(150) && is_harsh {
         fault_plan.draw_power_cuts(dice, &ids, fault_time);
+    }
+
+    // Early crashes often delay the bootstrap until the faults are over, so most runs have theirs in the second half.
+    if dice.chance(600) {
+        let outages = fault_plan.outages.iter_mut().map(|outage| &mut outage.at);
+        for at in outages.chain(fault_plan.power_cuts.iter_mut().map(|cut| &mut cut.at)) {
+            *at = Time::ZERO + (fault_time + at.since(Time::ZERO)) / 2;
+        }
     }
 
     // A machine that creates the group alone may crash only after that.
@@ -334,19 +370,29 @@ fn draw_interventions(
     dice: &mut Dice,
     size: usize,
     fault_time: Duration,
+    is_harsh: bool,
 ) -> Vec<(Time, Intervention)> {
     let mut all = Vec::new();
     for (chance, latest, intervention) in [
         (850, ms(3000), Intervention::Resize(size)),
         (300, fault_time, Intervention::Resize(dice.pick(&[3, 4, 5, 7]))),
         (200, fault_time, Intervention::Resize(size)),
-        (100, fault_time, Intervention::Departure),
+        (350, fault_time, Intervention::Stop(draw_stop(dice, is_harsh))),
+        (100, fault_time, Intervention::Stop(draw_stop(dice, is_harsh))),
     ] {
         if dice.chance(chance) {
             all.push((Time::ZERO + dice.up_to(latest), intervention));
         }
     }
     all
+}
+
+fn draw_stop(dice: &mut Dice, is_harsh: bool) -> Stop {
+    let all = [Targets::SomeMembers, Targets::Members, Targets::Observers, Targets::All];
+    let targets = dice.pick(if is_harsh { &all } else { &all[..3] });
+
+    let is_crash = dice.chance(300) && (is_harsh || targets == Targets::Observers);
+    Stop { targets, is_crash, spread: dice.pick(&[ms(0), ms(100), ms(1000), ms(5000)]) }
 }
 
 fn draw_incidents(dice: &mut Dice, size: usize) -> Vec<Incident> {
@@ -369,7 +415,7 @@ fn draw_incidents(dice: &mut Dice, size: usize) -> Vec<Incident> {
         Incident::Shutdown(Shutdown::PowerFailure),
     ]));
 
-    // These come last, because most invariants do not hold across a recovery.
+    // These come last, because they leave the fleet with fewer machines.
     if loses_majority {
         all.push(Incident::LostMajority);
     } else if dice.chance(150) {

@@ -41,7 +41,6 @@ impl GroupShape {
         let order = group && protocols.order && (!lock || dice.chance(700) || !protocols.lock);
         lock = group && protocols.lock && (lock || !order);
         let gossip = protocols.gossip && (!group || dice.chance(500));
-        // The run also prevents crashes that would leave no quorum: see `Run::may_crash`.
         let crashes = if dice.chance(400) { size } else { 0 };
         Self {
             group,

@@ -278,6 +278,8 @@ fn task_text(task: &Task) -> String {
             format!("{errand} for {} ms", work.as_millis())
         }
         Task::Send(bytes) => format!("send {bytes} B"),
+        Task::Set { topic, bytes: Some(bytes), .. } => format!("set t{topic} to {bytes} B"),
+        Task::Set { topic, .. } => format!("remove t{topic}"),
         Task::Publish(bytes) => format!("publish {bytes} B"),
         Task::Leave => "leave".into(),
         Task::Nothing => "nothing".into(),
@@ -307,7 +309,8 @@ fn hold_task(task: &HoldTask) -> String {
 
 /// Counts the tasks of each kind.
 fn summary(scenario: &Scenario, tasks: &[ScenarioPart]) -> String {
-    let mut counts = [("start", 0), ("lock", 0), ("send", 0), ("publish", 0), ("leave", 0)];
+    let mut counts =
+        [("start", 0), ("lock", 0), ("send", 0), ("publish", 0), ("set", 0), ("leave", 0)];
     for ScenarioPart { kind, number } in tasks {
         let Kind::Task(node) = kind else { continue };
         let at = match scenario.nodes[*node].plan.tasks().nth(number - 1) {
@@ -315,7 +318,8 @@ fn summary(scenario: &Scenario, tasks: &[ScenarioPart]) -> String {
             Some(Task::Lock(..) | Task::LockUntil(..) | Task::Job(_)) => 1,
             Some(Task::Send(_)) => 2,
             Some(Task::Publish(_)) => 3,
-            Some(Task::Leave) => 4,
+            Some(Task::Set { .. }) => 4,
+            Some(Task::Leave) => 5,
             Some(Task::Nothing) | None => continue,
         };
         counts[at].1 += 1;

@@ -1,4 +1,4 @@
-//! The machines of a run, with their disks and links.
+//! The machines of a run, with their links.
 
 use crate::{
     dice::{Dice, ms},
@@ -9,35 +9,18 @@ use core::time::Duration;
 use roundelay_core::{
     bootstrap::{self, Trigger},
     change, detector,
-    gossip::{self, Neighbors, Strategy, Topic},
+    gossip::{self, Neighbors, Strategy},
     id::{InstanceId, Name, NodeId},
     protocol::Input,
     roles::{Storage, automatic},
     scheduler,
     stack::{Command, Config, Event, GroupConfig, Stack},
-    time::Time,
     tokenring::Mode,
-    values::{self, Table, Value},
+    values,
 };
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-    sync::Arc,
-};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
 
 pub(super) const LEASE: Duration = ms(5000);
-
-type Rows = BTreeMap<Topic, Arc<Value>>;
-
-/// What a machine finds on its disk when it starts.
-#[derive(Clone, Copy)]
-pub(super) enum Disk {
-    Kept,
-    /// An older copy.
-    Backup,
-    Empty,
-}
 
 pub(super) struct Machines {
     pub(super) sim: Simulator<Stack>,
@@ -45,7 +28,6 @@ pub(super) struct Machines {
     /// The open links, in both directions. No message passes without one.
     links: Rc<RefCell<BTreeSet<(NodeId, NodeId)>>>,
     instances: u128,
-    dice: Dice,
 }
 
 struct Machine {
@@ -53,42 +35,21 @@ struct Machine {
     /// Machines on the same island reach each other.
     island: u64,
     wanted: BTreeSet<NodeId>,
-    unsaved: Rows,
-    saved: Rows,
-    backup: Rows,
 }
 
 impl Machines {
-    /// Starts machines that have gossip, but no group: values need no majority.
-    pub(super) fn new(mut dice: Dice) -> Self {
-        let count = dice.pick(&[2, 3, 5, 12]);
-        let mut machines = Self::off(count, dice);
-
-        for machine in 0..count {
-            let stack = Stack::new(machines.new_config(machine));
-            let clock =
-                Clock { epoch: Duration::ZERO, slow_ppm: machines.dice.below(50_000) as u32 };
-            machines.sim.add(machines.id(machine), stack, clock, Time::ZERO);
-            machines.load(machine);
-        }
-        machines
-    }
-
     /// Creates machines that have yet to be [added](Self::add_member).
     pub(super) fn off(count: usize, mut dice: Dice) -> Self {
         let machine = |number| Machine {
             name: Name::new(&format!("p{number}")).expect("a short name without blanks"),
             island: 0,
             wanted: BTreeSet::new(),
-            unsaved: Rows::new(),
-            saved: Rows::new(),
-            backup: Rows::new(),
         };
         let list = (1..=count).map(machine).collect();
 
         let mut sim = Simulator::new(dice.split(), Settings::default());
         sim.network.latency = (ms(1), ms(dice.pick(&[2, 100])));
-        let mut machines = Self { sim, list, links: Rc::default(), instances: 0, dice };
+        let mut machines = Self { sim, list, links: Rc::default(), instances: 0 };
         machines.require_links();
         machines
     }
@@ -116,7 +77,7 @@ impl Machines {
 
         let clock = Clock { epoch: Duration::ZERO, slow_ppm: 0 };
         self.sim.add(self.id(machine), Stack::new(config), clock, self.sim.now());
-        self.load(machine);
+        self.command(machine, Command::Values(values::Command::Load(Vec::new())));
         self.command(
             machine,
             Command::Scheduler(scheduler::Command::Configure { has_disk: false }),
@@ -135,74 +96,18 @@ impl Machines {
         self.list[machine].island = 1;
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.list.len()
-    }
-
-    pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
-        self.sim.running().filter_map(|(_, stack)| Some(stack.values()?.table()))
-    }
-
     pub(super) fn command(&mut self, machine: usize, command: Command) {
         self.sim.command(self.id(machine), command);
-    }
-
-    pub(super) fn split(&mut self) {
-        let islands = self.dice.between(2, 3);
-        for machine in &mut self.list {
-            machine.island = self.dice.below(islands);
-        }
     }
 
     pub(super) fn rejoin(&mut self) {
         self.list.iter_mut().for_each(|machine| machine.island = 0);
     }
 
-    /// Ends all faults, and starts the machines that are off.
-    pub(super) fn heal(&mut self) {
-        self.sim.heal();
-        self.require_links();
-        self.rejoin();
-
-        for machine in 0..self.count() {
-            self.start(machine, Disk::Kept);
-        }
-    }
-
     pub(super) fn crash(&mut self, machine: usize) {
         if self.sim.runs(self.id(machine)) {
             self.sim.crash(self.id(machine));
-            self.list[machine].unsaved.clear();
             self.list[machine].wanted.clear();
-        }
-    }
-
-    /// Starts a machine, unless it runs. Returns whether it did.
-    pub(super) fn start(&mut self, machine: usize, disk: Disk) -> bool {
-        // The first instances start in the first tick.
-        if self.sim.runs(self.id(machine)) || self.sim.now() == Time::ZERO {
-            return false;
-        }
-
-        let Machine { saved, backup, .. } = &mut self.list[machine];
-        match disk {
-            Disk::Kept => {}
-            Disk::Backup => saved.clone_from(backup),
-            Disk::Empty => saved.clear(),
-        }
-
-        let stack = Stack::new(self.new_config(machine));
-        self.sim.restart(self.id(machine), stack, false);
-        self.load(machine);
-        true
-    }
-
-    /// Completes the writes of a machine, and sometimes makes a backup.
-    pub(super) fn save(&mut self, machine: usize) {
-        let Machine { unsaved, saved, backup, .. } = &mut self.list[machine];
-        saved.append(unsaved);
-        if self.dice.chance(50) {
-            backup.clone_from(saved);
         }
     }
 
@@ -215,9 +120,6 @@ impl Machines {
                 machine.wanted.insert(name.id());
             }
             Event::Gossip(gossip::Event::LinkUnwanted(peer)) => _ = machine.wanted.remove(&peer),
-            Event::Values(values::Event::Changed(value)) => {
-                machine.unsaved.insert(value.topic.clone(), value);
-            }
             _ => {}
         }
     }
@@ -252,11 +154,6 @@ impl Machines {
 
     pub(super) fn id(&self, machine: usize) -> NodeId {
         self.list[machine].name.id()
-    }
-
-    fn load(&mut self, machine: usize) {
-        let saved = self.list[machine].saved.values().cloned().collect();
-        self.command(machine, Command::Values(values::Command::Load(saved)));
     }
 
     fn new_config(&mut self, machine: usize) -> Config {

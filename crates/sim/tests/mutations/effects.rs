@@ -5,6 +5,8 @@ use roundelay_core::{
     gossip::Message,
     protocol::{Effect, EffectOf},
     stack::{self, Stack},
+    tokenring,
+    view::EPOCH_VIEWS,
 };
 use roundelay_sim::{Scenario, run::Failure};
 
@@ -57,4 +59,37 @@ fn differing_tables_are_found() {
 #[test]
 fn missing_copies_are_found() {
     misses("one_copy", |_, all| drop_gossip(all, |it| matches!(it, Message::Delegated { .. })));
+}
+
+#[test]
+fn rumors_alone_do_not_spread_all_values() {
+    let change: Change = |_, all| {
+        all.retain(|it| !matches!(it, Effect::Send { message: stack::Message::Values(_), .. }));
+    };
+
+    let scenarios = (0..2000).map(Scenario::new).filter(Scenario::has_values);
+    let mut failures = scenarios.filter_map(|scenario| modified::run(&scenario, change).failure);
+    assert!(failures.any(|failure| failure.property() == "values_converge"));
+}
+
+#[test]
+fn invariants_stay_on_after_force() {
+    // Only a recovered group has fences of a later epoch.
+    let change: Change = |_, all| {
+        for effect in all {
+            if let Effect::Emit(stack::Event::Lock(tokenring::Event::Granted { fence, .. })) =
+                effect
+            {
+                *fence %= EPOCH_VIEWS << 40;
+            }
+        }
+    };
+    let is_found = |scenario| {
+        modified::run(&scenario, change).failure.is_some_and(|it| it.property() == "fences")
+    };
+
+    let scenarios = || (0..2000).map(Scenario::new);
+    assert!(scenarios().filter(|it| it.fault_plan.drills).any(is_found));
+    assert!(scenarios().filter(|it| it.fault_plan.forces).any(is_found));
+    assert!((0..200).map(Scenario::fleet).any(is_found));
 }

@@ -6,6 +6,7 @@ use crate::{
         case::Case,
         counts,
         diagram::diagram,
+        excuses,
         export::{describe, message_key},
     },
 };
@@ -94,7 +95,8 @@ impl<'a> Recorder<'a> {
         match ended {
             Ok(report) => {
                 let text = format!("{} steps, hash {:016x}", grouped(report.steps), report.hash);
-                page.table(false, &[], [["all guarantees held", &text]]);
+                let verdict = [excuses::verdict(&report.excuses), text];
+                page.table(false, &[], [verdict].into_iter().chain(excuses::rows(&report.excuses)));
                 page.charts(&counts::charts(&report.counts, &report.faults));
             }
             Err(failure) => page.alarm(&format!("Violates {}: {failure}", failure.property())),

@@ -2,6 +2,7 @@
 
 use crate::{
     goal::{BALANCED, FILLED, PLAN_KNOWN, RETIRED, Unmet},
+    places,
     run::Run,
     scenario::Machine,
     system::SystemUnderTest,
@@ -31,10 +32,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
             }
         }
 
-        // The rules of the plan may find further improvements, and the views go on changing until there are none.
+        // `improves` is the check. The nodes may find further improvements, and the run waits for those, too.
         let members = self.members().into_iter().map(|node| self.voter(node)).collect();
         let actual = Plan::new(plan.group_id, plan.origin, plan.view, plan.size, members);
-        for candidate in self.possible_volunteers().into_iter().map(|node| self.voter(node)) {
+        for candidate in self.candidates().into_iter().map(|node| self.voter(node)) {
             if improves(&actual, &candidate) || plan.gains_from(&candidate) {
                 let what = format!("{} would improve view {}", candidate.name, plan.view);
                 unmet.push(BALANCED.unmet(what));
@@ -47,7 +48,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn unmet_places(&self) -> Vec<Unmet> {
         let Some(plan) = self.newest_plan() else { return self.unmet_among_old_members() };
         let members = plan.voters.len();
-        let places = plan.places();
+        let places = places::count(plan);
         let state = || format!("view {} has {members} members in {places} places", plan.view);
 
         if members < places
@@ -66,7 +67,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn unmet_among_old_members(&self) -> Vec<Unmet> {
         let is_suitable = |(_, machine): &(NodeId, &P)| {
             let node = machine.node();
-            node.plan().is_some_and(|plan| plan.accepts(node.instance()))
+            node.plan().is_some_and(|plan| places::suit(plan, node.instance()))
         };
 
         let is_small = self.newest_view().is_some_and(|view| view.len() < roles::SIZE_MIN);
@@ -86,21 +87,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
         plans.filter(|plan| plan.view == number).max_by_key(|plan| plan.size).map(|plan| &**plan)
     }
 
-    /// Returns the possible volunteers that the group can rely on.
+    /// Returns the running machines outside of the view that have the storage of the group.
     pub(super) fn candidates(&self) -> Vec<NodeId> {
-        let mut nodes = self.possible_volunteers();
-        nodes.retain(|node| !self.crashing.contains(node));
-        nodes
-    }
-
-    /// Returns the running machines outside of the view that have the storage of the group. A planned crash may not
-    /// happen until such a machine has volunteered.
-    fn possible_volunteers(&self) -> Vec<NodeId> {
         let Some(plan) = self.newest_plan() else { return Vec::new() };
         let members = self.members();
 
         let running = self.running().into_iter().filter(|who| !self.leavers.contains(who));
-        let suitable = running.filter(|who| plan.accepts(who.id)).map(|who| who.node);
+        let suitable = running.filter(|who| places::suit(plan, who.id)).map(|who| who.node);
         suitable.filter(|node| !members.contains(node)).collect()
     }
 
@@ -117,7 +110,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 fn improves(plan: &Plan, candidate: &Voter) -> bool {
     let in_zone_of = |voter: &Voter| plan.voters.iter().filter(|it| it.zone == voter.zone).count();
     let is_worse = |member: &Voter| {
-        !plan.accepts(member.instance) || in_zone_of(member) >= in_zone_of(candidate) + 2
+        !places::suit(plan, member.instance) || in_zone_of(member) >= in_zone_of(candidate) + 2
     };
 
     let mut automatic = plan.voters.iter().filter(|it| roles::storage_of(it.instance).is_some());

@@ -1,11 +1,12 @@
 //! The incidents that a working fleet must overcome, one at a time.
 //!
-//! An incident is left out if the fleet lacks what the rules need for it, such as a steady observer. After each one, the
+//! An incident is skipped, with an excuse, if the fleet lacks what the rules need for it, such as a steady observer. After each one, the
 //! stopped machines return together, and all goals must be reached again.
 
 use crate::{
     cron,
     dice::{Dice, ms},
+    excuse::Excuse,
     fault::Fault,
     goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
     network::Rule,
@@ -53,6 +54,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 Incident::LostMajority => self.lose_majority(&mut machines, dice)?,
             }
 
+            if self.standstill.is_some() {
+                break;
+            }
+
             let keeps_disks = dice.chance(600);
             for node in &machines {
                 if !self.sim.runs(*node) {
@@ -60,7 +65,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 }
             }
             self.planned_until = self.planned_until.max(self.sim.now() + TICK);
-            self.reach_goals()?;
+            self.reach_goals(|_| None)?;
         }
         Ok(())
     }
@@ -68,6 +73,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Changes the size while the members have work, and the network is unreliable.
     fn resize_under_load(&mut self, size: usize, dice: &mut Dice) -> Outcome {
         let has_size = |run: &Self| run.newest_plan().is_none_or(|plan| plan.size == Some(size));
+        if self.newest_plan().is_none() {
+            return self.skip(Excuse::Resize);
+        }
         if has_size(self) {
             return Ok(());
         }
@@ -91,7 +99,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let candidates = self.candidates();
         let is_full = self.newest_plan().is_some_and(|plan| plan.size == Some(plan.voters.len()));
         if candidates.len() < 2 || !is_full || !self.has_equal_storage() {
-            return Ok(());
+            return self.skip(Excuse::CrashLoop);
         }
 
         self.pass(STEADY)?;
@@ -124,23 +132,28 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// The observers must take over the group, with its holds and the records of its jobs.
     fn let_members_leave(&mut self, dice: &mut Dice) -> Outcome {
-        // The last member alone determines the storage of its successors. It does not wait for one that is still looking
-        // for a snapshot.
-        let is_simple = self.has_equal_storage() && !self.scenario.has_snapshots();
-        if self.candidates().is_empty() || self.has_old_machine() || !is_simple {
-            return Ok(());
+        if self.candidates().is_empty() {
+            return self.skip(Excuse::Departure);
         }
 
-        self.keeping_state(dice, |run, dice| {
-            let members = run.members();
+        let members = self.members();
+        let leave = |run: &mut Self, dice: &mut Dice| {
             run.add_work(dice);
             run.pass(dice.up_to(ms(1000)))?;
             for node in &members {
                 run.leave(*node);
             }
+            run.await_exit(&members)
+        };
 
-            let have_left = |run: &Self| members.iter().all(|node| !run.sim.runs(*node));
-            run.expect(ONE_VIEW, "the members do not leave", have_left)?;
+        if self.is_mixed() {
+            self.excuses.note(Excuse::MixedDeparture);
+            leave(self, dice)?;
+            return self.restart_after_stop(&members);
+        }
+
+        self.keeping_state(dice, |run, dice| {
+            leave(run, dice)?;
             run.await_working_group()
         })
     }
@@ -186,8 +199,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn lose_majority(&mut self, machines: &mut Vec<NodeId>, dice: &mut Dice) -> Outcome {
         let members = dice.shuffled(self.members());
         if members.len() < 3 {
-            return Ok(());
+            return self.skip(Excuse::MajorityLoss);
         }
+
+        self.add_work(dice);
+        self.pass(dice.up_to(ms(2000)))?;
 
         let (dead, survivors) = members.split_at(members.len() / 2 + 1);
         let before = self.view_number();
@@ -198,15 +214,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.pass(REPLACEMENT_TIME)?;
         self.ensure(STABLE, "the view changes without a quorum", self.view_number() == before)?;
 
-        self.has_forced = true;
         let names = dead.iter().map(|node| self.scenario.node(*node).config.name.clone());
         self.sim.count(Fault::Force);
         self.sim.command(survivors[0], Command::Force(names.collect()));
-        self.await_working_group()
+        self.await_working_group()?;
+
+        self.add_work(dice);
+        Ok(())
     }
 
     /// Checks that a healthy holder and the record of a job outlast an incident. The invariants check the fences.
-    fn keeping_state(
+    pub(super) fn keeping_state(
         &mut self,
         dice: &mut Dice,
         incident: impl FnOnce(&mut Self, &mut Dice) -> Outcome,
@@ -276,9 +294,16 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
     }
 
-    pub(super) fn kill(&mut self, node: NodeId) {
-        self.sim.crash(node);
-        self.on_end(node);
+    #[expect(clippy::unnecessary_wraps, reason = "it is the result of an incident")]
+    pub(super) fn skip(&mut self, incident: Excuse) -> Outcome {
+        self.excuses.note(incident);
+        Ok(())
+    }
+
+    /// Whether a leaver may go without a successor. The remaining members determine which storage that needs (R2), and no
+    /// leaver waits for one that is still looking for a snapshot.
+    pub(super) fn is_mixed(&self) -> bool {
+        self.has_old_machine() || !self.has_equal_storage() || self.scenario.has_snapshots()
     }
 
     pub(super) fn has_old_machine(&self) -> bool {
@@ -286,7 +311,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Whether the storage of the group stays the same, whichever member dies.
-    pub(super) fn has_equal_storage(&self) -> bool {
+    fn has_equal_storage(&self) -> bool {
         let kinds = self.members().into_iter().map(|node| self.scenario.machine(node));
         let automatic: Vec<Machine> =
             kinds.filter(|kind| matches!(kind, Machine::Automatic(_))).collect();
@@ -319,11 +344,21 @@ impl<P: SystemUnderTest> Run<'_, P> {
         what: &str,
         is_met: impl Fn(&Self) -> bool,
     ) -> Outcome {
-        let until = self.sim.now() + self.scenario.patience;
+        let is_met = self.wait_for(self.scenario.patience, is_met)?;
+        self.ensure(goal, what, is_met)
+    }
+
+    /// Returns whether the condition comes true within this time.
+    pub(super) fn wait_for(
+        &mut self,
+        span: Duration,
+        is_met: impl Fn(&Self) -> bool,
+    ) -> Result<bool, Failure> {
+        let until = self.sim.now() + span;
         while !is_met(self) && self.sim.now() < until {
             self.pass(TICK)?;
         }
-        self.ensure(goal, what, is_met(self))
+        Ok(is_met(self))
     }
 
     pub(super) fn ensure(&self, goal: Goal, what: &str, is_met: bool) -> Outcome {

@@ -3,20 +3,15 @@
 use super::incidents::Outcome;
 use crate::{
     dice::{Dice, ms},
+    excuse::Excuse,
     fault::Fault,
     goal::{CONTINUES, ONE_VIEW, REDUNDANT, STOPS_TOGETHER},
     network::{Rule, Verdict},
-    run::{Failure, Run},
+    run::{Failure, Run, progress::STANDSTILL_TIME},
     scenario::{Machine, Shutdown},
     system::SystemUnderTest,
 };
-use roundelay_core::{
-    id::NodeId,
-    multicast,
-    roles::{Plan, Storage},
-    stack::Command,
-    view::View,
-};
+use roundelay_core::{id::NodeId, multicast, stack::Command, view::View};
 
 /// The applications count their tickets from 1, and never reach this one.
 const LAST_TICKET: u64 = 1 << 40;
@@ -24,70 +19,75 @@ const LAST_TICKET: u64 = 1 << 40;
 impl<P: SystemUnderTest> Run<'_, P> {
     /// Up to three members leave while as many observers can replace them. No view may be smaller than before.
     pub(super) fn hand_over(&mut self, dice: &mut Dice) -> Outcome {
-        if self.has_old_machine() || !self.has_equal_storage() || self.scenario.has_snapshots() {
-            return Ok(());
+        let candidates = self.candidates();
+        if candidates.is_empty() {
+            return self.skip(Excuse::HandOver);
         }
 
         let first = self.view_number();
-        let storage = self.newest_plan().map(Plan::storage);
         let mut leavers = dice.shuffled(self.members());
         let size = self.newest_plan().and_then(|plan| plan.size).unwrap_or(0).min(leavers.len());
-        leavers.truncate(self.candidates().len().min(3));
+        leavers.truncate(candidates.len().min(3));
 
-        self.add_work(dice);
-        for node in &leavers {
-            self.leave(*node);
-            self.pass(dice.up_to(ms(500)))?;
-        }
-        self.await_exit(&leavers)?;
+        let leave = |run: &mut Self, dice: &mut Dice| {
+            run.add_work(dice);
+            for node in &leavers {
+                run.leave(*node);
+                run.pass(dice.up_to(ms(500)))?;
+            }
+            run.await_exit(&leavers)
+        };
 
         // The first successor may have better storage, which makes the other observers unfit (R2).
-        let has_better_storage = self.newest_plan().map(Plan::storage) > storage;
-        let unreplaced = if has_better_storage { leavers.len().saturating_sub(1) } else { 0 };
+        let kind = |node: &NodeId| self.scenario.machine(*node);
+        let is_mixed =
+            self.is_mixed() || candidates.iter().any(|it| kind(it) != kind(&candidates[0]));
+        if is_mixed {
+            leave(self, dice)?;
+        } else {
+            self.keeping_state(dice, leave)?;
+        }
 
-        let is_redundant =
-            self.goals.views_since(first).all(|view| view.len() + unreplaced >= size);
+        let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
+        if is_mixed && !is_redundant {
+            self.excuses.note(Excuse::EarlyHandOver);
+            return self.restart_after_stop(&leavers);
+        }
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
     }
 
     /// Stops all machines, and starts a majority of the last members and some of the others.
     pub(super) fn stop_fleet(&mut self, shutdown: Shutdown, dice: &mut Dice) -> Outcome {
-        let machines = dice.shuffled(self.running().into_iter().map(|who| who.node));
-        if !self.all_have_disks() {
-            return Ok(());
+        let members = self.members();
+        let disks = members.iter().filter(|node| self.has_disk(**node)).count();
+        if 2 * disks <= members.len() {
+            return self.skip(Excuse::Shutdown);
         }
 
-        // With a member of an earlier version, the group may need all of its machines.
-        let needs_all = self.has_old_machine();
-        let members = self.members();
+        let machines = dice.shuffled(self.running().into_iter().map(|who| who.node));
+        let has_old_machine = self.has_old_machine();
+        let all_have_disks = self.all_have_disks();
         self.send_last_messages();
 
         match shutdown {
             Shutdown::Together => self.stop_together(&machines, dice)?,
             Shutdown::OneByOne => self.stop_one_by_one(&machines)?,
-            Shutdown::PowerFailure => self.fail_power(&machines, needs_all, dice)?,
+            Shutdown::PowerFailure => self.fail_power(&machines, dice)?,
+        }
+
+        let is_mixed = has_old_machine || !all_have_disks;
+        if shutdown == Shutdown::Together && is_mixed {
+            self.excuses.note(Excuse::MixedShutdown);
         }
 
         let last = self.last_saved_view();
-        let mut listed = dice.shuffled(last.members.iter().map(|member| member.id));
-        listed.retain(|node| !self.sim.runs(*node));
-        listed.truncate(last.majority());
-        let stopped = machines.into_iter().filter(|node| !self.sim.runs(*node));
-        let (mut returning, others): (Vec<_>, Vec<_>) =
-            stopped.partition(|node| listed.contains(node) || needs_all || dice.chance(500));
-
-        if shutdown == Shutdown::PowerFailure && self.waits_for_logs(&last, &returning) {
-            self.sim.heal();
-            returning.extend(others);
-        }
-        for node in returning {
-            self.restart(node, true);
+        if !last.members.iter().all(|member| self.has_disk(member.id)) {
+            self.excuses.note(Excuse::MixedShutdown);
+            return self.restart_after_stop(&machines);
         }
 
-        self.expect(CONTINUES, "a majority of the disks does not continue", |run| {
-            run.view_number() > last.number
-        })?;
-        if shutdown == Shutdown::Together && !needs_all {
+        self.restart_majority(&last, &machines, dice)?;
+        if shutdown == Shutdown::Together && !is_mixed {
             let is_whole = members.iter().all(|node| last.position(*node).is_some());
             self.ensure(STOPS_TOGETHER, "members that stop together leave their view", is_whole)?;
             self.ensure(
@@ -103,6 +103,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Ok(())
     }
 
+    /// Starts machines that have stopped. The group must continue, unless it depends on some without disks.
+    pub(super) fn restart_after_stop(&mut self, machines: &[NodeId]) -> Outcome {
+        self.restart_all(machines);
+        self.standstill = self.reach_goals(Self::explain_standstill)?.and(Some(Excuse::LostInStop));
+        Ok(())
+    }
+
     /// The machines stop one by one, and the last member is lost. A former member must recover the group.
     pub(super) fn lose_last_member(
         &mut self,
@@ -110,7 +117,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         dice: &mut Dice,
     ) -> Outcome {
         if !self.all_have_disks() || self.has_old_machine() || self.members().len() < 2 {
-            return Ok(());
+            return self.skip(Excuse::LastMemberLoss);
         }
 
         self.stop_one_by_one(&dice.shuffled(self.running().into_iter().map(|who| who.node)))?;
@@ -132,21 +139,65 @@ impl<P: SystemUnderTest> Run<'_, P> {
             .filter(|name| !self.sim.runs(name.id()));
         let command = Command::Recover { dead: dead.collect(), fence_above: 0 };
 
-        self.has_forced = true;
         self.sim.count(Fault::Force);
         self.sim.command(node, command);
         self.await_working_group()?;
+        self.add_work(dice);
 
         // The lost machine may return after all, and must not leave two groups behind.
         machines.extend(last.members.iter().map(|member| member.id).filter(|_| dice.chance(500)));
         Ok(())
     }
 
+    /// Starts a majority of the last view and some other machines, which must continue.
+    fn restart_majority(&mut self, last: &View, machines: &[NodeId], dice: &mut Dice) -> Outcome {
+        let mut listed = dice.shuffled(last.members.iter().map(|member| member.id));
+        listed.retain(|node| !self.sim.runs(*node));
+        listed.truncate(last.len() / 2 + 1);
+        for node in machines {
+            if !self.sim.runs(*node) && (listed.contains(node) || dice.chance(500)) {
+                self.restart(*node, true);
+            }
+        }
+
+        let continues = |run: &Self| run.view_number() > last.number;
+        if !self.wait_for(STANDSTILL_TIME, continues)?
+            && let Some(excuse) = self.explain_wait(last, machines)
+        {
+            self.excuses.note(excuse);
+            self.restart_all(machines);
+        }
+        self.expect(CONTINUES, "a majority of the disks does not continue", continues)
+    }
+
+    /// Returns the reason for which a majority of this view may wait for the other machines, if there is one.
+    fn explain_wait(&self, view: &View, machines: &[NodeId]) -> Option<Excuse> {
+        let scenario = self.scenario;
+        if machines.iter().any(|node| scenario.machine(*node) == Machine::Old) {
+            return Some(Excuse::WaitBesideOldMember);
+        }
+
+        let members = view.members.iter().map(|member| member.id);
+        let without_log: Vec<NodeId> = members.filter(|node| !scenario.has_log(*node)).collect();
+        let are_fixed = without_log.iter().all(|node| scenario.machine(*node) == Machine::Fixed);
+        (are_fixed && !without_log.is_empty()).then_some(Excuse::WaitBesideFixedMember)
+    }
+
+    fn restart_all(&mut self, machines: &[NodeId]) {
+        self.sim.heal();
+        for node in machines {
+            if !self.sim.runs(*node) {
+                self.restart(*node, true);
+            }
+        }
+    }
+
+    /// The manual allows a second from the first signal to the last.
     fn stop_together(&mut self, machines: &[NodeId], dice: &mut Dice) -> Outcome {
-        let pause_max = dice.pick(&[ms(0), ms(20)]);
+        let pause = dice.pick(&[ms(0), ms(100), ms(1000)]) / machines.len() as u32;
         for node in machines {
             self.leave(*node);
-            self.pass(dice.up_to(pause_max))?;
+            self.pass(dice.span(pause / 2, pause))?;
         }
         self.await_exit(machines)
     }
@@ -164,9 +215,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Ends all machines, with ceilings as low as they may be. The member that has delivered the most may be only cut off instead.
-    fn fail_power(&mut self, machines: &[NodeId], needs_all: bool, dice: &mut Dice) -> Outcome {
+    fn fail_power(&mut self, machines: &[NodeId], dice: &mut Dice) -> Outcome {
         let members = self.members();
-        let has_survivor = members.len() >= 3 && !needs_all && dice.chance(500);
+        let has_survivor = members.len() >= 3 && dice.chance(500);
         let ahead = self.await_lead()?;
 
         for node in machines.iter().copied() {
@@ -210,32 +261,18 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Ok(None)
     }
 
-    fn await_exit(&mut self, nodes: &[NodeId]) -> Outcome {
+    pub(super) fn await_exit(&mut self, nodes: &[NodeId]) -> Outcome {
         self.expect(ONE_VIEW, "a machine does not stop", |run| {
             nodes.iter().all(|node| !run.sim.runs(*node))
         })
     }
 
-    /// Whether these machines have to wait for absent members that may have the messages (V5). A fixed member does not
-    /// announce its storage, so one without a log looks like a durable member that has lost it.
-    fn waits_for_logs(&self, view: &View, returning: &[NodeId]) -> bool {
-        let has_log = |node: &NodeId| {
-            let group = self.scenario.node(*node).config.group.as_ref();
-            group.and_then(|group| group.order.as_ref()).is_some_and(|order| order.durable)
-        };
-        let members = || view.members.iter().map(|member| member.id);
-        let looks_durable = |node| has_log(&node) || self.scenario.machine(node) == Machine::Fixed;
-
-        let logs = members().filter(|node| returning.contains(node) && has_log(node)).count();
-        let absent = members().filter(|node| !returning.contains(node)).count();
-        let needed = view.len().div_ceil(2);
-        members().all(looks_durable) && logs < needed && logs + absent >= needed
+    fn has_disk(&self, node: NodeId) -> bool {
+        self.scenario.machine(node).has_disk()
     }
 
     fn all_have_disks(&self) -> bool {
-        self.sim
-            .running()
-            .all(|(node, _)| self.scenario.machine(node) != Machine::Automatic(Storage::Memory))
+        self.sim.running().all(|(node, _)| self.has_disk(node))
     }
 
     fn last_saved_view(&self) -> View {

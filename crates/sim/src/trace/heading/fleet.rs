@@ -1,7 +1,9 @@
 //! The lines of a heading that describe a fleet.
 
 use crate::{
-    scenario::{Fleet, Incident, Intervention, Machine, NodePlan, Scenario, Shutdown},
+    scenario::{
+        Fleet, Incident, Intervention, Machine, NodePlan, Scenario, Shutdown, Stop, Targets,
+    },
     trace::Timestamp,
     words::lower,
 };
@@ -32,7 +34,16 @@ pub(super) fn intervention(scenario: &Scenario, number: usize) -> String {
     let fleet = scenario.fleet.as_ref().expect("only a fleet has such parts");
     match fleet.interventions[number - 1] {
         (at, Intervention::Resize(size)) => format!("{}  resize to {size}", Timestamp(at)),
-        (at, Intervention::Departure) => format!("{}  all members leave", Timestamp(at)),
+        (at, Intervention::Stop(Stop { targets, is_crash, spread })) => {
+            let who = match targets {
+                Targets::SomeMembers => "some members",
+                Targets::Members => "all members",
+                Targets::Observers => "all observers",
+                Targets::All => "all machines",
+            };
+            let verb = if is_crash { "crash" } else { "leave" };
+            format!("{}  {who} {verb} within {} ms", Timestamp(at), spread.as_millis())
+        }
     }
 }
 

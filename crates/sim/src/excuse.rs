@@ -1,0 +1,131 @@
+//! Excuses: everything that a run which passes has waited for in vain, left unchecked, or skipped.
+
+use core::fmt;
+use std::collections::BTreeMap;
+
+/// What a run has excused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The group waits for ever, or until an operator uses `force`. The run has no further incidents.
+    Standstill,
+    /// A check was off, or has tolerated a known limit.
+    Waived,
+    /// A planned fault or incident did not happen.
+    Skipped,
+}
+
+macro_rules! excuses {
+    ($($kind:ident { $($(#[$doc:meta])* $excuse:ident,)* })*) => {
+        /// A reason for which a run demands less than usual.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Excuse {
+            $($($(#[$doc])* $excuse,)*)*
+        }
+
+        impl Excuse {
+            /// All excuses.
+            pub const ALL: &[Self] = &[$($(Self::$excuse,)*)*];
+
+            /// Returns what it excuses.
+            pub fn kind(self) -> Kind {
+                match self {
+                    $($(Self::$excuse)|* => Kind::$kind,)*
+                }
+            }
+        }
+    };
+}
+
+excuses! {
+    Standstill {
+        /// The members that still have their data are no quorum.
+        MajorityLost,
+        /// A quorum has its disks, but waits for a lost member that may have known more messages.
+        WitnessLost,
+        /// A restarted majority without logs waits for a lost disk, because fixed members count as durable.
+        LostBesideFixedMember,
+        /// An orderly stop has left the group to machines without disks, and these have stopped, too.
+        LostInStop,
+        /// Backups have replaced all records of the newest view.
+        LostInRestore,
+    }
+    Waived {
+        /// The group went on only when machines returned that had left it.
+        WaitForLeaver,
+        /// A majority of the disks waited for the others, because a member has older rules.
+        WaitBesideOldMember,
+        /// A majority of the disks waited for the others, because a fixed member without a log counts as durable.
+        WaitBesideFixedMember,
+        /// The time limit ended a node that had begun to leave during the faults.
+        LeaveTimeoutInFaults,
+        /// The time limit ended a node that was leaving on a reliable network.
+        LeaveTimeout,
+        /// A member left before it had a successor, in a fleet with older rules, mixed storage or snapshots.
+        EarlyHandOver,
+        /// All members of such a fleet left, and the observers did not have to take over.
+        MixedDeparture,
+        /// A fleet with older rules, or with a machine without a disk, did not have to keep its view in a stop.
+        MixedShutdown,
+        /// An operator may have split the group, so holds did not have to exclude each other.
+        HoldsInSplit,
+        /// Backups were restored in a partition, which ends the invariants about views, locks and order.
+        HistoryAfterRestore,
+        /// The same after `force` in a partition, if the other side had already used the new views or positions.
+        HistoryAfterOverlap,
+        /// Gossip had so little room that rumors did not have to reach all nodes.
+        DroppedRumors,
+        /// The next pointers form no ring, or no node starts the group, so it did not have to work.
+        NoBootstrap,
+    }
+    Skipped {
+        /// A machine kept the last record of the group, because the nodes would otherwise create another one.
+        LastDiskLoss,
+        /// No member ran when an operator wanted to act during the faults.
+        Intervention,
+        /// All members have older rules, which know no size.
+        Resize,
+        /// The view was not full, had mixed storage, or fewer than two candidates.
+        CrashLoop,
+        /// No observer could take a place.
+        HandOver,
+        /// No observer could take over from all members.
+        Departure,
+        /// Half of the members had no disk.
+        Shutdown,
+        /// There was a single member, or a machine without a disk or with older rules.
+        LastMemberLoss,
+        /// There were fewer than three members.
+        MajorityLoss,
+        /// The operator could not split a single node.
+        Split,
+    }
+}
+
+/// The number of runs that have needed each excuse.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Excuses(BTreeMap<Excuse, u64>);
+
+impl Excuses {
+    /// Returns the number of runs with this excuse.
+    pub fn of(&self, excuse: Excuse) -> u64 {
+        self.0.get(&excuse).copied().unwrap_or(0)
+    }
+
+    /// Notes that a single run needs this excuse, once or several times.
+    pub fn note(&mut self, excuse: Excuse) {
+        self.0.insert(excuse, 1);
+    }
+
+    /// Adds the excuses of other runs.
+    pub fn add(&mut self, other: &Self) {
+        for (excuse, count) in &other.0 {
+            *self.0.entry(*excuse).or_default() += count;
+        }
+    }
+}
+
+impl fmt::Debug for Excuses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

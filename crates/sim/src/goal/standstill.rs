@@ -1,0 +1,124 @@
+//! Explains why a group does not continue, with the cases that `docs/guarantees.md` names.
+//!
+//! Each case needs a member that is absent with its data. The simulator knows which disks it has taken away.
+
+use super::Goals;
+use crate::{excuse::Excuse, invariant::Instance, scenario::Scenario};
+use roundelay_core::{roles, rules, view::View};
+
+/// What has become of a member of a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Running,
+    /// A later instance runs with its disk.
+    Restarted,
+    /// No process has its disk.
+    Absent,
+}
+
+impl Goals {
+    /// Returns the reason for which this view may never end, if there is one.
+    pub(crate) fn standstill(
+        &self,
+        view: &View,
+        scenario: &Scenario,
+        fate: impl Fn(Instance) -> Fate,
+    ) -> Option<Excuse> {
+        let members = || view.members.iter().map(Instance::of);
+        let absent = members().filter(|who| fate(*who) == Fate::Absent).count();
+        if absent == 0 {
+            return None;
+        }
+
+        // One half continues if it has the first member, unless the group is still being created.
+        let has_begun =
+            members().any(|who| fate(who) != Fate::Absent && self.beats.contains_key(&who));
+        let has_first = fate(Instance::of(&view.members[0])) != Fate::Absent;
+        let wins_tie = has_first && (view.number > 1 || has_begun);
+        if 2 * absent > view.len() || (2 * absent == view.len() && !wins_tie) {
+            return Some(Excuse::MajorityLost);
+        }
+
+        let with = |wanted| members().filter(|who| fate(*who) == wanted).collect::<Vec<_>>();
+        let running = with(Fate::Running);
+        let half_remembers = 2 * running.len() >= view.len()
+            && running.iter().any(|who| self.has_caught_up(*who, view));
+
+        if !self.has_messages || half_remembers {
+            return None;
+        }
+
+        let restarted = with(Fate::Restarted);
+        let is_current = rules::known_to_all(members().map(|who| who.id)) >= rules::EARLY_LOSS;
+        if 2 * restarted.len() <= view.len() || !is_current {
+            return Some(Excuse::WitnessLost);
+        }
+        self.wait_after_restart(view, scenario, &restarted, !running.is_empty())
+    }
+
+    /// A restarted majority may wait only if some members remember the messages, but fewer than half.
+    fn wait_after_restart(
+        &self,
+        view: &View,
+        scenario: &Scenario,
+        restarted: &[Instance],
+        has_survivor: bool,
+    ) -> Option<Excuse> {
+        let has_log = |who: &Instance| scenario.has_log(who.node);
+        let logs = restarted.iter().filter(|who| has_log(who) && self.has_caught_up(**who, view));
+        let may_remember = |who: &Instance| {
+            let had_no_messages = self.delivered(*who) == 0 || !self.has_caught_up(*who, view);
+            has_log(who) || self.has_left(*who) || had_no_messages
+        };
+        if 2 * logs.count() >= view.len() || !restarted.iter().any(may_remember) {
+            return None;
+        }
+
+        let members = view.members.iter().map(Instance::of);
+        let without_log: Vec<Instance> = members.filter(|who| !has_log(who)).collect();
+        if has_survivor || without_log.is_empty() {
+            return Some(Excuse::WitnessLost);
+        }
+
+        let are_fixed = without_log.iter().all(|who| roles::storage_of(who.id).is_none());
+        are_fixed.then_some(Excuse::LostBesideFixedMember)
+    }
+
+    /// Whether a member has worked in this view, and has delivered all messages from before it.
+    fn has_caught_up(&self, who: Instance, view: &View) -> bool {
+        let base = self.bases.get(&view.number).copied().unwrap_or(0);
+        self.beats.get(&who) >= Some(&view.number) && self.delivered(who) >= base
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Fate::*, *};
+    use crate::invariant::testing::{view_of, who};
+
+    fn standstill(fates: &[Fate], has_messages: bool) -> Option<Excuse> {
+        let numbers: Vec<u64> = (1..=fates.len() as u64).collect();
+        let view = view_of(2, &numbers, &[]);
+        let beats = numbers.iter().map(|number| (who(*number), 2)).collect();
+        let delivered = numbers.iter().map(|number| (who(*number), 1)).collect();
+        let goals = Goals { beats, has_messages, delivered, ..Goals::default() };
+
+        let scenario = Scenario { nodes: Vec::new(), ..Scenario::new(1) };
+        goals.standstill(&view, &scenario, |who| fates[view.position(who.node).unwrap()])
+    }
+
+    #[test]
+    fn majority_of_disks_has_no_excuse() {
+        assert_eq!(standstill(&[Running, Restarted, Restarted], true), None);
+        assert_eq!(standstill(&[Absent, Restarted, Restarted], true), None);
+        assert_eq!(standstill(&[Absent, Running, Running], true), None);
+        assert_eq!(standstill(&[Running, Absent], true), None);
+        assert_eq!(standstill(&[Absent, Running], true), Some(Excuse::MajorityLost));
+    }
+
+    #[test]
+    fn only_messages_need_a_witness() {
+        assert_eq!(standstill(&[Absent, Running, Restarted], true), Some(Excuse::WitnessLost));
+        assert_eq!(standstill(&[Absent, Running, Restarted], false), None);
+    }
+}

@@ -1,0 +1,106 @@
+//! Checks the invariants on each branch that `force` creates (V9, V12).
+//!
+//! A branch begins with a copy of all that the invariants know about its former group. From then on, it takes the nodes
+//! of other groups for dead, as the operator has declared.
+
+use super::{Instance, Invariants, Violation};
+use crate::{excuse::Excuse, sim::Step, system::SystemUnderTest};
+use roundelay_core::{
+    id::NodeId,
+    protocol::Effect,
+    view::{Record, Recovery},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The invariants of a group, and of all groups that were recovered from it.
+pub(crate) struct Branches {
+    first: Invariants,
+    forced: Vec<Forced>,
+    /// The last group of each instance, from the first fork on.
+    groups: BTreeMap<Instance, u64>,
+    /// Whether members that an operator declares dead may only be cut off.
+    pub(crate) may_split: bool,
+    /// The reason, if only the invariants that span branches are checked.
+    pub(crate) excuse: Option<Excuse>,
+}
+
+struct Forced {
+    recovery: Recovery,
+    /// The members of the first view that are still in the view before it.
+    followers: BTreeSet<NodeId>,
+    invariants: Invariants,
+}
+
+impl Branches {
+    pub(crate) fn new(first: Invariants) -> Self {
+        Self { first, forced: Vec::new(), groups: BTreeMap::new(), may_split: false, excuse: None }
+    }
+
+    pub(crate) fn has_forked(&self) -> bool {
+        !self.forced.is_empty()
+    }
+
+    /// Checks one step of the instance `who`.
+    pub(crate) fn check<P: SystemUnderTest>(
+        &mut self,
+        who: Instance,
+        step: &Step<'_, P>,
+    ) -> Result<(), Violation> {
+        for effect in step.effects {
+            if let Effect::Save(record) = effect {
+                self.on_save(who.node, record);
+            }
+        }
+
+        if self.excuse.is_some() || !self.has_forked() {
+            self.first.facts.is_elsewhere = self.excuse.is_some();
+            return self.first.check(who, step);
+        }
+
+        let status = step.machine.node().brief_status().founding;
+        self.groups.extend(status.and_then(|status| Some((who, status.run?))));
+
+        // An instance without a group may join any branch.
+        let group = self.groups.get(&who).copied();
+        for Forced { recovery, followers, invariants } in &mut self.forced {
+            let follows = group == Some(recovery.former) && followers.contains(&who.node);
+            invariants.facts.is_elsewhere =
+                group.is_some_and(|id| id != recovery.cluster) && !follows;
+            invariants.check(who, step)?;
+        }
+
+        self.first.facts.is_elsewhere = group.is_some_and(|id| self.find(id).is_some());
+        self.first.check(who, step)
+    }
+
+    fn on_save(&mut self, node: NodeId, record: &Record) {
+        let view = &record.installed.view;
+        if let Some(recovery) = record.installed.lineage
+            && self.find(recovery.cluster).is_none()
+        {
+            self.first.facts.has_rivals = true;
+
+            let followers = view.members.iter().map(|member| member.id).collect();
+            let invariants = self.find(recovery.former).unwrap_or(&self.first).clone();
+
+            // The copy cannot tell two uses of one number apart.
+            let (last, base) = invariants.facts.views.last();
+            if self.may_split
+                && (last >= view.number
+                    || (last > recovery.after && base >= record.installed.order.position))
+            {
+                self.excuse.get_or_insert(Excuse::HistoryAfterOverlap);
+            }
+            self.forced.push(Forced { recovery, followers, invariants });
+        }
+
+        for forced in self.forced.iter_mut().filter(|it| it.recovery.after != view.number) {
+            forced.followers.remove(&node);
+        }
+    }
+
+    fn find(&self, group_id: u64) -> Option<&Invariants> {
+        let forced = self.forced.iter().find(|forced| forced.recovery.cluster == group_id);
+        forced.map(|forced| &forced.invariants)
+    }
+}

@@ -1,0 +1,125 @@
+//! Waits for the goals after the faults. A group that does not reach them fails, or has a named excuse.
+
+use super::{Failure, POLL_INTERVAL, Run};
+use crate::{
+    excuse::Excuse,
+    goal::{Fate, Unmet},
+    invariant::Instance,
+    system::SystemUnderTest,
+};
+use core::time::Duration;
+use roundelay_core::id::NodeId;
+
+/// A group that has a reason to wait counts as waiting after this time.
+pub(super) const STANDSTILL_TIME: Duration = Duration::from_secs(25);
+
+impl<P: SystemUnderTest> Run<'_, P> {
+    /// Runs until all goals are reached, or the group waits although all machines have returned. Returns the time since the
+    /// last planned event.
+    pub(super) fn recover(&mut self) -> Result<Duration, Failure> {
+        let mut has_waited = false;
+
+        loop {
+            let standstill = self.reach_goals(Self::explain_standstill)?;
+            has_waited |= standstill.is_some();
+
+            let needs_leavers = standstill.is_some() || self.running().is_empty();
+            if !needs_leavers || !self.restart_leavers() {
+                self.standstill = standstill;
+                break;
+            }
+        }
+
+        if has_waited && self.standstill.is_none() {
+            self.excuses.note(Excuse::WaitForLeaver);
+        }
+        Ok(self.sim.now().since(self.planned_until))
+    }
+
+    /// Runs until all goals are reached, or `explain` has an excuse for those that need a quorum.
+    pub(super) fn reach_goals(
+        &mut self,
+        explain: fn(&Self) -> Option<Excuse>,
+    ) -> Result<Option<Excuse>, Failure> {
+        // A fleet waits much longer, and checking costs more than its steps.
+        let interval = POLL_INTERVAL * if self.scenario.fleet.is_some() { 10 } else { 1 };
+
+        loop {
+            let now = self.sim.now();
+            self.planned_until = self.planned_until.max(self.clients.busy_until());
+
+            if now >= self.planned_until {
+                let waited = now.since(self.planned_until);
+                let mut unmet = self.unmet_in_group();
+                let is_waiting = !unmet.is_empty() && waited > STANDSTILL_TIME;
+                let excuse = if is_waiting { explain(self) } else { None };
+                if unmet.is_empty() || excuse.is_some() {
+                    unmet = self.unmet_in_gossip();
+                }
+
+                if unmet.is_empty() {
+                    return Ok(excuse);
+                }
+                if waited > self.scenario.patience {
+                    return Err(Failure::Unreached(unmet));
+                }
+            }
+            self.advance(now + interval)?;
+        }
+    }
+
+    pub(super) fn explain_standstill(&self) -> Option<Excuse> {
+        let records = self.sim.running().filter_map(|(node, _)| self.sim.disk(node).record());
+        let views = records.filter(|it| !it.is_blank()).map(|it| &it.installed.view);
+        let saved = views.max_by_key(|view| view.number);
+
+        // A later view may be decided although no running node has saved it.
+        let mut views =
+            self.goals.views_since(0).last().into_iter().chain(&self.goals.newest).chain(saved);
+        views.find_map(|view| self.goals.standstill(view, self.scenario, |who| self.fate(who)))
+    }
+
+    fn unmet_in_group(&self) -> Vec<Unmet> {
+        let mut unmet = self.goals.unmet(self.scenario, &self.running());
+        unmet.extend(self.clients.unmet(&self.sim));
+        if unmet.is_empty() { self.unmet_roles() } else { unmet }
+    }
+
+    fn unmet_in_gossip(&self) -> Vec<Unmet> {
+        let mut unmet = self.goals.unmet_rumors(self.scenario, &self.running());
+        unmet.extend(self.unmet_members());
+        unmet.extend(self.unmet_values());
+        unmet
+    }
+
+    fn fate(&self, who: Instance) -> Fate {
+        if self.has_stopped(who.node) {
+            Fate::Absent
+        } else if self.is_alive(who) {
+            Fate::Running
+        } else if self.inherited.contains(&who) {
+            Fate::Restarted
+        } else {
+            Fate::Absent
+        }
+    }
+
+    fn has_stopped(&self, node: NodeId) -> bool {
+        !self.sim.runs(node) || self.goals.has_left(self.instances[&node])
+    }
+
+    /// Starts the machines that have left, with their disks. Returns false if there are none.
+    fn restart_leavers(&mut self) -> bool {
+        let mut nodes: Vec<NodeId> = self.scenario.ids().collect();
+        nodes
+            .retain(|node| self.leavers.contains(&self.instances[node]) && self.has_stopped(*node));
+
+        for node in &nodes {
+            if self.sim.runs(*node) {
+                self.kill(*node);
+            }
+            self.restart(*node, true);
+        }
+        !nodes.is_empty()
+    }
+}
