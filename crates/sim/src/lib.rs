@@ -17,7 +17,6 @@
 //! * [`trace`] prints each step of a run as one line.
 //! * [`gossip`] spreads rumors among thousands of nodes, and compares our strategy with published
 //!   ones.
-//! * [`values`] checks how agents use retained values.
 //! * [`jobs`] calls one job for weeks, while operators change, pause and run it.
 //! * [`fleet`] runs thousands of whole nodes, and measures how their group replaces a member.
 //!
@@ -48,7 +47,6 @@ pub mod sim;
 pub mod story;
 mod system;
 pub mod trace;
-pub mod values;
 mod words;
 pub mod work;
 

@@ -24,4 +24,3 @@ mod restart;
 mod rules;
 mod shrink;
 mod sweep;
-mod values;

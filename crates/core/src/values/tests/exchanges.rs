@@ -1,4 +1,4 @@
-//! Exchanges among members (K10, K11). The simulator checks whole stacks (`sim/src/values/holders.rs`).
+//! Exchanges among members (K10, K11).
 
 use super::*;
 use crate::{
