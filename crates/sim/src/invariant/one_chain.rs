@@ -281,6 +281,15 @@ mod tests {
     }
 
     #[test]
+    fn member_without_a_recording_may_have_had_a_log() {
+        let first = start().allows(&[(2, sends_data(1, 1, "logged"))]);
+        let joins = || (4, joins_next(&[], &[1, 4], 1));
+
+        first.rejects(&[joins()], "keeps no quorum");
+        first.with_gaps().allows(&[joins()]);
+    }
+
+    #[test]
     fn each_ballot_has_one_value() {
         let proposes = |members: &[u64]| {
             let (ballot, value) = (Ballot { round: 1, by: 0 }, value_of(view_of(2, members, &[])));

@@ -27,6 +27,11 @@ impl<I: Invariant + Clone> History<I> {
         Self { invariant, facts: Facts::default() }
     }
 
+    pub(super) fn with_gaps(mut self) -> Self {
+        self.facts.has_gaps = true;
+        self
+    }
+
     /// Asserts that the invariant holds after each line, and returns the longer history.
     #[track_caller]
     pub(super) fn allows(&self, lines: &[(u64, Line)]) -> Self {
