@@ -1,4 +1,4 @@
-//! Excuses: everything that a run which passes has waited for in vain, left unchecked, or skipped.
+//! Excuses: the standstills, waived checks and skipped incidents of a successful run.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub enum Kind {
 
 macro_rules! excuses {
     ($($kind:ident { $($(#[$doc:meta])* $excuse:ident,)* })*) => {
-        /// A reason for which a run demands less than usual.
+        /// A reason why a run demands less than usual.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Excuse {
             $($($(#[$doc])* $excuse,)*)*

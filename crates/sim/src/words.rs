@@ -6,6 +6,7 @@ mod jobs;
 mod messages;
 mod roles;
 mod scheduler;
+mod values;
 
 use bytes::Bytes;
 use core::fmt::Debug;
@@ -78,6 +79,7 @@ impl Wording<'_> {
             stack::Command::Scheduler(command) => scheduler::command(command),
             stack::Command::Holds(command) => holds::command(command),
             stack::Command::Roles(command) => roles::command(command),
+            stack::Command::Values(command) => values::command(command),
             stack::Command::Holders(question) => format!("ask who holds {}", question.lock),
             stack::Command::Leave => "leave".into(),
             stack::Command::Force(dead) | stack::Command::Recover { dead, .. } => {

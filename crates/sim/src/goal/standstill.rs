@@ -17,7 +17,7 @@ pub(crate) enum Fate {
 }
 
 impl Goals {
-    /// Returns the reason for which this view may never end, if there is one.
+    /// Returns the reason why this view may never end, if there is one.
     pub(crate) fn standstill(
         &self,
         view: &View,

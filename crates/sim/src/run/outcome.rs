@@ -24,7 +24,7 @@ pub struct Report {
     pub counts: Counts,
     /// Counts of the injected faults.
     pub faults: Tally,
-    /// The reasons for which the run has demanded less than usual.
+    /// The reasons why the run has demanded less than usual.
     pub excuses: Excuses,
 }
 

@@ -55,6 +55,7 @@ impl Wording<'_> {
             stack::Event::Scheduler(event) => super::scheduler::event(event),
             stack::Event::Holds(event) => super::holds::event(event),
             stack::Event::Roles(event) => super::roles::event(event),
+            stack::Event::Values(event) => super::values::event(event),
             stack::Event::Holders(_, clients) => {
                 format!("learned of {} holders", clients.holders.len())
             }

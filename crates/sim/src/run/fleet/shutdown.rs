@@ -170,7 +170,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.expect(CONTINUES, "a majority of the disks does not continue", continues)
     }
 
-    /// Returns the reason for which a majority of this view may wait for the other machines, if there is one.
+    /// Returns the reason why a majority of this view may wait for the other machines, if there is one.
     fn explain_wait(&self, view: &View, machines: &[NodeId]) -> Option<Excuse> {
         let scenario = self.scenario;
         if machines.iter().any(|node| scenario.machine(*node) == Machine::Old) {
