@@ -19,7 +19,7 @@ use crate::id::{InstanceId, mix64};
 /// * 8: a newcomer takes over the remaining times of holds. A quorum announces a loss that no absent member could
 ///   prevent. Nodes announce their departure. Members save the record of a job before they reply.
 ///   In a large network, only the neighbours of a node react to its end.
-/// * 9: members exchange their values on request.
+/// * 9: members exchange their values on request. Every node follows the group of its plan.
 pub const CURRENT: u8 = 9;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -58,6 +58,9 @@ pub const SAVED_JOBS: u8 = 8;
 
 /// The first rules under which members exchange their [`values`](crate::values) on request (K10).
 pub const EXCHANGES: u8 = 9;
+
+/// From this version on, founders and fixed members follow the group of their plan, as volunteers do.
+pub(crate) const FOLLOWED_PLANS: u8 = 9;
 
 /// The first rules under which a node can join through the contact that it has just given up.
 pub(crate) const SAME_CONTACT: u8 = 8;

@@ -18,6 +18,7 @@ use crate::{
     gossip::{Gossip, MemberState},
     id::{InstanceId, Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
+    rules,
     time::Time,
     view::MEMBERS_MAX,
 };
@@ -154,7 +155,7 @@ impl Roles {
     pub(crate) fn takes_part(&self, standing: Standing) -> bool {
         let is_outside = matches!(standing, Standing::Outside { .. });
         match self.phase {
-            Phase::Starting => !is_outside || !self.me.is_automatic() || !self.founders.is_empty(),
+            Phase::Starting => !is_outside || !self.is_joiner(),
             Phase::Observing(_) => false,
             Phase::Provisional | Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
         }
@@ -169,11 +170,17 @@ impl Roles {
         &self.places
     }
 
-    /// Returns the only group that this node may begin to follow, if its plan names one that still has members.
+    /// Returns whether this node can enter a group only through a plan.
+    pub(crate) fn is_joiner(&self) -> bool {
+        self.me.is_automatic() && self.founders.is_empty()
+    }
+
+    /// Returns the group that this node should follow, if its plan names one that still has members.
     pub(crate) fn group_to_join(&self, gossip: &Gossip) -> Option<u64> {
-        let plan = self
-            .plan()
-            .filter(|plan| self.me.is_automatic() && !Fleet(gossip).has_outlived(plan))?;
+        // Recordings of earlier rules have to replay as they were made.
+        let follows_plans =
+            self.is_joiner() || rules::known_to(self.me.instance) >= rules::FOLLOWED_PLANS;
+        let plan = self.plan().filter(|plan| follows_plans && !Fleet(gossip).has_outlived(plan))?;
 
         // Members of earlier versions send no plan after a recovery, which changes the id.
         Fleet(gossip).remains_of(plan, &self.me.name).is_none().then_some(plan.group_id)

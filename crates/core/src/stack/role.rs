@@ -57,7 +57,7 @@ impl Stack {
         self.role.as_ref().is_some_and(|role| role.hidden.contains(&peer))
     }
 
-    /// Passes a message to the bootstrap. A joiner with a plan follows any member of that group, and no other node.
+    /// Passes a message to the bootstrap. A node with a plan follows any member of that group, and a joiner no other node.
     pub(super) fn on_bootstrap_message(
         &mut self,
         from: NodeId,
@@ -65,6 +65,7 @@ impl Stack {
         cx: &mut Cx<'_>,
     ) {
         let planned = self.planned_group();
+        let is_joiner = self.role.as_ref().is_some_and(|role| role.roles.machine.is_joiner());
         let has_old_contact = self.has_old_contact();
         let Some(group) = &mut self.group else { return };
 
@@ -72,11 +73,11 @@ impl Stack {
             && let bootstrap::Message::Announce { run, .. } | bootstrap::Message::Active { run, .. } =
                 message
         {
-            if run != planned {
+            if run != planned && is_joiner {
                 return;
             }
-            // The contact of gossip may be another volunteer, which waits for this one.
-            if !has_old_contact {
+            // The contact of gossip may be outside the group, too, and wait for this node.
+            if run == planned && !has_old_contact {
                 group.bootstrap.command(bootstrap::Command::Follow(from), cx);
             }
         }
@@ -92,7 +93,7 @@ impl Stack {
         known.is_some_and(|member| !knows_roles(member.life))
     }
 
-    /// Returns the group that this node has to join, if it has none yet.
+    /// Returns the group that this node should join, if it has none yet.
     fn planned_group(&self) -> Option<u64> {
         let (role, gossip) = self.role.as_ref().zip(self.gossip())?;
         role.roles.machine.group_to_join(gossip).filter(|_| self.open_group().is_none())
