@@ -311,6 +311,9 @@ fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> Strin
         JoinRefusal::NameTaken => {
             name_taken_text(node.name().as_str(), book.own_address.as_deref())
         }
+        JoinRefusal::Unheard { of, by } if of == by => {
+            "the group has not removed the previous process of this machine yet; if this lasts, run `roundelay doctor` on a member".into()
+        }
         JoinRefusal::Unheard { of, by } => {
             unreachable_text(&book.name(of, node), &book.name(by, node))
         }
