@@ -17,6 +17,7 @@ use observer::Upstream;
 use roundelay::{
     FailedLink, Name, Node, NodeId, PeerState, View,
     core::{node::Status, time::longest_elsewhere},
+    host::clock::wall_time,
 };
 use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::{
@@ -77,7 +78,7 @@ impl GroupState {
     }
 
     pub(crate) fn note_view(self: &Arc<Self>, view: &View) {
-        self.leases_end.send_replace(SystemTime::now() + longest_elsewhere(view.lease));
+        self.leases_end.send_replace(wall_time() + longest_elsewhere(view.lease));
 
         let group_id =
             self.node.plan().filter(|plan| plan.view == view.number).map(|plan| plan.group_id);

@@ -22,6 +22,8 @@
 //!
 //! The gRPC API itself is defined in the crate `roundelay-client`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
+
 mod admission;
 pub mod args;
 mod events;

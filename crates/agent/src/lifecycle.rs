@@ -27,6 +27,7 @@ use reload::{ReadSettings, Reload};
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
+    host::process,
 };
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::address::Address;
@@ -461,7 +462,7 @@ impl Daemon<'_> {
                 "a local client did not release its lock, which becomes available when it expires";
             context.output.error(text).await;
             context.output.flush().await;
-            std::process::exit(1);
+            match process::exit(1).await {}
         }
 
         state.close_messages();

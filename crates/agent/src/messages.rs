@@ -37,12 +37,12 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 use subscribers::Subscribers;
 use tokio::{
     sync::watch,
-    time::{sleep, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use tonic::{Code, Status};
 
@@ -291,7 +291,7 @@ fn failures<E>(results: &[Result<u64, E>]) -> u64 {
 /// Waits for `future` until the deadline, if there is one.
 async fn before<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
     match deadline {
-        Some(deadline) => timeout_at(deadline.into(), future).await.ok(),
+        Some(deadline) => timeout_at(deadline, future).await.ok(),
         None => Some(future.await),
     }
 }

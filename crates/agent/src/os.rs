@@ -1,5 +1,6 @@
 //! The parts of the agent that depend on the operating system.
 
+use roundelay::host::process::{boot_ids, host_name};
 use serde::{Deserialize, Serialize};
 use std::{ffi::OsStr, fs, io, os::unix::net::SocketAddr};
 
@@ -11,20 +12,12 @@ pub(crate) struct Boot {
 }
 
 impl Boot {
-    /// Returns the current boot. Only Linux names it, and most containers do not know their machine.
+    /// Returns the current boot, if the system names it.
     pub(crate) fn current() -> Option<Self> {
-        // Such a container gets a new id with each start, while commands outside of it go on.
-        if fs::exists("/run/systemd/container").unwrap_or(true) {
-            return None;
-        }
-
-        let read = |path| {
-            Some(fs::read_to_string(path).ok()?.trim().to_owned()).filter(|id| id.len() >= 32)
-        };
+        let (machine, id) = boot_ids()?;
 
         // Machines from one image may have the same id.
-        let machine = format!("{} {}", host_name(), read("/etc/machine-id")?);
-        Some(Self { machine, id: read("/proc/sys/kernel/random/boot_id")? })
+        Some(Self { machine: format!("{} {machine}", host_name()), id })
     }
 }
 
@@ -43,10 +36,6 @@ pub(crate) fn process_with(variables: &[String]) -> Option<String> {
             fs::read_to_string(entry.path().join("comm")).ok()?.replace(char::is_control, "");
         Some(format!("{name} (process {})", entry.file_name().display()))
     })
-}
-
-pub(crate) fn host_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// The address of a Unix socket. On Linux, `@` stands for the abstract namespace.

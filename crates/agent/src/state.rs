@@ -101,6 +101,7 @@ impl AgentState {
         });
         let feed = Arc::new(Source::new(node.clone(), log.clone(), status.clone(), &options));
         let examiner = Examiner {
+            disk_turn: Arc::default(),
             node: node.clone(),
             group: group.clone(),
             data_dir: options.data_dir.clone(),

@@ -14,12 +14,7 @@ pub use errors::{
 
 use prost::Message;
 use roundelay::{LockName, Topic};
-use std::{
-    hash::{BuildHasher as _, RandomState},
-    marker::PhantomData,
-    ops::RangeInclusive,
-    time::Duration,
-};
+use std::{marker::PhantomData, ops::RangeInclusive, time::Duration};
 use tonic::{
     Status,
     codec::{self, BufferSettings},
@@ -83,7 +78,7 @@ pub fn spare_members(members: usize, running: usize) -> usize {
 
 /// Draws an id that no other request has.
 pub fn random_id() -> u64 {
-    RandomState::new().hash_one(())
+    roundelay::host::random::number()
 }
 
 impl v1::delivery::Kind {

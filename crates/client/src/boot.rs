@@ -8,7 +8,7 @@ pub const POLL: Duration = Duration::from_millis(250);
 
 /// The time since the machine was booted.
 pub fn now() -> Duration {
-    roundelay::os::boot_time()
+    roundelay::host::clock::boot_time()
 }
 
 /// A time as the API represents it.

@@ -10,8 +10,11 @@ use crate::{
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use roundelay::{Credentials, CredentialsError, Node};
-use socket2::{SockRef, Socket};
+use roundelay::{
+    Credentials, CredentialsError, Node,
+    host::net::{SharedSocket, TcpStream, reset_stream_duration},
+};
+use socket2::SockRef;
 use std::{
     error::Error,
     fmt::Display,
@@ -25,7 +28,7 @@ use std::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpStream, UnixStream},
+    net::UnixStream,
     time::{Instant, sleep, timeout, timeout_at},
 };
 use tonic::{Code, Status, body::Body};
@@ -54,7 +57,7 @@ pub struct Agent {
     pub address: Endpoint,
     pub calls: Client,
     /// The same connection, to share it with other processes and to close it.
-    pub socket: Arc<Socket>,
+    pub socket: Arc<SharedSocket>,
     /// Whether the agent is on this machine.
     pub is_here: bool,
     /// Until this time, calls also wait for an agent that does not respond.
@@ -141,7 +144,7 @@ impl Agent {
             _ => absent(&address, &error).into(),
         })?;
 
-        let socket = SockRef::from(&stream).try_clone()?.into();
+        let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
         let calls =
             handshake(Box::new(stream), None).await.map_err(|error| absent(&address, &error))?;
         Ok(Self { address, calls, socket, is_here: true, waits_until: None })
@@ -156,7 +159,7 @@ impl Agent {
     ) -> anyhow::Result<Self> {
         let address = Endpoint::Tcp(address);
         let is_here = is_loopback(ip);
-        let socket = SockRef::from(&stream).try_clone()?.into();
+        let socket = stream.share()?.into();
         stream.set_nodelay(true)?;
 
         let Some(credentials) = credentials else {
@@ -171,7 +174,7 @@ impl Agent {
             return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
-        let secured = in_time(credentials.call(stream, b"h2")).await;
+        let secured = in_time(credentials.call_over(stream, b"h2")).await;
         if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
             && error.is::<CredentialsError>()
         {
@@ -240,7 +243,7 @@ pub fn is_unreachable(status: &Status) -> bool {
 /// Opens a connection, and returns it with the IP address of the agent.
 async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
     let absent = |error| absent(address, &error);
-    let stream = in_time(TcpStream::connect(address.to_string())).await.map_err(absent)?;
+    let stream = in_time(TcpStream::connect(&address.to_string())).await.map_err(absent)?;
     let ip = stream.peer_addr().map_err(absent)?.ip();
     Ok((stream, ip))
 }
@@ -283,6 +286,9 @@ fn handshake(
         .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
+    if let Some(duration) = reset_stream_duration() {
+        builder.reset_stream_duration(duration);
+    }
 
     // Without the box, each crate that awaits this future would compile it again.
     Box::pin(async move {

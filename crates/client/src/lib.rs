@@ -20,6 +20,8 @@
 //!
 //! [`Client`] has all calls. They need a Tokio runtime, and continue across a restart of the agent.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
+
 mod client;
 
 pub use client::{

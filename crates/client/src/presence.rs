@@ -53,7 +53,9 @@ impl AsFd for Presence {
 #[cfg(target_os = "linux")]
 fn address(request: u64) -> io::Result<SocketAddr> {
     use std::os::linux::net::SocketAddrExt as _;
-    SocketAddr::from_abstract_name(format!("roundelay-lock-{request:016x}"))
+
+    let namespace = roundelay::host::process::namespace();
+    SocketAddr::from_abstract_name(format!("{namespace}-lock-{request:016x}"))
 }
 
 #[cfg(not(target_os = "linux"))]

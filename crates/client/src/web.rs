@@ -5,15 +5,12 @@ use http::{Request, Response, header};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use roundelay::Credentials;
+use roundelay::{Credentials, host::net::TcpStream};
 use std::{
     io,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// With this query, `/metrics` runs no checks. The checks read the metrics of other agents, and must not start theirs.
 pub const WITHOUT_FINDINGS: &str = "findings=off";
@@ -102,7 +99,7 @@ pub async fn get(
 ) -> io::Result<Response<Incoming>> {
     let stream = TcpStream::connect(address).await?;
     match credentials {
-        Some(credentials) => request(credentials.call(stream, b"http/1.1").await?, path).await,
+        Some(credentials) => request(credentials.call_over(stream, b"http/1.1").await?, path).await,
         None => request(stream, path).await,
     }
 }

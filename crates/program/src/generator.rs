@@ -6,10 +6,8 @@ pub use words::Texts;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng};
-use std::{
-    hash::{BuildHasher, RandomState},
-    time::Duration,
-};
+use roundelay::host::random;
+use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The generator catches up on at most this much delay.
@@ -27,8 +25,7 @@ pub struct Generator {
 impl Generator {
     /// Creates a generator that starts with this rate, or is stopped.
     pub fn new(rate: Option<f64>, texts: Texts) -> Self {
-        // The standard library seeds this hasher with random bits of the system.
-        Self::seeded(RandomState::new().hash_one("generator"), rate, texts)
+        Self::seeded(random::number(), rate, texts)
     }
 
     fn seeded(seed: u64, rate: Option<f64>, texts: Texts) -> Self {

@@ -10,6 +10,8 @@
 //! | [`output`] | prints reports as text or as JSON |
 //! | [`log`] | the level and the format of log lines |
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
+
 pub mod args;
 pub mod files;
 pub mod generator;

@@ -69,7 +69,7 @@ pub fn print_error(text: &str) {
 pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;
 
 /// The log level, which can change while the program runs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Level(reload::Handle<EnvFilter, Registry>);
 
 impl Level {

@@ -21,7 +21,7 @@ use crate::{
     output::{Output, Report},
 };
 use leave_limit::LeaveLimit;
-use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError};
+use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError, host::net::lookup_host};
 use roundelay_client::address::{Address, is_loopback};
 use std::{
     io,
@@ -29,10 +29,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{
-    net::lookup_host,
-    time::{Instant, sleep, sleep_until, timeout, timeout_at},
-};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// After this time, a message says that the node is leaving.
 const LEAVE_NOTICE: Duration = Duration::from_millis(500);

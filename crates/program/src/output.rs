@@ -79,6 +79,7 @@ impl Output {
         let shared = Arc::new(Shared::new(stop));
         let for_writer = Arc::clone(&shared);
 
+        #[expect(clippy::disallowed_methods, reason = "a simulation uses `Output::to`")]
         thread::Builder::new()
             .name("output".into())
             .spawn(move || writer::run(queue, printer, for_writer))
@@ -87,13 +88,27 @@ impl Output {
         Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared }
     }
 
+    /// Passes each line to `print`, in a task instead of a thread. So `print` must not block.
+    pub fn to(format: Format, mut print: impl FnMut(String) + Send + 'static) -> Self {
+        let (lines, mut queue) = mpsc::channel::<Queued>(LINES_MAX);
+        tokio::spawn(async move {
+            while let Some((line, _room)) = queue.recv().await {
+                match line {
+                    Line::Out(text) | Line::Err(text) => print(text),
+                    Line::Bytes(bytes) => print(String::from_utf8_lossy(&bytes).into()),
+                    Line::Flush(done) => _ = done.send(true),
+                }
+            }
+        });
+
+        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared: Arc::default() }
+    }
+
     /// Captures the text output for a test.
     #[cfg(test)]
     pub(crate) fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
         let (sender, lines) = std::sync::mpsc::channel();
-        let print =
-            move |text: String| sender.send(text.trim_end().into()).map_err(io::Error::other);
-        (Self::start(Format::Human, Some(Box::new(print)), Shutdown::new()), lines)
+        (Self::to(Format::Human, move |text| drop(sender.send(text))), lines)
     }
 
     /// The request that ends the program early.

@@ -1,10 +1,8 @@
 //! The request to exit: after a signal, a call of `leave`, or the end of the output.
 
 use futures_util::{Stream, StreamExt as _};
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::watch,
-};
+use roundelay::host::process::signals;
+use tokio::{signal::unix::SignalKind, sync::watch};
 
 /// A request to exit. Any part of the program can make it or wait for it.
 #[derive(Clone, Debug, Default)]
@@ -54,10 +52,10 @@ impl Shutdown {
         let hangup = terminal.then(SignalKind::hangup);
 
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
-            let mut signals = signal(kind)?;
+            let mut signals = signals(kind)?;
             let shutdown = this.clone();
             tokio::spawn(async move {
-                while signals.recv().await.is_some() {
+                while signals.next().await.is_some() {
                     let is_intercepted =
                         kind == SignalKind::terminate() && shutdown.sigterm.send(()).is_ok();
                     if !is_intercepted {

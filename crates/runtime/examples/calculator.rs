@@ -7,6 +7,7 @@
 //! cargo run -p roundelay --example calculator -- p1 127.0.0.1:9000 p1=127.0.0.1:7001 p2=127.0.0.1:7002
 //! ```
 
+#![allow(clippy::disallowed_methods, reason = "an application uses the real machine")]
 #![allow(clippy::print_stdout, reason = "this is a program")]
 
 use roundelay::{Group, LockName, Node};

@@ -10,6 +10,7 @@
 //! To change the setting, type a new value. The other programs continue when one of them ends. Gossip forgets
 //! rumors after ten minutes (or `$RETENTION_SECONDS`), so each node repeats the setting when it gets a new neighbor.
 
+#![allow(clippy::disallowed_methods, reason = "an application uses the real machine")]
 #![allow(clippy::print_stdout, reason = "this is a program")]
 
 use roundelay::{Event, Gossip, Limits, Node, Rumor};

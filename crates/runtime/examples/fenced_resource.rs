@@ -10,6 +10,7 @@
 //! lock. To see a rejected write, suspend the holder with Ctrl-Z for longer than its lease, acquire the lock and write
 //! in another terminal, then continue the first program with `fg`. It prints `lost`, and cannot write.
 
+#![allow(clippy::disallowed_methods, reason = "an application uses the real machine")]
 #![allow(clippy::print_stdout, reason = "this is a program")]
 
 use roundelay::{Group, Guard, LockName, Node};

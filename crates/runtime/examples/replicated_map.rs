@@ -10,6 +10,7 @@
 //! `set KEY VALUE` and `remove KEY` change the map of all members, and `show` prints it. To see a snapshot, end one
 //! program, change the map, and start the program again.
 
+#![allow(clippy::disallowed_methods, reason = "an application uses the real machine")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a program")]
 
 use roundelay::{Delivered, Group, Limits, Node, NotReady, SendError};

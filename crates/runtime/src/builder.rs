@@ -10,6 +10,7 @@ use crate::{
     error::StartError,
     event::{Events, UNREAD_EVENTS_MAX},
     gossip::Rumors,
+    host::net::Port,
     limits::Limits,
     mailbox::Mailbox,
     node::Node,
@@ -74,8 +75,13 @@ impl Builder {
 
     /// Uses a socket that listens already, instead of the [listen](Self::listen) address. The node also serves the
     /// connections that wait there.
-    pub fn listener(mut self, listener: std::net::TcpListener) -> Self {
-        self.options.listener = Some(listener.into());
+    pub fn listener(self, listener: std::net::TcpListener) -> Self {
+        self.port(Port::Real(listener))
+    }
+
+    #[doc(hidden)]
+    pub fn port(mut self, port: Port) -> Self {
+        self.options.listener = Some(port.into());
         self
     }
 

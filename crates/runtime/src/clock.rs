@@ -1,8 +1,9 @@
 //! The clock of a node. It keeps running while the machine is suspended, as leases require (§4).
 
-use crate::os::boot_time;
+use crate::host::clock::boot_time;
 use roundelay_core::Time;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// A clock that starts at zero. Copies show the same time.
 #[derive(Clone, Copy)]
@@ -27,12 +28,6 @@ impl Clock {
         let left = time.since(self.now());
         Instant::now() + left
     }
-}
-
-/// Reads the wall clock, in milliseconds since 1970.
-pub(crate) fn wall_ms() -> u64 {
-    let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
-    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! The crates of Roundelay share this module. It is not part of the library's API.
 
-use crate::os;
+use crate::{host::disk, os};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write as _},
@@ -59,7 +59,7 @@ impl Staged {
     ) -> io::Result<Self> {
         let staged = Self::new(temporary, path);
         file.write_all(content)?;
-        file.sync_data()?;
+        disk::sync_data(file)?;
         Ok(staged)
     }
 }

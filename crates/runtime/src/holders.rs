@@ -1,9 +1,9 @@
 //! Finds out who holds a lock.
 
 use crate::{
-    clock::wall_ms,
     error::LockError,
     holds::{Listed, State},
+    host::clock::wall_ms,
     node::Node,
     request::{OpenQuery, Request},
 };

@@ -30,7 +30,7 @@ pub use roundelay_core::holds::{
     BadHoldId, BadNote, Hold, HoldId, NOTE_BYTES_MAX, Note, Renewal, State, Terms, default_ttl,
 };
 
-use crate::{bounded_queue::Stopped, clock::wall_ms, lock::Guard, node::Node};
+use crate::{bounded_queue::Stopped, host::clock::wall_ms, lock::Guard, node::Node};
 use roundelay_core::{
     holds::{Answer, Command, Refusal},
     tokenring::{self, LockName},

@@ -24,7 +24,7 @@
 
 use crate::{
     calendar::{Calendar, Zone},
-    clock::wall_ms,
+    host::clock::wall_ms,
     lock::Guard,
     node::Node,
     request::{self, OpenQuery},
@@ -41,10 +41,8 @@ pub use roundelay_core::{
         Notice, Pause, Report, Request, Schedule, Skip, Slot, Timing,
     },
 };
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 /// Whether the holder of the lock has to run the job.
 #[derive(Debug)]

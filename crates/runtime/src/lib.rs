@@ -46,6 +46,7 @@
 //! * `disk`: [`Builder::data_dir`] and [`Builder::durable`].
 //! * `recording`: [`Builder::record`].
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
 #![warn(missing_docs)]
 // If a feature is off, its builder methods are missing, and a stub in `disabled` replaces the
 // modules that use its libraries.
@@ -71,6 +72,8 @@ pub mod file;
 mod gossip;
 mod holders;
 pub mod holds;
+#[doc(hidden)]
+pub mod host;
 mod job_watchers;
 pub mod jobs;
 mod label;

@@ -13,9 +13,9 @@ use roundelay_core::{
 };
 use std::{
     sync::atomic::{AtomicBool, Ordering},
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
 
 impl Node {
     /// Acquires a lock, and waits as long as necessary, also for the group to be created. To give up, drop the

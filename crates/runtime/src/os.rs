@@ -2,10 +2,9 @@
 //!
 //! The crates of Roundelay share this module. It is not part of the library's API.
 
-mod timer;
+pub use crate::host::clock::boot_time;
 
-pub(crate) use timer::Timer;
-
+use crate::host::disk;
 use socket2::Socket;
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
@@ -19,33 +18,6 @@ use tokio::net::TcpStream;
 use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
-
-/// Reads a clock that continues while the machine sleeps, as a lease does. All processes of a machine share it.
-///
-/// After a sleep, a clock that had stopped would show a lease as valid that has long ended. The time of day is no
-/// substitute: setting it forward would free a lock whose holder still works.
-#[cfg(unix)]
-pub fn boot_time() -> Duration {
-    use rustix::time::{ClockId, clock_gettime};
-
-    const CLOCK: ClockId = cfg_select! {
-        any(target_os = "linux", target_os = "android", target_os = "openbsd") => ClockId::Boottime,
-        // macOS and FreeBSD document that this clock counts sleep. The clock of `Instant` stops on macOS.
-        _ => ClockId::Monotonic,
-    };
-
-    Duration::try_from(clock_gettime(CLOCK)).expect("the time since boot is not negative")
-}
-
-/// Reads a clock that continues while the machine sleeps, as a lease does.
-#[cfg(windows)]
-pub fn boot_time() -> Duration {
-    use std::{sync::LazyLock, time::Instant};
-
-    // `Instant` uses the performance counter here, which counts sleep.
-    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    START.elapsed()
-}
 
 /// Returns options whose new files only their owner can read. On Windows, files inherit that from their directory.
 pub(crate) fn private_file() -> OpenOptions {
@@ -104,7 +76,7 @@ pub(crate) fn identify(path: &Path) -> io::Result<(u64, u64)> {
 
 /// Makes the names in a directory survive a power failure. Windows cannot open a directory as a file.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+    if cfg!(unix) { disk::sync_all(&File::open(dir)?) } else { Ok(()) }
 }
 
 /// Lets a restarted process listen while old connections time out. Windows allows that anyway, and its option of the

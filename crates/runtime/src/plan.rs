@@ -1,8 +1,8 @@
 //! A validated configuration, and its translation for the core.
 
 use crate::{
-    event::Event, limits::Limits, mailbox::Mailbox, rumor::RumorItem, security::Credentials,
-    storage::members::Contact, transport::Guest,
+    event::Event, host::net::Port, limits::Limits, mailbox::Mailbox, rumor::RumorItem,
+    security::Credentials, storage::members::Contact, transport::Guest,
 };
 use roundelay_core::{
     InstanceId, Name, NodeId,
@@ -34,7 +34,7 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Options {
     pub(crate) listen: String,
-    pub(crate) listener: Option<Arc<std::net::TcpListener>>,
+    pub(crate) listener: Option<Arc<Port>>,
     pub(crate) advertise: Option<String>,
     pub(crate) insecure: bool,
     pub(crate) credentials: Option<Credentials>,

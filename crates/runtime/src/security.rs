@@ -264,6 +264,7 @@ fn issue(
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
 
+    #[expect(clippy::disallowed_methods, reason = "TLS checks certificates with the real clock")]
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = date_time_ymd(1970, 1, 1) + since_epoch;
     params.not_before = now - CLOCK_SKEW;

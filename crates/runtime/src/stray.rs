@@ -10,9 +10,9 @@ use roundelay_core::{
 };
 use std::{
     sync::{Mutex, atomic::Ordering},
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 /// How long a caller from another group is listed. It calls every few seconds while it runs.
 const CALLER_TIME: Duration = Duration::from_secs(8);

@@ -4,6 +4,7 @@
 //! and their applications. The limits are slightly above the measured values, and their comments explain the
 //! remaining allocations.
 
+#![allow(clippy::disallowed_methods, reason = "these tests use the real machine")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
 
 #[path = "it/ports.rs"]

@@ -2,14 +2,15 @@
 
 use super::{GroupState, observer::ANSWER_TIMEOUT};
 use crate::ticks;
+use roundelay::host::clock::since_epoch;
 use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::boot;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// Returns the wall clock minus the time since boot.
 pub(super) fn offset() -> Duration {
-    UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(boot::now())
+    since_epoch().saturating_sub(boot::now())
 }
 
 impl GroupState {

@@ -2,6 +2,7 @@
 
 use crate::args::{DNS_PREFIX, is_file};
 use futures_util::future::join_all;
+use roundelay::host::{net::lookup_host, thread::spawn_blocking};
 use roundelay_client::address::Address;
 use roundelay_program::files::Peers;
 use std::{
@@ -11,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{net::lookup_host, task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
 /// The pause between two looks at a list that may change.
 const POLL: Duration = Duration::from_secs(1);

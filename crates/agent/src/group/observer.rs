@@ -15,13 +15,10 @@ use roundelay_client::{
     api::{Failure, unavailable, unknown, v1},
     connection::{Client, MemberTarget},
 };
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 use tonic::Status;
 

@@ -9,9 +9,10 @@ use super::{
     fleet, jobs, locks, nodes,
     probe::Probe,
 };
+use roundelay::host::clock::wall_time;
 use roundelay_client::api::v1::{self, Finding, Severity};
 use roundelay_program::output::{grouped, holds_problem};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// The most lines about healthy nodes, and the most about problems of one kind, without `--all`.
 pub(super) const LINES_MAX: usize = 7;
@@ -73,7 +74,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     findings.extend(fleet::check(list).map(|finding| causes.explain_size(finding)));
 
     let answers: Vec<&Probe> = evidence.answers().collect();
-    let certificate = certificate(examined.certificate.as_ref(), SystemTime::now());
+    let certificate = certificate(examined.certificate.as_ref(), wall_time());
     findings.extend([
         finding(Check::Versions, "", versions(status, &answers)),
         finding(Check::Clocks, "", clocks(&answers)),

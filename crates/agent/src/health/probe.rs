@@ -1,12 +1,13 @@
 //! Asks a member for its state, at the address that its peers use.
 
+use roundelay::host::{clock::wall_time, net::TcpStream};
 use roundelay_client::{api::v1, web};
 use roundelay_program::output::without_codes;
 use std::{
     io,
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, SystemTime},
 };
-use tokio::{net::TcpStream, time::timeout};
+use tokio::time::{Instant, timeout};
 
 /// The time limit for the answer of another member.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -74,7 +75,7 @@ pub(super) async fn probe(member: &v1::Member) -> Result<Probe, Failure> {
     }
 
     let started = Instant::now();
-    let clock = SystemTime::now();
+    let clock = wall_time();
     let answer = timeout(PROBE_TIMEOUT, web::introduction(&member.address)).await;
     let took = started.elapsed();
 

@@ -22,6 +22,7 @@ use prometheus_client::{
 };
 use roundelay::{
     LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::node::Status,
+    host::clock::since_epoch,
 };
 use roundelay_client::api::{
     spare_members,
@@ -30,7 +31,6 @@ use roundelay_client::api::{
 use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
-    time::UNIX_EPOCH,
 };
 
 /// The parts of the agent that the metrics describe.
@@ -290,7 +290,7 @@ fn agent(registry: &mut Registry, node: &Name, view: u64) {
     registry.register("agent", "Name and version of the agent", Info::new(labels));
     gauge(registry, "view_number", "Number of the current view, or 0 outside a group", view);
 
-    let time = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+    let time = ConstGauge::new(since_epoch().as_secs_f64());
     registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
 }
 

@@ -14,7 +14,7 @@ use crate::{
 };
 use roundelay::{
     Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger,
-    core::view::MEMBERS_MAX, remembers_group,
+    core::view::MEMBERS_MAX, host::net::Port, remembers_group,
 };
 use roundelay_agent_core::readiness::DISCOVERY_TIME;
 use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
@@ -23,10 +23,7 @@ use roundelay_program::{
     files::{Peer, Peers},
     node::{Context, launch, with_data_dir, with_record},
 };
-use std::{
-    net::TcpListener,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 use tokio::sync::mpsc;
 
 /// A member of a fleet asks this number of machines whether they are in another group (V13).
@@ -56,7 +53,7 @@ pub(super) struct Plan {
     /// The address for other nodes, if it differs from the listen address.
     advertise: Option<Address>,
     /// The port of the node, if the agent has opened it already.
-    listener: Option<TcpListener>,
+    listener: Option<Port>,
     /// Whether the agent stays a member even if it could observe.
     is_fixed: bool,
     /// The `peers` with the addresses of the relays that lead to them, if there are any.
@@ -183,7 +180,7 @@ impl Plan {
 
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
-                builder = builder.listener(listener);
+                builder = builder.port(listener);
             }
             if !args.observer {
                 builder = builder.group(group).durable(args.durable);

@@ -23,25 +23,20 @@ use crate::{
     systemd,
 };
 use futures_util::future::join_all;
-use roundelay::{Name, core::view::MEMBERS_MAX};
+use roundelay::{
+    Name,
+    core::view::MEMBERS_MAX,
+    host::net::{Port, lookup_host},
+};
 use roundelay_client::{
     address::{Address, Host},
     web,
 };
 use roundelay_program::{Usage, files::Peer, node::Context, output::first_names};
-use rustix::net::sockopt::set_ipv6_v6only;
 use sd_notify::NotifyState;
-use std::{
-    collections::BTreeMap,
-    io,
-    net::{self, SocketAddr},
-    slice,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::SocketAddr, slice, sync::Arc, time::Duration};
 use survey::Survey;
 use tokio::{
-    net::{TcpListener, TcpSocket, lookup_host},
     sync::watch,
     time::{sleep, timeout},
 };
@@ -50,7 +45,6 @@ const POLL: Duration = Duration::from_millis(300);
 /// The agents of a fleet poll less often, because they are many.
 const FLEET_POLL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-const BACKLOG: u32 = 1024;
 
 /// The agents that were found.
 #[derive(Default)]
@@ -98,7 +92,7 @@ pub(super) struct DnsBootstrap {
 }
 
 impl DnsBootstrap {
-    /// Serves clients at `listener` until the expected number of agents run, or one of them is in a
+    /// Serves clients at `port` until the expected number of agents run, or one of them is in a
     /// group. None if the program should exit instead.
     pub(super) async fn find(
         &self,
@@ -106,12 +100,12 @@ impl DnsBootstrap {
         args: &Agent,
         context: &Context,
         entrance: &mut Entrance,
-        listener: &net::TcpListener,
+        port: &Port,
     ) -> anyhow::Result<Option<Found>> {
         // The node would refuse them only after the wait, when the others count on this agent.
         let credentials = usable_credentials(args, &own.name)?;
 
-        let listen = listener.local_addr()?;
+        let listen = port.local_addr()?;
         entrance.listen_locally(listen).await?;
 
         let reason = watch::Sender::new("looking for the other agents".to_owned());
@@ -133,7 +127,7 @@ impl DnsBootstrap {
         };
         let survey = Survey::new(self, &own.name, listen, advertised, credentials);
 
-        let listener = TcpListener::from_std(listener.try_clone()?)?;
+        let listener = port.listener()?;
         Ok(tokio::select! {
             found = self.wait(own, survey, context, &reason) => Some(found),
             () = forward_http(listener, entrance.guests.clone()) => None,
@@ -221,22 +215,10 @@ impl DnsBootstrap {
 }
 
 /// Opens the port that the node takes over later, so that no client finds it closed in between.
-pub(super) async fn listen(address: &Address) -> Result<net::TcpListener, Usage> {
-    let listener = bind(&address.to_string()).await.and_then(TcpListener::into_std);
-    listener.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
-}
-
-/// `[::]` also accepts IPv4, whatever the system's default is.
-async fn bind(address: &str) -> io::Result<TcpListener> {
-    let address = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    if address.is_ipv6() {
-        set_ipv6_v6only(&socket, false)?;
-    }
-
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
+pub(super) async fn listen(address: &Address) -> Result<Port, Usage> {
+    let found = lookup_host(address.to_string()).await;
+    let port = found.and_then(|mut found| Port::open(found.next().ok_or(io::ErrorKind::NotFound)?));
+    port.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
 }
 
 /// The name, the address and the view number of the agent at this address, if one answers.

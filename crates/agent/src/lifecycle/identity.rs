@@ -2,14 +2,19 @@
 
 use crate::args::Agent;
 use futures_util::future::join_all;
-use roundelay::{Credentials, Name};
+use roundelay::{
+    Credentials, Name,
+    host::{
+        net::{lookup_host, source_ip},
+        process::host_name,
+    },
+};
 use roundelay_client::address::Address;
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
 };
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use tokio::net::lookup_host;
+use std::net::IpAddr;
 
 /// The number of machines whose addresses are resolved to find a route to them.
 const ROUTES_MAX: usize = 16;
@@ -20,7 +25,7 @@ pub(super) fn own_name(flag: Option<&str>) -> Result<Name, Usage> {
         return Name::new(name).map_err(|error| Usage(format!("--name: {error}")));
     }
 
-    name_of_host(&crate::os::host_name())
+    name_of_host(&host_name())
 }
 
 /// Returns the credentials, if there are any. Fails if a node with this name would refuse them.
@@ -67,16 +72,6 @@ pub(super) async fn ip_towards(machines: &[Address]) -> Option<IpAddr> {
         }
     }
     None
-}
-
-/// Returns the address from which this machine would reach `target`. Nothing is sent.
-pub(super) fn source_ip(target: SocketAddr) -> Option<IpAddr> {
-    let any: IpAddr =
-        if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect(target).ok()?;
-    Some(socket.local_addr().ok()?.ip())
 }
 
 /// A host name that is too long loses its domain.

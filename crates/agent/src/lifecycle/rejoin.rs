@@ -4,8 +4,9 @@
 //! one still runs. Or the group had split, and the agent's branch has given way (V12).
 
 use anyhow::Context as _;
+use roundelay::host::process::{exec, variable};
 use roundelay_program::os::own_program;
-use std::{env, os::unix::process::CommandExt as _, process::Command};
+use std::{env, process::Command};
 
 /// Passes the addresses to the next instance. `--join` cannot combine them with a file or DNS name.
 const ADDRESSES: &str = "_ROUNDELAY_REJOIN";
@@ -29,15 +30,15 @@ pub(super) fn restart(destination: &Destination) -> anyhow::Result<()> {
         command.env(ADDRESSES, addresses.join(" ")).env(GIVEN_UP, given_up.to_string());
     }
 
-    Err(command.args(env::args_os().skip(1)).exec()).context("cannot restart the agent")
+    Err(exec(command.args(env::args_os().skip(1)))).context("cannot restart the agent")
 }
 
 /// The origin of the group that the previous instance has given up, or 0.
 pub(super) fn given_up() -> u64 {
-    env::var(GIVEN_UP).ok().and_then(|origin| origin.parse().ok()).unwrap_or(0)
+    variable(GIVEN_UP).and_then(|origin| origin.parse().ok()).unwrap_or(0)
 }
 
 /// The addresses to join, if this agent has restarted itself. It must not create a group then.
 pub(super) fn addresses() -> Option<Vec<String>> {
-    Some(env::var(ADDRESSES).ok()?.split_whitespace().map(Into::into).collect())
+    Some(variable(ADDRESSES)?.split_whitespace().map(Into::into).collect())
 }

@@ -2,13 +2,15 @@
 //! lists the others.
 
 use crate::systemd;
+use futures_util::{StreamExt as _, stream::BoxStream};
+use roundelay::host::process::signals;
 use roundelay_program::{Usage, log::Level};
 use sd_notify::NotifyState;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, IsTerminal as _},
 };
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 const LOG: &str = "log";
 
@@ -18,7 +20,7 @@ pub type ReadSettings = fn() -> Result<BTreeMap<String, String>, Usage>;
 /// The settings that the agent runs with.
 pub(super) struct Reload {
     /// None at a terminal, where SIGHUP means that the terminal was closed and ends the agent.
-    signals: Option<Signal>,
+    signals: Option<BoxStream<'static, ()>>,
     read_settings: ReadSettings,
     settings: BTreeMap<String, String>,
     level: Level,
@@ -27,13 +29,13 @@ pub(super) struct Reload {
 impl Reload {
     pub(super) fn new(read_settings: ReadSettings, level: Level) -> anyhow::Result<Self> {
         let signals =
-            if io::stdin().is_terminal() { None } else { Some(signal(SignalKind::hangup())?) };
+            if io::stdin().is_terminal() { None } else { Some(signals(SignalKind::hangup())?) };
         Ok(Self { signals, read_settings, settings: read_settings()?, level })
     }
 
     /// Waits for the request to reload. Returns None at once if there can be none.
     pub(super) async fn requested(&mut self) -> Option<()> {
-        self.signals.as_mut()?.recv().await
+        self.signals.as_mut()?.next().await
     }
 
     /// Reloads the settings and returns the result as text.

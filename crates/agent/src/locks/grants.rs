@@ -8,7 +8,7 @@ use prometheus_client::metrics::{
     gauge::Gauge,
     histogram::{Histogram, exponential_buckets},
 };
-use roundelay::{Access, Guard, LockName, holds::Note};
+use roundelay::{Access, Guard, LockName, holds::Note, host::clock::since_epoch};
 use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use std::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -90,7 +90,7 @@ pub(crate) struct Release {
 impl Grants {
     pub(crate) fn new() -> Self {
         // Tickets begin at the start time, so that those of an earlier instance release no lock.
-        let first_ticket = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        let first_ticket = since_epoch().as_micros() as u64;
         // From 0.1 ms, a hand-over, to half an hour, a backup.
         let buckets = || Histogram::new(exponential_buckets(0.0001, 4.0, 13));
 

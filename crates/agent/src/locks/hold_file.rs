@@ -7,6 +7,7 @@ use crate::os::Boot;
 use roundelay::{
     file::{self, LOCAL_HOLDS},
     holds::HoldId,
+    host::thread::spawn_blocking,
 };
 use roundelay_agent_core::attempt::HoldIds;
 use roundelay_program::log::TARGET;
@@ -19,7 +20,6 @@ use std::{
 };
 use tokio::{
     sync::{Mutex, watch},
-    task::spawn_blocking,
     time::sleep,
 };
 

@@ -11,6 +11,7 @@ use crate::group::{
 use roundelay::{
     Guard, LockName, Name, Node,
     holds::{Hold, HoldError, HoldId, Renewal, State, default_ttl},
+    host::clock::wall_ms,
     jobs::{JobError, Outcome},
 };
 use roundelay_agent_core::readiness::Need;
@@ -21,12 +22,7 @@ use roundelay_client::{
     },
     boot,
 };
-use std::{
-    collections::BTreeSet,
-    ops::Bound,
-    sync::Arc,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
@@ -354,6 +350,6 @@ fn to_api(hold: &Hold, asked: Instant) -> v1::Hold {
 
 /// The time since the grant. It compares the wall clocks of two machines.
 fn held_ms(hold: &Hold) -> u64 {
-    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let now_ms = wall_ms();
     now_ms.saturating_sub(hold.terms.since_ms)
 }

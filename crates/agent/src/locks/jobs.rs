@@ -17,11 +17,6 @@ use roundelay::{
     jobs::{Attempt, Job, Schedule},
 };
 use roundelay_program::output::{exactly, shell_word};
-use std::time::UNIX_EPOCH;
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
-}
 
 /// The history of a job, without the runs that were withdrawn.
 fn started_runs(job: &Job) -> impl DoubleEndedIterator<Item = &Attempt> {

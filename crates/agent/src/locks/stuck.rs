@@ -2,11 +2,10 @@
 
 use super::{grants::Grants, orphans::Orphans};
 use crate::{health::lease_wait, os};
-use roundelay::Name;
+use roundelay::{Name, host::thread::spawn_blocking};
 use roundelay_client::api::v1::{LockHolder, LockInfo};
 use roundelay_program::output::first_names;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::task::spawn_blocking;
 
 /// Says why a lock is blocked, as far as any member can know. `absent` are the machines that do not answer.
 pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority: bool) -> String {

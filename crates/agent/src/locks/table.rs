@@ -21,9 +21,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// How long another member may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

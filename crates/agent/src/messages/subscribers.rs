@@ -15,8 +15,9 @@ use roundelay_client::api::{
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
+use tokio::time::Instant;
 use tonic::Status;
 
 /// Beyond this number, a new subscriber replaces the one that has been silent longest.

@@ -5,7 +5,7 @@ use super::{
     socket::{self, SocketFile},
 };
 use crate::{admission::Admission, args::Agent};
-use roundelay::Guest;
+use roundelay::{Guest, host::net::TcpListener};
 use roundelay_program::{Usage, log::TARGET, output::Output};
 use std::{
     io,
@@ -14,7 +14,6 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    net::TcpListener,
     sync::mpsc,
     time::{sleep, timeout},
 };
@@ -100,7 +99,7 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
 
     let mut listening = Ok(address);
     if ip != Ipv4Addr::LOCALHOST && !ip.is_unspecified() {
-        match TcpListener::bind(address).await {
+        match TcpListener::bind(address) {
             Ok(listener) => drop(tokio::spawn(forward_connections(listener, guests.clone()))),
             Err(error) => listening = Err(error),
         }
@@ -109,7 +108,7 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
     // This address may be in use or not exist. Programs use the other one.
     if ip != Ipv6Addr::LOCALHOST
         && listen.ip() != Ipv6Addr::UNSPECIFIED
-        && let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, listen.port())).await
+        && let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, listen.port()).into())
     {
         tokio::spawn(forward_connections(listener, guests));
     }

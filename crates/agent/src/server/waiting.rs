@@ -11,7 +11,7 @@ use axum::{Router, body::to_bytes, http::StatusCode, routing::get};
 use bytes::Bytes;
 use http::{Request, Response};
 use prost::Message;
-use roundelay::{Credentials, Name};
+use roundelay::{Credentials, Name, host::thread::spawn_blocking};
 use roundelay_client::{
     api::{Codec, Reply, invalid, unavailable, v1},
     boot,
@@ -22,9 +22,12 @@ use std::{
     net::SocketAddr,
     ops::ControlFlow,
     path::PathBuf,
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::{sync::watch, task::spawn_blocking, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 use tonic::{
     Status,
     body::Body,

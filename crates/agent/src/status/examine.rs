@@ -7,19 +7,24 @@ use crate::group::{
 };
 use crate::messages::Messages;
 use futures_util::future::OptionFuture;
-use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
+use roundelay::{
+    Credentials, FailedLink, Name, Node, StorageError,
+    host::{disk, thread::spawn_blocking},
+};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1;
 use roundelay_program::args::Keys;
-use rustix::fs::statvfs;
 use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
 
 /// The file that tests the disk. Its name is fixed, so that leftovers do not accumulate.
 const PROBE: &str = "doctor.probe";
@@ -35,6 +40,8 @@ pub(crate) struct Examiner {
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) keys: Keys,
     pub(crate) lease_ms: Option<u64>,
+    /// Two tests of the disk would remove each other's file, and each would block a thread on a disk that hangs.
+    pub(crate) disk_turn: Arc<Mutex<()>>,
 }
 
 impl Examiner {
@@ -94,13 +101,10 @@ impl Examiner {
 
     /// Tests the disk on another thread, because this one serves all clients.
     async fn test_disk(&self, dir: &Path) -> v1::Disk {
-        // Two tests at once would remove each other's file, and each would block a thread on a disk that hangs.
-        static TURN: Mutex<()> = Mutex::const_new(());
-
         let node = self.node.clone();
         let path = dir.to_owned();
         let test = async {
-            let turn = TURN.lock().await;
+            let turn = Arc::clone(&self.disk_turn).lock_owned().await;
             spawn_blocking(move || {
                 let _turn = turn;
                 disk(&path, node.check_data_dir().map_err(cause))
@@ -132,13 +136,8 @@ impl Examiner {
 /// The free bytes in the data directory. None without one, or if the disk does not respond.
 pub(crate) async fn free_bytes(data_dir: Option<PathBuf>) -> Option<u64> {
     let dir = data_dir?;
-    let space = spawn_blocking(move || free(&dir).ok());
+    let space = spawn_blocking(move || disk::free_bytes(&dir).ok());
     timeout(DISK_TIMEOUT, space).await.ok()?.ok()?
-}
-
-fn free(dir: &Path) -> io::Result<u64> {
-    let space = statvfs(dir)?;
-    Ok(space.f_bavail * space.f_frsize)
 }
 
 /// Examines a data directory that no node has opened yet, and creates it if necessary.
@@ -184,12 +183,12 @@ fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
     let path = dir.join(PROBE);
     let started = Instant::now();
     let mut file = File::create(&path)?;
-    let written = file.write_all(&[0; 4096]).and_then(|()| file.sync_all());
+    let written = file.write_all(&[0; 4096]).and_then(|()| disk::sync_all(&file));
     let took = started.elapsed();
 
     let removed = fs::remove_file(&path);
     written.and(removed)?;
-    Ok((took, free(dir)?))
+    Ok((took, disk::free_bytes(dir)?))
 }
 
 pub(crate) fn certificate(credentials: &Credentials, name: &Name) -> v1::Certificate {

@@ -9,10 +9,11 @@ use crate::{
     streams::{Batch, Item, Notice, Place, Position},
 };
 use futures_util::future::OptionFuture;
+use roundelay::host::thread::spawn_blocking;
 use std::{collections::VecDeque, convert::Infallible, ops::RangeInclusive, sync::Arc};
 use tokio::{
     sync::{Mutex, mpsc},
-    task::{JoinSet, spawn_blocking},
+    task::JoinSet,
 };
 
 /// An item of a [`Stream`].

@@ -19,7 +19,6 @@ use std::{
     fmt,
     future::pending,
     io,
-    net::Shutdown,
     os::fd::{AsFd as _, BorrowedFd},
     time::Duration,
 };
@@ -96,8 +95,8 @@ impl LockCall {
     }
 
     /// The descriptors that keep this connection open, and that a restarted agent looks for.
-    pub fn descriptors(&self) -> [BorrowedFd<'_>; 2] {
-        [self.agent.socket.as_fd(), self.presence.as_fd()]
+    pub fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.agent.socket.descriptor().into_iter().chain([self.presence.as_fd()])
     }
 
     /// Waits until the agent is there. Returns the ticket that releases the lock, or the reason why
@@ -147,7 +146,7 @@ impl LockCall {
     pub(super) fn close(&self) {
         // The front and the command's descendants share the socket, so dropping it would not close
         // the connection.
-        let _ = self.agent.socket.shutdown(Shutdown::Both);
+        self.agent.socket.close();
         self.presence.end();
     }
 
@@ -250,7 +249,9 @@ impl LockCall {
         // Sharing comes first: if this process were killed after the call, the connection would
         // close under a running command.
         let shared = connected.and_then(|agent| {
-            (self.share)(agent.socket.as_fd())?;
+            if let Some(descriptor) = agent.socket.descriptor() {
+                (self.share)(descriptor)?;
+            }
             Ok(agent)
         });
 

@@ -16,13 +16,14 @@ use crate::{
 };
 use roundelay::{
     LockName,
+    host::clock::wall_ms,
     jobs::{JobError, Request as JobCall},
 };
 use std::{
     future::pending,
     mem,
     sync::atomic::{AtomicU32, Ordering},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
@@ -392,7 +393,7 @@ impl<W: Waiter> Request<W> {
 
 /// Fills in the call of a job, and validates it.
 fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured> {
-    job.called_ms = Some(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
+    job.called_ms = Some(wall_ms());
     // The agent puts its own name here.
     job.machine = "caller".into();
     if job.name == lock.as_str() {

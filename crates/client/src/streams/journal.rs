@@ -7,7 +7,7 @@ use super::{
     position::{decode, from_base64, to_base64},
 };
 use bytes::Bytes;
-use roundelay::file;
+use roundelay::{file, host::disk};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -87,7 +87,7 @@ impl Journal {
 
         let mut journal = file::options().create(true).append(true).open(&self.path)?;
         journal.write_all(line.as_bytes())?;
-        journal.sync_data()?;
+        disk::sync_data(&journal)?;
         if self.bytes == 0 {
             file::sync_name(&self.path)?;
         }

@@ -66,6 +66,7 @@ pub fn has_failed() -> bool {
     HAS_FAILED.load(Ordering::Relaxed)
 }
 
+#[expect(clippy::disallowed_methods, reason = "a simulated process has no standard output")]
 fn blocking<T>(mut attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match attempt() {

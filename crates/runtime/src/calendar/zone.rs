@@ -1,7 +1,7 @@
 //! Time zones, with names that mean the same on every machine.
 
 use super::CalendarError;
-use crate::clock::wall_ms;
+use crate::host::clock::wall_ms;
 use jiff::{
     Timestamp, ZonedDateTime,
     tz::{TimeZone, TimeZoneDatabase},

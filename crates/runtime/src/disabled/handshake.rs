@@ -1,10 +1,9 @@
 //! Replaces `transport/handshake.rs` without the feature `tls`.
 
 use super::{channel::Channel, graceful::GracefulStream};
-use crate::security::tls::Tls;
+use crate::{host::net::TcpStream, security::tls::Tls};
 use roundelay_core::Name;
 use std::io;
-use tokio::net::TcpStream;
 
 /// The node still recognizes a caller with TLS, and tells it that there is no key here.
 pub(super) const FIRST_BYTE: u8 = 22;

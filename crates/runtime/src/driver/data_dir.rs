@@ -14,11 +14,12 @@ mod stopwatch;
 use crate::{
     bounded_queue::DriverWaker,
     error::StartError,
+    host::thread::drop_in_background,
     label::Label,
     plan::Plan,
     storage::{
         Storage, StorageError,
-        dir_check::DirCheck,
+        dir_check::{DirCheck, DirWatch},
         jobs::JobFile,
         log::{self, Batch, Log},
         members::{Members, Roster},
@@ -39,10 +40,9 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
     task::{self, Poll, ready},
-    thread,
 };
 use stopwatch::{SECOND, Stopwatch, TIMEOUT_SECONDS, timed_out};
-use tokio::{sync::oneshot, time::timeout};
+use tokio::time::timeout;
 
 /// The data directory of a node, if it has one.
 #[derive(Default)]
@@ -60,8 +60,7 @@ pub(super) struct DataDir {
     has_failed: bool,
     journal: Option<Journal>,
     dir_check: Option<DirCheck>,
-    /// Receives the error if the directory is moved or deleted.
-    lost: Option<oneshot::Receiver<StorageError>>,
+    dir_watch: Option<DirWatch>,
 }
 
 /// The durable log, and the thread that writes it.
@@ -114,7 +113,7 @@ impl DataDir {
         // Damaged files have been set aside by now.
         dir_check.check()?;
 
-        let lost = dir_check.clone().watch(DriverWaker::clone(driver));
+        let dir_watch = dir_check.clone().watch(DriverWaker::clone(driver));
         let holds = HoldSaver::start(Arc::clone(&storage), &plan.name);
 
         Ok(Self {
@@ -128,7 +127,7 @@ impl DataDir {
             has_failed: false,
             journal,
             dir_check: Some(dir_check),
-            lost: Some(lost.map_err(StartError::System)?),
+            dir_watch: Some(dir_watch.map_err(StartError::System)?),
         })
     }
 
@@ -242,9 +241,7 @@ impl DataDir {
         &mut self,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<u64, StorageError>> {
-        if let Some(lost) = &mut self.lost
-            && let Ok(error) = lost.try_recv()
-        {
+        if let Some(error) = self.dir_watch.as_mut().and_then(DirWatch::take_loss) {
             return Poll::Ready(Err(error));
         }
 
@@ -299,9 +296,7 @@ impl DataDir {
     /// Closes the files. If the disk hangs, a thread does this, and the directory stays locked until then.
     pub(super) fn close(&mut self) {
         if let Some(Journal { state: State::Hanging, .. }) = self.journal {
-            let data_dir = mem::take(self);
-            // If no thread can be started, the files are closed here.
-            drop(thread::Builder::new().spawn(move || drop(data_dir)));
+            drop_in_background(mem::take(self));
         }
     }
 }

@@ -3,7 +3,7 @@
 //! The clock of a paused virtual machine stands still, so its lease seems valid when it resumes.
 //! Only the wall clock shows the pause, once the system has corrected it.
 
-use crate::{error::Loss, lease::Lease};
+use crate::{error::Loss, host::clock::wall_time, lease::Lease};
 use roundelay_core::{
     Effect, EffectOf, Time,
     stack::{Event, Stack},
@@ -43,7 +43,7 @@ impl LeaseKeeper {
 
     /// After a pause that was longer than the lease, no guard is valid until a quorum renews the lease.
     pub(super) fn check_for_pause(&mut self, stack: &Stack, lease: &Lease) {
-        let pause = self.pauses.measure(lease.now(), SystemTime::now());
+        let pause = self.pauses.measure(lease.now(), wall_time());
         let Some(view) = stack.view() else { return };
         let Some(lock) = stack.lock() else { return };
 

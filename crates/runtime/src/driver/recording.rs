@@ -4,7 +4,7 @@
 //! recordings of a group are complete even if processes are killed. They are not synced, and may be incomplete
 //! after a power failure.
 
-use crate::{clock::Clock, error::StartError, file};
+use crate::{clock::Clock, error::StartError, file, host::clock::since_epoch};
 use roundelay_core::{
     EffectOf, InputOf, Time,
     recording::{Header, Recorder},
@@ -14,7 +14,6 @@ use std::{
     fs::File,
     io::{self, Write as _},
     path::{Path, PathBuf},
-    time::{SystemTime, UNIX_EPOCH},
 };
 
 /// The buffer is flushed when it reaches this size, in bytes.
@@ -80,7 +79,7 @@ impl Drop for Recording {
 /// Returns when the clock showed zero, in nanoseconds since the Unix epoch.
 fn start_time(clock: Clock) -> u64 {
     let age = clock.now().since(Time::ZERO);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = since_epoch();
     u64::try_from(now.saturating_sub(age).as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -6,6 +6,7 @@ use super::{departure::Departure, executor::Executor};
 use crate::{
     error::ForgetError,
     event::LinkStatus,
+    host::clock::wall_ms,
     request::{Incoming, Publication, Publish, Reply, Request, Submit},
     rumor::Reach,
     shared::Shared,
@@ -19,7 +20,7 @@ use roundelay_core::{
     tokenring::{self, Wait},
     values,
 };
-use std::{sync::Arc, task::Poll, time::UNIX_EPOCH};
+use std::{sync::Arc, task::Poll};
 use tokio::sync::{oneshot, watch};
 
 pub(super) struct RequestHandler {
@@ -95,7 +96,7 @@ impl RequestHandler {
 
     /// Publishes a rumor, and as many of the following ones as fit into this batch and the store.
     pub(super) fn on_publications(&mut self, first: Publish, executor: &mut Executor) {
-        let time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let time_ms = wall_ms();
         self.on_publish(first, time_ms, executor);
 
         while !executor.is_batch_full()

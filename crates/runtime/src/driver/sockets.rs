@@ -3,15 +3,15 @@
 use super::links::Links;
 use crate::{
     error::StartError,
+    host::net::{TcpListener, lookup_host},
     plan::{Neighbors, Plan},
     shared::Shared,
     transport::{
-        Identity, LinkEvent, dialer::Connector, graceful::OpenSockets, listener::Listener, socket,
+        Identity, LinkEvent, dialer::Connector, graceful::OpenSockets, listener::Listener,
     },
 };
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
-    net::{TcpListener, lookup_host},
     sync::{mpsc, watch},
     task::JoinHandle,
     time::{error::Elapsed, timeout},
@@ -64,8 +64,8 @@ pub(super) async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), Sta
 
     let failed = |source| StartError::Listen { address, source };
     let listener = match plan.options.listener.as_deref() {
-        Some(listener) => adopt(listener).map_err(failed)?,
-        None => socket::listen(address).map_err(failed)?,
+        Some(port) => port.listener().map_err(failed)?,
+        None => TcpListener::bind(address).map_err(failed)?,
     };
 
     let address = listener.local_addr().map_err(failed)?;
@@ -143,12 +143,6 @@ fn check_address(plan: &Plan, address: SocketAddr) -> Result<(), StartError> {
     }
 
     Ok(())
-}
-
-/// Uses a listener that the application has opened.
-fn adopt(listener: &std::net::TcpListener) -> io::Result<TcpListener> {
-    listener.set_nonblocking(true)?;
-    TcpListener::from_std(listener.try_clone()?)
 }
 
 /// Dials the peers of the configuration, and its join addresses.

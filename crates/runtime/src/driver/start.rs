@@ -16,6 +16,7 @@ use crate::{
     bounded_queue::DriverWaker,
     clock::Clock,
     error::StartError,
+    host::{clock::since_epoch, random, thread::spawn_on_own_thread},
     node::Node,
     plan::Plan,
     request::Requests,
@@ -27,16 +28,14 @@ use crate::{
 };
 use futures_util::future::BoxFuture;
 use roundelay_core::{InstanceId, roles, rules, stack, stray::JoinCheck};
-use std::{io, sync::Arc, thread, time::SystemTime};
-use tokio::{runtime, sync::oneshot};
+use std::{io, sync::Arc};
+use tokio::sync::oneshot;
 
 /// Starts a node on a new thread, and returns once it listens.
 pub(crate) async fn start(plan: Plan) -> Result<Node, StartError> {
     let (ready, started) = oneshot::channel();
-    thread::Builder::new()
-        .name(format!("roundelay-{}", plan.name))
-        .spawn(move || run_thread(plan, ready))
-        .map_err(StartError::System)?;
+    let name = format!("roundelay-{}", plan.name);
+    spawn_on_own_thread(name, run(plan, ready)).await.map_err(StartError::System)?;
 
     match started.await {
         Ok(result) => result,
@@ -54,16 +53,9 @@ pub(crate) fn spawn(plan: Plan) -> BoxFuture<'static, Result<Node, StartError>> 
     })
 }
 
-fn run_thread(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
-    let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            drop(ready.send(Err(StartError::System(error))));
-            return;
-        }
-    };
-
-    runtime.block_on(async {
+/// Runs a node, and sends its handle to `ready`.
+fn run(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) -> BoxFuture<'static, ()> {
+    Box::pin(async {
         match prepare(plan).await {
             Ok((node, task)) => {
                 // If the caller has given up, this drops the node, and so stops the driver.
@@ -72,10 +64,7 @@ fn run_thread(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
             }
             Err(error) => drop(ready.send(Err(error))),
         }
-    });
-
-    // Does not wait for pending name lookups.
-    runtime.shutdown_background();
+    })
 }
 
 /// The driver of a node that listens already. It does nothing until it is run.
@@ -148,18 +137,14 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
 /// Creates an instance id from the time in milliseconds, the version of the protocol rules, and 40
 /// random bits. A later instance has a larger id, as far as clocks agree.
 pub(super) fn new_instance() -> Result<InstanceId, StartError> {
-    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let time_bits = since_epoch.as_millis() << 80;
+    let time_bits = since_epoch().as_millis() << 80;
     let random_bits = u128::from_be_bytes(random()?) >> 48;
     Ok(rules::current(InstanceId(time_bits | random_bits)))
 }
 
 /// Returns random bytes from the system.
 pub(super) fn random<const N: usize>() -> Result<[u8; N], StartError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| StartError::System(io::Error::other(error.to_string())))?;
-    Ok(bytes)
+    random::bytes().map_err(StartError::System)
 }
 
 fn open_tls(plan: &Plan) -> Result<Option<Arc<Tls>>, StartError> {

@@ -1,13 +1,14 @@
 //! Named timers. Setting a timer again replaces it, and a timer of zero fires at the end of the batch.
 
-use crate::{bounded_queue::DriverWaker, clock::Clock, os, ready_flag::ReadyFlag};
+use crate::{bounded_queue::DriverWaker, clock::Clock, host::timer, ready_flag::ReadyFlag};
 use roundelay_core::Time;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     task::Poll,
-    time::{Duration, Instant},
+    time::Duration,
 };
+use tokio::time::Instant;
 
 /// The active timers. Each name has at most one.
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl<T: Copy + Ord> Timers<T> {
 /// Wakes the driver at its next deadline.
 pub(crate) struct Alarm {
     clock: Clock,
-    timer: os::Timer,
+    timer: timer::Timer,
     is_ready: ReadyFlag,
     /// The deadline of the timer, until it has fired.
     deadline: Option<Instant>,
@@ -79,7 +80,7 @@ pub(crate) struct Alarm {
 
 impl Alarm {
     pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> io::Result<Self> {
-        let timer = os::Timer::new()?;
+        let timer = timer::Timer::new()?;
         Ok(Self { clock, timer, is_ready: ReadyFlag::new(driver), deadline: None })
     }
 

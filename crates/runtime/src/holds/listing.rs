@@ -3,10 +3,8 @@
 use super::{Hold, HoldError};
 use crate::node::Node;
 use roundelay_core::{Time, holds::Holds, tokenring::LockName};
-use std::{
-    ops::Bound,
-    time::{Duration, Instant},
-};
+use std::{ops::Bound, time::Duration};
+use tokio::time::Instant;
 
 /// A summary of the holds at one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The TLS configuration: version 1.3, one provider, and certificates on both sides.
 
 use super::{Credentials, CredentialsError, InUse, Loaded, from_group_keys, is_for, validity};
-use crate::sync::lock;
+use crate::{host::thread::spawn_blocking, sync::lock};
 use roundelay_core::Name;
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, NamedGroup, RootCertStore, ServerConfig,
@@ -24,7 +24,6 @@ use std::{
 };
 use tokio::{
     sync::{Semaphore, watch},
-    task::spawn_blocking,
     time::sleep,
 };
 

@@ -6,6 +6,7 @@ use super::{
     Result, StorageError,
     holds::{Row, RowChanges},
 };
+use crate::host::disk;
 use redb::{
     ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction,
 };
@@ -125,6 +126,7 @@ fn commit(
     database: &Database,
     change: impl FnOnce(&WriteTransaction) -> std::result::Result<(), redb::Error>,
 ) -> std::result::Result<(), redb::Error> {
+    disk::begin_write()?;
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
 

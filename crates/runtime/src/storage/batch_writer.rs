@@ -1,12 +1,9 @@
 //! A thread that writes changes in batches, and repeats a failed write instead of stopping the node.
 
 use super::Result;
-use std::{
-    io,
-    sync::mpsc::{self, Receiver, RecvTimeoutError, Sender},
-    thread::{self, JoinHandle},
-    time::{Duration, Instant},
-};
+use crate::host::worker::{Work, Worker};
+use std::{io, time::Duration};
+use tokio::time::Instant;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -32,54 +29,60 @@ pub(super) trait Store: Send + 'static {
 }
 
 /// The handle of the thread. Dropping it waits until the last change is written.
-pub(super) struct BatchWriter<C>(Option<(JoinHandle<()>, Sender<C>)>);
+pub(super) struct BatchWriter<C>(Option<Worker<C>>);
+
+/// The state of the thread. The changes that arrive during one write form the next batch.
+struct Batching<S> {
+    store: S,
+    has_failed: bool,
+}
 
 impl<C: Send + 'static> BatchWriter<C> {
     pub(super) fn start(name: &str, store: impl Store<Change = C>) -> io::Result<Self> {
-        let (changes, queue) = mpsc::channel();
-        let thread = thread::Builder::new().name(name.into()).spawn(move || run(store, &queue))?;
-        Ok(Self(Some((thread, changes))))
+        Ok(Self(Some(Worker::start(name, Batching { store, has_failed: false })?)))
     }
 
     pub(super) fn send(&self, change: C) {
-        // The thread has reported its own panic.
-        let _ = self.0.as_ref().map(|(_, changes)| changes.send(change));
+        if let Some(thread) = &self.0 {
+            thread.send(change);
+        }
     }
 }
 
 impl<C> Drop for BatchWriter<C> {
     fn drop(&mut self) {
-        if let Some((thread, changes)) = self.0.take() {
-            drop(changes);
-            let _ = thread.join();
+        if let Some(thread) = self.0.take() {
+            thread.finish();
         }
     }
 }
 
-/// The changes that arrive during one write form the next batch.
-fn run<S: Store>(mut store: S, queue: &Receiver<S::Change>) {
-    let mut has_failed = false;
-    let mut is_last = false;
+impl<S: Store> Work for Batching<S> {
+    type Job = S::Change;
 
-    while !is_last {
-        let idle = store.due().map_or(Duration::MAX, |due| due.duration_since(Instant::now()));
-        let first = queue.recv_timeout(if has_failed { RETRY_DELAY } else { idle });
-        is_last = matches!(first, Err(RecvTimeoutError::Disconnected));
-        first.into_iter().chain(queue.try_iter()).for_each(|change| store.add(change));
+    fn turn(&mut self, changes: impl Iterator<Item = S::Change>, is_last: bool) {
+        changes.for_each(|change| self.store.add(change));
 
-        let written = store.write(is_last);
+        let written = self.store.write(is_last);
         match &written {
-            Ok(()) if has_failed => tracing::info!("saved {}", S::CONTENT),
+            Ok(()) if self.has_failed => tracing::info!("saved {}", S::CONTENT),
             Err(error) if is_last => {
                 tracing::warn!("cannot save {} before the node stops: {error}", S::CONTENT);
             }
-            Err(error) if !has_failed => {
+            Err(error) if !self.has_failed => {
                 tracing::warn!("cannot save {}: {error}; trying again every second", S::CONTENT);
             }
             Ok(()) | Err(_) => {}
         }
 
-        has_failed = written.is_err();
-        store.report(&written);
+        self.has_failed = written.is_err();
+        self.store.report(&written);
+    }
+
+    fn idle_time(&self) -> Duration {
+        if self.has_failed {
+            return RETRY_DELAY;
+        }
+        self.store.due().map_or(Duration::MAX, |due| due.duration_since(Instant::now()))
     }
 }

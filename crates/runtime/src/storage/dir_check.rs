@@ -3,13 +3,17 @@
 //! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
 
 use super::{OPEN_FILES, REPLACED_FILES, Result, StorageError, log::Log};
-use crate::{bounded_queue::DriverWaker, os::identify, sync::lock};
+use crate::{
+    bounded_queue::DriverWaker,
+    host::worker::{Work, Worker},
+    os::identify,
+    sync::lock,
+};
 use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
-    thread,
     time::Duration,
 };
 use tokio::sync::oneshot;
@@ -28,6 +32,20 @@ pub(crate) struct DirCheck {
     durable: bool,
 }
 
+/// The periodic checks, which end when this is dropped.
+pub(crate) struct DirWatch {
+    lost: oneshot::Receiver<StorageError>,
+    _thread: Worker<()>,
+}
+
+/// The state of their thread.
+struct Watcher {
+    files: DirCheck,
+    driver: DriverWaker,
+    report: Option<oneshot::Sender<StorageError>>,
+    was_lost: bool,
+}
+
 /// Device and inode. No other file has them while this one is open.
 type FileId = (u64, u64);
 
@@ -36,34 +54,11 @@ impl DirCheck {
         Self { dir: dir.to_owned(), seen: Arc::default(), durable }
     }
 
-    /// Checks the files on a thread, because a disk may be slow. If they are lost, the thread sends the error and
-    /// wakes the driver. It ends after the receiver is dropped.
-    pub(crate) fn watch(self, driver: DriverWaker) -> io::Result<oneshot::Receiver<StorageError>> {
+    /// Checks the files on a thread, because a disk may be slow. If they are lost, the thread wakes the driver.
+    pub(crate) fn watch(self, driver: DriverWaker) -> io::Result<DirWatch> {
         let (report, lost) = oneshot::channel();
-
-        let thread = thread::Builder::new().name("roundelay-dir".into());
-        thread.spawn(move || self.check_periodically(report, &driver))?;
-
-        Ok(lost)
-    }
-
-    fn check_periodically(&self, report: oneshot::Sender<StorageError>, driver: &DriverWaker) {
-        let mut was_lost = false;
-        while !report.is_closed() {
-            match self.check() {
-                Ok(()) => was_lost = false,
-                // The first failure gives the operator a moment to move the directory back.
-                Err(_) if !was_lost => was_lost = true,
-                Err(error) => {
-                    // The send fails if the node has stopped.
-                    drop(report.send(error));
-                    driver.wake();
-                    return;
-                }
-            }
-
-            thread::sleep(CHECK_INTERVAL);
-        }
+        let watcher = Watcher { files: self, driver, report: Some(report), was_lost: false };
+        Ok(DirWatch { lost, _thread: Worker::start("roundelay-dir", watcher)? })
     }
 
     /// Returns an error if a file that an earlier check has found is gone, or if an open one was replaced.
@@ -89,5 +84,36 @@ impl DirCheck {
             // Other errors may be transient. If they persist, the next write reports them.
             Err(error) => error.kind() == io::ErrorKind::NotFound && seen.contains_key(name),
         }
+    }
+}
+
+impl DirWatch {
+    pub(crate) fn take_loss(&mut self) -> Option<StorageError> {
+        self.lost.try_recv().ok()
+    }
+}
+
+impl Work for Watcher {
+    type Job = ();
+
+    fn turn(&mut self, _: impl Iterator<Item = ()>, is_last: bool) {
+        if is_last || self.report.is_none() {
+            return;
+        }
+
+        match self.files.check() {
+            Ok(()) => self.was_lost = false,
+            // The first failure gives the operator a moment to move the directory back.
+            Err(_) if !self.was_lost => self.was_lost = true,
+            Err(error) => {
+                // The send fails if the node has stopped.
+                drop(self.report.take().map(|report| report.send(error)));
+                self.driver.wake();
+            }
+        }
+    }
+
+    fn idle_time(&self) -> Duration {
+        CHECK_INTERVAL
     }
 }

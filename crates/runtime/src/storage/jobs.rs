@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     file,
+    host::disk,
     wire::{
         jobs::{from_jobs, to_jobs},
         v1,
@@ -32,9 +33,12 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
     task::{Context, Poll, ready},
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::{
+    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    time::Instant,
+};
 
 /// The snapshot.
 pub(super) const FILE: &str = "jobs";
@@ -153,7 +157,7 @@ impl Writer {
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
         let entries = journal_entries(&changed.cloned().collect::<Vec<_>>());
 
-        let written = journal.write_all(&entries).and_then(|()| journal.sync_data());
+        let written = journal.write_all(&entries).and_then(|()| disk::sync_data(&journal));
         written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
 
         self.snapshot_due.get_or_insert_with(|| Instant::now() + SNAPSHOT_DELAY);

@@ -19,6 +19,7 @@ pub(crate) use batch::Batch;
 use super::{DirLock, Result, StorageError, failed, sync};
 use crate::{
     file::{self, Staged},
+    host::disk,
     label::Label,
 };
 use format::{header, read_batch};
@@ -147,7 +148,7 @@ impl Log {
 
         let guarded = batch.finish();
         file.write_all(guarded).map_err(failed("write", &path))?;
-        file.sync_data().map_err(failed("write", &path))?;
+        disk::sync_data(file).map_err(failed("write", &path))?;
 
         *bytes += guarded.len() as u64;
         batch.bytes.clear();
@@ -168,7 +169,7 @@ impl Log {
         if let Some((mut old, _)) = self.last.take()
             && let Some(old_first) = self.files.back()
         {
-            let sealed = old.write_all(&header(&[])).and_then(|()| old.sync_data());
+            let sealed = old.write_all(&header(&[])).and_then(|()| disk::sync_data(&old));
             sealed.map_err(failed("write", &path(&self.dir, *old_first)))?;
         }
 
@@ -266,7 +267,7 @@ fn repair(path: &Path, bytes: &[u8], last: Range<usize>) -> io::Result<File> {
     file.seek(SeekFrom::Start(last.start as u64))?;
     file.write_all(&bytes[last])?;
 
-    file.sync_all()?;
+    disk::sync_all(&file)?;
     Ok(file)
 }
 
@@ -307,7 +308,7 @@ fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
     }
 
     fs::copy(from, to)?;
-    File::open(to)?.sync_all()
+    disk::sync_all(&File::open(to)?)
 }
 
 fn path(dir: &Path, first: u64) -> PathBuf {

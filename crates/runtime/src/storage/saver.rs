@@ -1,13 +1,12 @@
 //! Saves the latest value of something on a thread, because a disk may be slow. A failed save is repeated.
 
-use crate::sync::lock;
+use crate::{
+    host::worker::{Work, Worker},
+    sync::lock,
+};
 use std::{
     io,
-    sync::{
-        Arc, Mutex,
-        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
-    },
-    thread::{self, JoinHandle},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -17,8 +16,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Saver<T> {
     /// The latest value, until the thread takes it.
     latest: Arc<Mutex<Option<T>>>,
-    /// The thread, and the channel that wakes it. None while the saver is dropped.
-    thread: Option<(JoinHandle<()>, SyncSender<()>)>,
+    /// None while the saver is dropped.
+    thread: Option<Worker<()>>,
+}
+
+/// The state of the thread.
+struct Saving<T, W> {
+    what: String,
+    write: W,
+    latest: Arc<Mutex<Option<T>>>,
+    /// The value of a failed attempt.
+    unsaved: Option<T>,
 }
 
 impl<T: Send + 'static> Saver<T> {
@@ -28,70 +36,62 @@ impl<T: Send + 'static> Saver<T> {
         write: impl Fn(&T) -> io::Result<()> + Send + 'static,
     ) -> io::Result<Self> {
         let latest = Arc::new(Mutex::new(None));
-        let (wake, changes) = mpsc::sync_channel(1);
-
-        let shared = Arc::clone(&latest);
-        let thread = thread::Builder::new().name("roundelay-saver".into());
-        let thread = thread.spawn(move || run(&what, &shared, &changes, write))?;
-        Ok(Self { latest, thread: Some((thread, wake)) })
+        let saving = Saving { what, write, latest: Arc::clone(&latest), unsaved: None };
+        Ok(Self { latest, thread: Some(Worker::start("roundelay-saver", saving)?) })
     }
 
     /// Saves this value instead of any earlier one that is still unsaved.
     pub(super) fn save(&self, value: T) {
-        *lock(&self.latest) = Some(value);
-
-        if let Some((_, wake)) = &self.thread {
-            // If the channel is full, the thread wakes up anyway.
-            let _ = wake.try_send(());
+        let is_woken = lock(&self.latest).replace(value).is_some();
+        if !is_woken && let Some(thread) = &self.thread {
+            thread.send(());
         }
     }
 }
 
 impl<T> Drop for Saver<T> {
     fn drop(&mut self) {
-        if let Some((thread, wake)) = self.thread.take() {
-            drop(wake);
-            // The thread has reported its own panic.
-            let _ = thread.join();
+        if let Some(thread) = self.thread.take() {
+            thread.finish();
         }
     }
 }
 
-fn run<T>(
-    what: &str,
-    latest: &Mutex<Option<T>>,
-    changes: &Receiver<()>,
-    write: impl Fn(&T) -> io::Result<()>,
-) {
-    let mut unsaved: Option<T> = None;
-    let mut is_open = true;
-    while is_open {
-        let has_failed = unsaved.is_some();
-        let wait = if has_failed { RETRY_DELAY } else { Duration::MAX };
-        is_open = changes.recv_timeout(wait) != Err(RecvTimeoutError::Disconnected);
+impl<T: Send + 'static, W: Fn(&T) -> io::Result<()> + Send + 'static> Work for Saving<T, W> {
+    type Job = ();
+
+    fn turn(&mut self, wake_ups: impl Iterator<Item = ()>, is_last: bool) {
+        wake_ups.for_each(drop);
+        let what = &self.what;
+        let has_failed = self.unsaved.is_some();
 
         // A newer value replaces the unsaved one.
-        let Some(value) = lock(latest).take().or(unsaved.take()) else { continue };
+        let Some(value) = lock(&self.latest).take().or(self.unsaved.take()) else { return };
 
-        match write(&value) {
+        match (self.write)(&value) {
             Ok(()) if has_failed => tracing::info!("saved {what}"),
             Ok(()) => {}
-            Err(error) if !is_open => {
+            Err(error) if is_last => {
                 tracing::warn!(%error, "cannot save {what} before the node stops");
             }
             Err(error) => {
                 if !has_failed {
                     tracing::warn!(%error, "cannot save {what}; trying again every second");
                 }
-                unsaved = Some(value);
+                self.unsaved = Some(value);
             }
         }
+    }
+
+    fn idle_time(&self) -> Duration {
+        if self.unsaved.is_some() { RETRY_DELAY } else { Duration::MAX }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::mpsc::{self, Receiver};
 
     /// Starts a saver whose first attempts fail. The receiver gets the value of each attempt.
     fn failing(failures: usize) -> (Saver<u32>, Receiver<u32>) {

@@ -1,39 +1,33 @@
-//! A thread that writes to the disk for the driver. A blocking task would not do, because the runtime waits
-//! for those when it shuts down, even if the disk hangs.
+//! A thread that writes to the disk for the driver.
 
+use crate::host::worker::{Work, Worker};
 use std::{
     io,
-    sync::mpsc as from_node,
     task::{Context, Poll},
-    thread,
 };
 use tokio::sync::mpsc;
 
 /// Controls the thread, which turns each `Job` into a `Done`. The thread ends when this is dropped and nothing is being
 /// written.
 pub(crate) struct Writer<Job, Done> {
-    jobs: from_node::Sender<Job>,
+    thread: Worker<Job>,
     written: mpsc::UnboundedReceiver<Done>,
+}
+
+/// The state of the thread.
+struct Writing<Job, Done> {
+    write: fn(Job) -> Done,
+    done: mpsc::UnboundedSender<Done>,
 }
 
 impl<Job: Send + 'static, Done: Send + 'static> Writer<Job, Done> {
     pub(crate) fn start(name: String, write: fn(Job) -> Done) -> io::Result<Self> {
-        let (jobs, next) = from_node::channel();
         let (done, written) = mpsc::unbounded_channel();
-
-        thread::Builder::new().name(name).spawn(move || {
-            for job in next {
-                // If the node has stopped, this closes the files of the job.
-                drop(done.send(write(job)));
-            }
-        })?;
-
-        Ok(Self { jobs, written })
+        Ok(Self { thread: Worker::start(&name, Writing { write, done })?, written })
     }
 
     pub(crate) fn write(&self, job: Job) {
-        // If the thread has panicked, `poll` reports it.
-        drop(self.jobs.send(job));
+        self.thread.send(job);
     }
 
     /// Returns the result of a write, or `None` if the thread has ended. Registers the waker for later writes, too.
@@ -42,13 +36,24 @@ impl<Job: Send + 'static, Done: Send + 'static> Writer<Job, Done> {
     }
 }
 
+impl<Job: Send + 'static, Done: Send + 'static> Work for Writing<Job, Done> {
+    type Job = Job;
+
+    fn turn(&mut self, jobs: impl Iterator<Item = Job>, _is_last: bool) {
+        for job in jobs {
+            // If the node has stopped, this closes the files of the job.
+            drop(self.done.send((self.write)(job)));
+        }
+    }
+}
+
 #[cfg(test)]
-impl<Job, Done> Writer<Job, Done> {
+impl<Job: Send + 'static, Done: Send + 'static> Writer<Job, Done> {
     /// Creates a writer whose disk never responds.
     pub(crate) fn hanging() -> Self {
-        let (jobs, next) = from_node::channel();
-        let (done, written) = mpsc::unbounded_channel();
-        std::mem::forget((next, done));
-        Self { jobs, written }
+        let hang = |_job| loop {
+            std::thread::park();
+        };
+        Self::start("hanging".into(), hang).unwrap()
     }
 }

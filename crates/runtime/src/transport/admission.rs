@@ -5,9 +5,12 @@ use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::{sync::Notify, time::sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 
 /// The driver updates this, and the tasks that dial and accept read it.
 #[derive(Default)]

@@ -13,6 +13,10 @@ use super::{
     socket,
 };
 use crate::{
+    host::{
+        net::{TcpStream, lookup_host},
+        random,
+    },
     sync::lock,
     wire::{self, Hello, Welcome, v1},
 };
@@ -23,13 +27,12 @@ use std::{
     io,
     net::SocketAddr,
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::{
     io::AsyncWriteExt as _,
-    net::{TcpStream, lookup_host},
     sync::{Notify, watch},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// The first and the longest pause between two attempts.
@@ -483,7 +486,7 @@ impl Dialer {
 }
 
 pub(crate) async fn connect(address: SocketAddr, open: OpenSockets) -> io::Result<GracefulStream> {
-    let stream = TcpStream::connect(address).await?;
+    let stream = TcpStream::connect_to(address).await?;
     let io = GracefulStream::new(stream, &open, None);
     socket::prepare(io.socket())?;
     Ok(io)
@@ -497,7 +500,7 @@ pub(super) async fn close_timeout(stopped: &mut watch::Receiver<()>) {
 
 /// Shortens a pause by up to half, so that nodes do not all dial a returning peer at once.
 fn jittered(pause: Duration) -> Duration {
-    let random = getrandom::u32().unwrap_or(u32::MAX);
+    let random = random::number() as u32;
     pause.mul_f64(0.5 + f64::from(random) / f64::from(u32::MAX) / 2.0)
 }
 

@@ -4,6 +4,7 @@
 //! reset may destroy data that was sent before. So this module only ends the sending direction, and discards
 //! what still arrives until the other side closes, too.
 
+use crate::host::net::TcpStream;
 use bytes::Bytes;
 use std::{
     io,
@@ -13,7 +14,6 @@ use std::{
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf},
-    net::TcpStream,
     runtime::Handle,
     sync::{OwnedSemaphorePermit, mpsc},
     time::timeout,

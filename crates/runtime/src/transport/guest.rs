@@ -4,12 +4,9 @@ use super::{
     handshake::{PendingHandshake, Unanswered},
     socket,
 };
-use crate::{os, security::tls::Tls};
+use crate::{host::net::TcpStream, security::tls::Tls};
 use std::{io, net::SocketAddr};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::either::Either;
 
 /// A connection of a client to the port of a node. See [`Builder::guests`](crate::Builder::guests).
@@ -49,13 +46,13 @@ impl Guest {
     ///
     /// The connection has ended, or the client is not trusted.
     pub async fn open(self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
-        // Moves the socket from the runtime of the node, which may end earlier.
-        let stream = TcpStream::from_std(self.stream.into_std()?)?;
+        // The runtime of the node may end earlier.
+        let stream = self.stream.move_to_current_runtime()?;
         socket::prepare_guest(&stream)?;
 
         if stream.peer_addr()?.ip().to_canonical().is_loopback() {
             // A local connection ends with its process, so a slow reader needs no timeout.
-            os::set_user_timeout(&stream, None)?;
+            stream.set_user_timeout(None)?;
         }
 
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };
@@ -65,6 +62,13 @@ impl Guest {
     }
 }
 
+impl From<tokio::net::TcpStream> for Guest {
+    fn from(stream: tokio::net::TcpStream) -> Self {
+        TcpStream::Real(stream).into()
+    }
+}
+
+#[doc(hidden)]
 impl From<TcpStream> for Guest {
     fn from(stream: TcpStream) -> Self {
         Self { stream, tls: None }

@@ -4,9 +4,12 @@ use super::{
     channel::{Buffered, Channel},
     graceful::GracefulStream,
 };
-use crate::security::{
-    Credentials,
-    tls::{self, PEERS, Tls},
+use crate::{
+    host::net::TcpStream,
+    security::{
+        Credentials,
+        tls::{self, PEERS, Tls},
+    },
 };
 use roundelay_core::Name;
 use rustls::{
@@ -17,7 +20,6 @@ use rustls::{
 use std::{future::poll_fn, io, sync::Arc, task::Poll};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
-    net::TcpStream,
     sync::Semaphore,
     task::yield_now,
 };
@@ -122,6 +124,15 @@ impl Credentials {
     ///
     /// The credentials cannot be used, or one side does not trust the other.
     pub async fn call(
+        &self,
+        stream: tokio::net::TcpStream,
+        protocol: &[u8],
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
+        self.call_over(TcpStream::Real(stream), protocol).await
+    }
+
+    #[doc(hidden)]
+    pub async fn call_over(
         &self,
         stream: TcpStream,
         protocol: &[u8],

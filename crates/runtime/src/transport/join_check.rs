@@ -5,6 +5,7 @@ use super::{
     dialer::{Connector, DialError},
 };
 use crate::{
+    host::net::lookup_host,
     sync::lock,
     wire::{Hello, Welcome},
 };
@@ -15,7 +16,6 @@ use roundelay_core::{
 };
 use std::{cell::Cell, sync::Mutex, time::Duration};
 use tokio::{
-    net::lookup_host,
     sync::watch,
     time::{sleep, timeout},
 };

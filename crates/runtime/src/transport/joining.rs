@@ -6,13 +6,9 @@ use super::{
     dialer::{Connector, DialError, Link, PAUSE_FIRST, PAUSE_MAX},
     framing::Reader,
 };
-use crate::wire::Welcome;
+use crate::{host::random, wire::Welcome};
 use roundelay_core::roles::SIZE_DEFAULT;
-use std::{
-    collections::BTreeSet,
-    hash::{BuildHasher as _, RandomState},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
 /// How long to wait for a contact to lead this node to a group, before the next address is tried.
@@ -124,7 +120,7 @@ impl Connector {
 
         while admission.needs_group() {
             sleep(patience).await;
-            if getrandom::u32().unwrap_or(0) % admission.network_size() < SEARCHERS {
+            if random::number() as u32 % admission.network_size() < SEARCHERS {
                 break;
             }
         }
@@ -165,9 +161,8 @@ impl Connector {
 /// Every other pass begins with one of the first addresses. Those machines create the group and have links to each other,
 /// so the nodes that join them form one network at once.
 fn shuffled(addresses: &[String], pass: usize) -> Vec<String> {
-    let random = RandomState::new();
     let mut order = addresses.to_vec();
-    order.sort_by_cached_key(|address| random.hash_one(address));
+    order.sort_by_cached_key(|_| random::number());
 
     let founders = &addresses[..SIZE_DEFAULT.min(addresses.len())];
     if pass.is_multiple_of(2)

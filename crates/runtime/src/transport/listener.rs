@@ -13,6 +13,7 @@ use super::{
     socket,
 };
 use crate::{
+    host::net::{TcpListener, TcpStream},
     security::tls::Tls,
     wire::{self, Hello, OLDEST, VERSION, Welcome, v1},
 };
@@ -21,7 +22,6 @@ use prost::Message as _;
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
     time::sleep,
 };
@@ -96,15 +96,10 @@ impl Listener {
         permits: &Arc<Semaphore>,
         silent: &mut SilentCallers,
     ) {
-        let Ok(listener) = listener.into_std() else { return };
-
         while let Ok(permit) = Arc::clone(permits).try_acquire_owned()
-            && let Ok((stream, remote)) = listener.accept()
+            && let Some((stream, remote)) = listener.accept_waiting()
         {
-            let stream = stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream));
-            if let Ok(stream) = stream {
-                self.serve(stream, remote, Some(permit), silent.add(self.connections_max));
-            }
+            self.serve(stream, remote, Some(permit), silent.add(self.connections_max));
         }
     }
 

@@ -25,9 +25,13 @@ use std::{
     pin::Pin,
     sync::Mutex,
     task::{Context, Poll, Waker, ready},
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::{io::AsyncWrite as _, sync::Notify, time::sleep};
+use tokio::{
+    io::AsyncWrite as _,
+    sync::Notify,
+    time::{Instant, sleep},
+};
 
 /// The maximum size of an answer, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;

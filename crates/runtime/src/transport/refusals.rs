@@ -5,8 +5,9 @@ use std::{
     collections::VecDeque,
     net::IpAddr,
     sync::{Mutex, MutexGuard},
-    time::{Duration, Instant},
+    time::Duration,
 };
+use tokio::time::Instant;
 
 /// The same line is not logged again within this time.
 const REPEAT: Duration = Duration::from_mins(10);

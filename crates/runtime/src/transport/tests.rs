@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     Builder, Node, PeerState,
+    host::net::TcpListener,
     testing::{local, logs, name, rumor_arrives, sees, soon, with_neighbors},
     wire::{
         self, FRAME_BYTES_MAX, Hello, MESSAGE_BYTES_MAX, OLDEST, VERSION,
@@ -24,7 +25,7 @@ use roundelay_core::{InstanceId, detector, stack::Message};
 use std::time::Duration;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     sync::mpsc,
     time::timeout,
 };
@@ -41,7 +42,7 @@ async fn node(name: &str, peers: &[&Node]) -> Node {
 
 /// Returns both ends of a new connection.
 pub(super) async fn socket_pair() -> (GracefulStream, GracefulStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let (open, _) = OpenSockets::new();
     let dialed = connect(listener.local_addr().unwrap(), open.clone()).await.unwrap();
     (dialed, GracefulStream::new(listener.accept().await.unwrap().0, &open, None))

@@ -33,9 +33,7 @@ fn example(name: &str) -> PathBuf {
         cargo.arg("--target-dir").arg(profile.parent().unwrap());
         // `make test` sets this for the test programs. Build scripts react to it, so all would be rebuilt.
         cargo.env_remove("RUSTC_BOOTSTRAP");
-        if profile.ends_with("release") {
-            cargo.arg("--release");
-        }
+        cargo.args(["--profile", if profile.ends_with("release") { "release" } else { "test" }]);
 
         assert!(cargo.current_dir(sources).status().unwrap().success());
     }

@@ -1,5 +1,6 @@
 //! Tests of the public API, with real nodes on loopback.
 
+#![allow(clippy::disallowed_methods, reason = "these tests use the real machine")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
 
 mod calendar;

@@ -17,13 +17,8 @@ use roundelay_program::{
     log::TARGET,
     output::{Output, Report},
 };
-use std::{
-    convert::Infallible,
-    future::pending,
-    sync::Arc,
-    time::{Duration, Instant},
-};
-use tokio::time::{sleep, timeout};
+use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Streaming;
 
 /// The interval between checks of an idle observer. A closed connection or a new plan shows most failures earlier.

@@ -7,13 +7,10 @@
 use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, address_of, ask};
 use crate::{
     group::status_at,
-    lifecycle::{
-        fleet::{FOUNDERS, Fleet, Machine},
-        identity::source_ip,
-    },
+    lifecycle::fleet::{FOUNDERS, Fleet, Machine},
 };
 use futures_util::future::join_all;
-use roundelay::{Credentials, Name};
+use roundelay::{Credentials, Name, host::net::source_ip};
 use roundelay_client::{api::v1, connection::MemberTarget};
 use roundelay_program::files::Peer;
 use std::{cmp::Ordering, net::SocketAddr};

@@ -3,13 +3,12 @@
 use super::{
     call, dropped,
     health::{self, Health},
-    now_ms,
     run::to_api,
     started_runs,
 };
 use crate::locks::{owner::note_text, table::LockTable};
 use futures_util::future::join_all;
-use roundelay::{LockName, jobs::Job};
+use roundelay::{LockName, host::clock::wall_ms, jobs::Job};
 use roundelay_client::api::{
     invalid,
     jobs::job_name,
@@ -35,7 +34,7 @@ pub(crate) async fn answer(
         answer.jobs = all(table).await;
     } else if let Some(job) = node.job(job_name(&request.name).map_err(invalid)?).await {
         let history = started_runs(&job).map(to_api).collect();
-        let dropped = dropped::list(&job, now_ms());
+        let dropped = dropped::list(&job, wall_ms());
         answer.jobs.push(v1::JobInfo { history, dropped, ..describe(&job, table).await });
     }
     Ok(answer)
@@ -61,7 +60,7 @@ pub(crate) async fn leftover_under(lock: &LockName, table: &LockTable) -> Option
 
 async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
     let running = is_running(job, table).await;
-    let health = Health::new(job, running, now_ms());
+    let health = Health::new(job, running, wall_ms());
     let schedule = health.schedule();
 
     v1::JobInfo {

@@ -4,7 +4,10 @@ use super::copies::{Copies, Place};
 use crate::messages::values::with_version;
 use bytes::Bytes;
 use rangemap::RangeSet;
-use roundelay::{InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Stamp, Topic, core::values::Table};
+use roundelay::{
+    InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Stamp, Topic, core::values::Table,
+    host::clock::wall_ms,
+};
 use roundelay_client::{
     api::{
         cursor::{self, Cursor},
@@ -16,7 +19,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
     sync::Arc,
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 /// The memory limit of the log. Two of the largest rumors fit into it. The node has the same limits for the rumors that
@@ -110,7 +113,7 @@ pub(crate) struct Now {
 
 impl Now {
     pub(crate) fn read() -> Self {
-        let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let wall_ms = wall_ms();
         Self { boot_ms: boot::now().as_millis() as u64, wall_ms }
     }
 }

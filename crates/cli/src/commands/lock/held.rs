@@ -72,9 +72,8 @@ impl HeldLock {
     }
 
     /// The descriptors that keep this connection and all later ones open, and that a restarted agent looks for.
-    pub(super) fn descriptors(&self) -> [BorrowedFd<'_>; 3] {
-        let [connection, presence] = self.holder.call.descriptors();
-        [connection, self.shared.receiver.as_fd(), presence]
+    pub(super) fn descriptors(&self) -> Vec<BorrowedFd<'_>> {
+        self.holder.call.descriptors().chain([self.shared.receiver.as_fd()]).collect()
     }
 
     /// Waits for the command to exit. If the lock is lost, ends the command with all of its

@@ -11,8 +11,9 @@ use crate::{
     streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
 };
 use futures_util::{TryFutureExt as _, future::BoxFuture};
+use roundelay::host::thread::spawn_blocking;
 use std::{env, path::PathBuf, time::Duration};
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::sync::mpsc;
 
 /// The options of [`Client::subscribe`].
 #[derive(Debug)]

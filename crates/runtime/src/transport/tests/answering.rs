@@ -60,7 +60,7 @@ fn farewell(address: String) -> Bytes {
 /// The connection to a join address becomes the first link of a node.
 #[tokio::test]
 async fn join_connection_becomes_a_link() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let gossip = Gossip::join([listener.local_addr().unwrap().to_string()]);
     let _node = local("node").gossip(gossip).spawn().await.unwrap();
 
@@ -78,7 +78,7 @@ async fn join_connection_becomes_a_link() {
 /// the peer waits for answers.
 #[tokio::test]
 async fn peer_that_keeps_calling_is_dialed() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let gossip = Gossip::join([address.clone()]);
     let node = local("node").gossip(gossip).spawn().await.unwrap();
