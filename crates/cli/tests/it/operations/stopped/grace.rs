@@ -1,6 +1,6 @@
 //! A command that loses its lock gets SIGTERM, and time to end before SIGKILL.
 
-use crate::harness::{Group, Process, is_alive, secs, wait_until};
+use crate::harness::{Group, PROGRAM, Process, is_alive, secs, wait_until};
 use std::time::Instant;
 
 /// Starts a command that needs this many seconds after SIGTERM, and then creates the file `cleaned`.
@@ -107,7 +107,12 @@ fn command_of_a_killed_client_ends_under_its_lock() {
 fn earlier_reload_does_not_cost_the_grace_period() {
     let group = Group::joined(1, "");
     let script = "trap 'echo reloaded' HUP; trap 'echo yes > cleaned; exit' TERM; echo; while :; do sleep 0.05; done";
-    let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
+
+    // Under `nohup`, the tests ignore SIGHUP, which children inherit.
+    let agent = group.address(0);
+    let line =
+        format!("--default-signal=HUP {PROGRAM} lock nightly --agent {agent} -- sh -c {script}");
+    let mut holder = Process::spawn(&mut group.dir.command("env", &line));
     holder.line();
     holder.signal("HUP");
     holder.wait_text("reloaded");
