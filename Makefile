@@ -27,6 +27,8 @@ TRIPLE = $(shell uname -m)-unknown-linux-gnu
 TARGETS ?= $(foreach processor,x86_64 aarch64,$(addprefix $(processor)-,unknown-linux-gnu unknown-linux-musl apple-darwin))
 ENGINE ?= podman
 IMAGE ?= roundelay
+# Packages and benchmarks do without the flag for tests in .cargo/config.toml.
+program dist crates bench: export RUSTFLAGS ?=
 
 # CROSS_TOOLCHAIN names the directory of another Rust toolchain, if the default one lacks the targets for other systems.
 CROSS = PATH="$(if $(CROSS_TOOLCHAIN),$(CROSS_TOOLCHAIN)/bin:)$$PATH"
@@ -57,15 +59,15 @@ with_python = [ -e '$(PYTHON_ENV)/ready' ] || \
 # variable that allows it. The compiler does not.
 run_tests = $(CARGO) test --workspace --locked --no-fail-fast $(1) \
   --config 'target."cfg(unix)".runner = "env RUSTC_BOOTSTRAP=1"' -- -Zunstable-options --report-time
-# The test programs of all crates but the simulator.
+# The test programs of all crates but the simulations.
 TEST_SOURCES = $(filter-out crates/sim/%,$(wildcard crates/*/tests/*.rs crates/*/tests/*/main.rs))
 TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
 # Most of their tests wait for processes, so more of them run at once than a small machine has cores.
 THREADS ?= 6
 
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
-.PHONY: build-tests python-env test-units test-docs test-simulator test-processes test-dashboard test-lecture test-python
-.PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-short demo fleet chaos fuzz upgrade released before
+.PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
+.PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
@@ -78,13 +80,15 @@ check: $(CHECK)                      ## format, lints, step tests and a short si
 # The steps of `make test`. `.ci/steps` explains the three lists.
 FIRST = build-tests python-if-possible lecture-if-possible
 WAITING = test-units test-docs test-processes test-dashboard test-lecture test-python test-bench
-COMPUTING = test-simulator
+COMPUTING = test-simulator test-agents
 
 test:                                ## all tests, with a summary of times, failures and skipped tests
 	@.ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(filter-out $(FIRST),$(WAITING))' '$(COMPUTING)'
 
 ci: test                             ## all checks of CI
 ci: export SKIP = $(LONGEST)
+# `test-simulator` has the first thousand.
+ci: export SWEEP = 1000..3000
 ci ci-full: FIRST := $(CHECK) $(INSTALL_TOOLS) doc deny lint-python lint-browser platforms instructions before $(FIRST)
 ci ci-full: WAITING += demo fleet
 ci ci-full: COMPUTING += model sim
@@ -96,6 +100,7 @@ ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
 ci-full: BEFORE = $(RELEASES)
 ci-full: WAITING += test-older test-many-members
+ci-full: export AGENT_SEEDS = 0..100
 ci-full: export SWEEP = 0..100000
 
 ci-tools:
@@ -126,6 +131,9 @@ test-docs:
 
 test-simulator:                      ## 1,000 simulated runs, the mutations and the small models
 	$(call run_tests,--test simulator)
+
+test-agents:                         ## whole agents in virtual time: the scripts and a few seeds
+	$(call run_tests,--test agents)
 
 sim-short:
 	$(call run_tests,--test simulator) golden nodes_join_a_group_of_one
@@ -252,6 +260,11 @@ sim:                                 ## 10,000 simulated runs with faults, and a
 	if [ -n "$$one" ] && [ "$$one" = "$$two" ]; then echo "500 seeds gave the same hash twice: $$one"; \
 	else echo "500 seeds gave different hashes: $$one $$two"; exit 1; fi
 
+SEEDS ?= 0..100
+
+sim-agents:                          ## whole agents with faults, for SEEDS=0..100; SEEDS=7 prints the log of one run
+	AGENT_SEEDS='$(SEEDS)' $(CARGO) test --package roundelay-agent-sim --locked --profile simulation -- seeds_keep --nocapture
+
 chaos:                               ## five real processes with faults for five minutes, with a new seed
 	CHAOS_SECONDS=300 CHAOS_SEED=$${CHAOS_SEED:-$$(date +%s)} \
 	  $(CARGO) test --workspace --locked --test it chaos:: -- --nocapture
@@ -321,5 +334,5 @@ dist-targets:                        ## installs the Rust libraries for all TARG
 	rustup target add $(TARGETS)
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked
+	$(CARGO) package --workspace --exclude roundelay-agent-sim --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

@@ -1,0 +1,366 @@
+//! The agents of a group, with their service manager, and all that can happen to their machines.
+//!
+//! A machine is named by its index: 0 is `n0`.
+
+mod agent;
+mod commands;
+mod setup;
+
+pub(crate) use commands::{Program, calls, connect};
+pub(crate) use setup::{List, Setup, Storage};
+
+use crate::{
+    dice::Dice,
+    judge::{Excuse, Fact, Judge},
+    trace,
+    world::{Ending, Machine, Process, World, lock},
+};
+use roundelay::{Credentials, file};
+use std::{
+    fs,
+    rc::Rc,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+const DNS_NAME: &str = "fleet.test";
+
+pub(crate) struct Fleet {
+    pub(crate) setup: Setup,
+    pub(crate) judge: Rc<Judge>,
+    world: World,
+    hosts: Vec<Host>,
+    /// The processes of `roundelay leave`.
+    leaves: Vec<Arc<Process>>,
+    dice: Dice,
+}
+
+/// A machine, and the state of its service.
+struct Host {
+    machine: Arc<Machine>,
+    is_observer: bool,
+    /// Whether it is switched off for good.
+    is_gone: bool,
+    agent: Option<(Arc<Process>, mpsc::Receiver<String>)>,
+    request: Request,
+    /// Whether its disk was full at any time since the agent has started.
+    had_full_disk: bool,
+    /// The flags and the output of its last agent.
+    flags: Vec<String>,
+    printed: Vec<String>,
+}
+
+/// What the operator has asked of an agent.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Request {
+    Run,
+    /// An agent can refuse this.
+    Leave,
+    Stop,
+}
+
+impl Fleet {
+    /// Sets up the machines, and starts no agent yet.
+    pub(crate) fn new(setup: Setup, mut dice: Dice) -> Self {
+        let world = World::new(dice.fork(), setup.latency);
+        trace::note(format!("{setup:?}"));
+
+        let key = Credentials::new_group_key().unwrap();
+        file::replace(&world.root().join("group.key"), key.as_bytes()).unwrap();
+
+        let judge = Rc::default();
+        let mut fleet = Self { setup, judge, world, hosts: Vec::new(), leaves: Vec::new(), dice };
+        for index in 0..setup.machines + setup.observers {
+            fleet.add_machine(index >= setup.machines);
+        }
+        fleet
+    }
+
+    /// Adds a machine to the lists of all agents.
+    pub(crate) fn add_machine(&mut self, is_observer: bool) -> usize {
+        let index = self.hosts.len();
+        let machine =
+            self.world.add_machine(&format!("n{index}"), self.setup.clock(&mut self.dice));
+        machine.disk().delay = self.setup.disk_delay;
+
+        self.hosts.push(Host {
+            machine,
+            is_observer,
+            is_gone: false,
+            agent: None,
+            request: Request::Run,
+            had_full_disk: false,
+            flags: Vec::new(),
+            printed: Vec::new(),
+        });
+        self.update_lists();
+        index
+    }
+
+    pub(crate) fn name(&self, at: usize) -> &str {
+        &self.hosts[at].machine.name
+    }
+
+    /// Returns the machines that are not gone for good.
+    pub(crate) fn present(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|at| !self.hosts[*at].is_gone).collect()
+    }
+
+    pub(crate) fn is_observer(&self, at: usize) -> bool {
+        self.hosts[at].is_observer
+    }
+
+    pub(crate) fn is_running(&self, at: usize) -> bool {
+        self.hosts[at].agent.is_some()
+    }
+
+    pub(crate) fn is_any_stopping(&self) -> bool {
+        let is_stopping = |host: &Host| host.agent.is_some() && host.request == Request::Stop;
+        self.hosts.iter().any(is_stopping) || self.leaves.iter().any(|it| it.ending().is_none())
+    }
+
+    /// Whether the last agent of a machine has printed this text.
+    pub(crate) fn has_printed(&self, at: usize, text: &str) -> bool {
+        self.hosts[at].printed.iter().any(|line| line.contains(text))
+    }
+
+    /// Starts the agent, unless it runs.
+    pub(crate) fn start(&mut self, at: usize) {
+        if self.is_running(at) {
+            return;
+        }
+
+        self.note(at, "start");
+        self.hosts[at].flags = self.flags(at);
+        let host = &mut self.hosts[at];
+        host.request = Request::Run;
+        host.had_full_disk = host.machine.disk().is_full;
+        host.printed.clear();
+        self.spawn_agent(at);
+    }
+
+    pub(crate) fn terminate(&mut self, at: usize) {
+        if let Some(agent) = self.agent(at) {
+            self.note(at, "SIGTERM");
+            self.ask(at, Request::Stop);
+            agent.terminate();
+        }
+    }
+
+    pub(crate) fn kill(&mut self, at: usize) {
+        if let Some(agent) = self.agent(at) {
+            self.note(at, "SIGKILL");
+            self.world.kill(&agent);
+            self.supervise(at);
+        }
+    }
+
+    pub(crate) fn freeze(&mut self, at: usize) {
+        if let Some(agent) = self.agent(at) {
+            self.impair(at, "SIGSTOP");
+            agent.set_frozen(true);
+        }
+    }
+
+    pub(crate) fn cut_power(&mut self, at: usize) {
+        self.note(at, "power cut");
+        self.world.cut_power(&self.hosts[at].machine);
+        self.supervise(at);
+    }
+
+    /// Switches a machine off, and gives it an empty disk.
+    pub(crate) fn erase(&mut self, at: usize) {
+        self.cut_power(at);
+        self.note(at, "lost disk");
+        self.hosts[at].machine.disk().erase();
+        self.judge.record(self.name(at), Fact::LostData);
+    }
+
+    /// Switches a machine off for good, and removes it from the lists.
+    pub(crate) fn discard(&mut self, at: usize) {
+        self.erase(at);
+        self.note(at, "gone for good");
+        self.hosts[at].is_gone = true;
+        self.update_lists();
+    }
+
+    /// Separates these machines from all others.
+    pub(crate) fn cut_off(&mut self, side: &[usize]) {
+        for &at in side {
+            self.impair(at, "cut off");
+            for other in (0..self.hosts.len()).filter(|other| !side.contains(other)) {
+                self.world.network().cut(self.hosts[at].machine.ip, self.hosts[other].machine.ip);
+            }
+        }
+    }
+
+    pub(crate) fn cut_link(&mut self, one: usize, other: usize) {
+        self.impair(one, "broken link");
+        self.impair(other, "broken link");
+        self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
+    }
+
+    pub(crate) fn slow_down_disk(&mut self, at: usize, delay: Duration) {
+        self.impair(at, "slow disk");
+        self.hosts[at].machine.disk().delay = delay;
+    }
+
+    pub(crate) fn fill_disk(&mut self, at: usize) {
+        self.impair(at, "full disk");
+        self.hosts[at].machine.disk().is_full = true;
+        self.hosts[at].had_full_disk = true;
+    }
+
+    /// Repairs the network and the disks, and resumes frozen agents.
+    pub(crate) fn heal(&mut self) {
+        trace::note("heal");
+        self.world.network().heal();
+        self.judge.record_heal();
+
+        for host in &self.hosts {
+            host.machine.disk().delay = self.setup.disk_delay;
+            host.machine.disk().is_full = false;
+            if let Some((agent, _)) = &host.agent {
+                agent.set_frozen(false);
+            }
+        }
+    }
+
+    pub(crate) fn wait(&mut self, time: Duration) {
+        self.run_until(time, |_| false);
+    }
+
+    /// Lets time pass until a condition holds. Returns false if the limit comes first.
+    pub(crate) fn run_until(&mut self, limit: Duration, is_done: impl Fn(&Self) -> bool) -> bool {
+        let end = trace::now() + limit;
+        while trace::now() < end && !is_done(self) {
+            self.world.step();
+            (0..self.hosts.len()).for_each(|at| self.supervise(at));
+        }
+        is_done(self)
+    }
+
+    /// Reads the output of an agent, and handles its end.
+    fn supervise(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        let name = &host.machine.name;
+        let Some((agent, output)) = &host.agent else { return };
+
+        while let Ok(line) = output.try_recv() {
+            if let Some(fact) = agent::admitted_loss(&line) {
+                self.judge.record(name, fact);
+            }
+            if let Some((view, names)) = agent::view(&line) {
+                self.judge.record_view(name, view, names);
+            }
+            host.printed.push(line);
+        }
+
+        let Some(ending) = agent.ending() else { return };
+        trace::note(format!("{name} has ended: {ending:?}"));
+        if let Ending::Exit(code) = ending
+            && !host.had_full_disk
+            && (code != 0 || host.request == Request::Run)
+        {
+            let excuse = (host.request != Request::Run).then_some(Excuse::StopFails);
+            self.judge
+                .fail_unless(excuse, format!("{name} has ended with {:?}", host.printed.last()));
+        }
+
+        let is_orderly = matches!(ending, Ending::Exit(0) | Ending::Exec);
+        self.judge.record(name, if is_orderly { Fact::Stopped } else { Fact::Crashed });
+
+        let variables = lock(&agent.variables).clone();
+        host.agent = None;
+        if self.setup.storage == Storage::Memory {
+            self.judge.record(self.name(at), Fact::LostData);
+        }
+        if ending == Ending::Exec {
+            self.note(at, "exec");
+            *lock(&self.spawn_agent(at).variables) = variables;
+        }
+    }
+
+    fn spawn_agent(&mut self, at: usize) -> Arc<Process> {
+        self.judge.record(self.name(at), Fact::Started);
+        let host = &mut self.hosts[at];
+        let (printed, output) = mpsc::channel();
+
+        let agent =
+            self.world.spawn(&host.machine, "agent", agent::main(host.flags.clone(), printed));
+        host.agent = Some((Arc::clone(&agent), output));
+        agent
+    }
+
+    fn flags(&self, at: usize) -> Vec<String> {
+        let Host { machine, is_observer, .. } = &self.hosts[at];
+        let root = self.world.root().display();
+        let mut flags = self.join_flags(at);
+
+        if self.setup.has_key {
+            flags.push(format!("--group-key={root}/group.key"));
+        } else {
+            flags.push("--insecure".into());
+        }
+        if self.setup.storage != Storage::Memory {
+            flags.push(format!("--data-dir={}/data", machine.dir.display()));
+        }
+        if *is_observer {
+            flags.push("--observer".into());
+        } else if self.setup.storage == Storage::Durable {
+            flags.push("--durable".into());
+        }
+        flags
+    }
+
+    fn join_flags(&self, at: usize) -> Vec<String> {
+        let host = &self.hosts[at];
+        let listen = format!("--listen={}", host.machine.ip);
+        let names: Vec<&str> = self.listed().map(|machine| machine.name.as_str()).collect();
+        let is_first_start = at == 0 && host.flags.is_empty();
+
+        match self.setup.list {
+            List::File => vec![format!("--join={}/machines.txt", self.world.root().display())],
+            List::Dns if !host.is_observer => vec![
+                format!("--join=dns:{DNS_NAME}"),
+                format!("--expect={}", self.setup.machines),
+                "--listen=0.0.0.0".into(),
+            ],
+            List::Addresses if is_first_start => vec![listen],
+            List::Addresses | List::Dns => vec![listen, format!("--join={}", names.join(","))],
+        }
+    }
+
+    fn listed(&self) -> impl Iterator<Item = &Machine> {
+        self.hosts
+            .iter()
+            .filter(|host| !host.is_gone && !host.is_observer)
+            .map(|host| &*host.machine)
+    }
+
+    fn update_lists(&self) {
+        let lines: Vec<_> = self.listed().map(|machine| format!("{0} {0}", machine.name)).collect();
+        fs::write(self.world.root().join("machines.txt"), lines.join("\n")).unwrap();
+
+        self.world.network().set_name(DNS_NAME, self.listed().map(|machine| machine.ip).collect());
+    }
+
+    fn agent(&self, at: usize) -> Option<Arc<Process>> {
+        self.hosts[at].agent.as_ref().map(|(agent, _)| Arc::clone(agent))
+    }
+
+    fn ask(&mut self, at: usize, request: Request) {
+        self.hosts[at].request = request.max(self.hosts[at].request);
+        self.judge.record(self.name(at), Fact::AskedToStop);
+    }
+
+    fn impair(&self, at: usize, fault: &str) {
+        self.note(at, fault);
+        self.judge.record(self.name(at), Fact::Impaired);
+    }
+
+    fn note(&self, at: usize, action: &str) {
+        trace::note(format!("{}: {action}", self.name(at)));
+        self.judge.count(action);
+    }
+}

@@ -1,0 +1,59 @@
+//! The `main` of a simulated agent.
+
+use crate::{judge::Fact, trace};
+use clap::{Args as _, Command, FromArgMatches as _};
+use roundelay_agent::args::Agent;
+use roundelay_program::{
+    Shutdown,
+    args::Format,
+    log::{self, Level},
+    node::Context,
+    output::Output,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{LazyLock, mpsc},
+};
+
+/// An agent needs this handle for SIGHUP. Its log lines go to the trace.
+static LEVEL: LazyLock<Level> = LazyLock::new(|| log::start(Some("off"), None).unwrap());
+
+/// Runs `roundelay agent`, and returns its exit code. `printed` gets its lines.
+pub(super) async fn main(flags: Vec<String>, printed: mpsc::Sender<String>) -> i32 {
+    let command = Agent::augment_args(Command::new("agent")).no_binary_name(true);
+    let args = Agent::from_arg_matches(&command.try_get_matches_from(flags).unwrap()).unwrap();
+
+    let output = Output::to(Format::Human, move |line| {
+        trace::note(&line);
+        drop(printed.send(line));
+    });
+    let context =
+        Context { output: output.clone(), shutdown: Shutdown::on_signals(false).unwrap() };
+
+    let ended = roundelay_agent::run(args, context, LEVEL.clone(), || Ok(BTreeMap::new())).await;
+    if let Err(error) = &ended {
+        output.error(format!("{error:#}")).await;
+    }
+    output.flush().await;
+    ended.is_err().into()
+}
+
+/// Returns the number and the members of the view that a line announces, if any.
+pub(super) fn view(line: &str) -> Option<(u64, BTreeSet<String>)> {
+    let (number, names) = line.rsplit_once("view ")?.1.split_once(": ")?;
+    Some((number.parse().ok()?, names.split(' ').map(String::from).collect()))
+}
+
+/// Returns the loss that a line admits, if any.
+pub(super) fn admitted_loss(line: &str) -> Option<Fact> {
+    if line.contains("Any that the others lack are lost") {
+        return Some(Fact::WarnedOfValues);
+    }
+    if line.contains("no other agent has confirmed the last messages") {
+        return Some(Fact::WarnedOfPublished);
+    }
+
+    let (position, _) =
+        line.strip_prefix("messages after position ")?.split_once(" may be lost")?;
+    Some(Fact::AnnouncedLoss(position.parse().unwrap()))
+}

@@ -1,0 +1,135 @@
+//! Programs that an operator runs on a machine.
+
+use super::{Fleet, Request};
+use crate::{judge::Fact, millis, secs, trace, world::Process};
+use roundelay_client::{Client, api::v1, connection::Agent};
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const LOCAL_AGENT: &str = "127.0.0.1:7464";
+/// A program that takes longer than this hangs.
+const PROGRAM_MAX: Duration = secs(300);
+
+/// A program in the background.
+pub(crate) struct Program<T> {
+    pub(crate) process: Arc<Process>,
+    result: Rc<RefCell<Option<T>>>,
+}
+
+impl<T> Program<T> {
+    pub(crate) fn is_running(&self) -> bool {
+        self.process.ending().is_none()
+    }
+}
+
+/// Connects to the agent of this machine as soon as it runs.
+pub(crate) async fn connect() -> Client {
+    loop {
+        match Client::connect_to(LOCAL_AGENT).await {
+            Ok(client) => return client,
+            Err(_) => sleep(millis(300)).await,
+        }
+    }
+}
+
+/// Connects to the agent of this machine, for the calls that [`Client`] lacks.
+pub(crate) async fn calls() -> anyhow::Result<roundelay_client::connection::Client> {
+    Ok(Agent::reach(LOCAL_AGENT, None).await?.calls)
+}
+
+impl Fleet {
+    pub(crate) fn spawn<T: 'static>(
+        &mut self,
+        at: usize,
+        main: impl Future<Output = T> + 'static,
+    ) -> Program<T> {
+        let result = Rc::new(RefCell::new(None));
+        let returned = Rc::clone(&result);
+
+        let main = Box::pin(main);
+        let process = self.world.spawn(&self.hosts[at].machine, "client", async move {
+            returned.replace(Some(main.await));
+            0
+        });
+        Program { process, result }
+    }
+
+    /// Waits for the result of a program.
+    pub(crate) fn join<T>(&mut self, program: Program<T>) -> T {
+        self.run_until(PROGRAM_MAX, |_| !program.is_running());
+        program.result.take().expect("the program hangs, or was killed")
+    }
+
+    /// Runs a program to its end.
+    pub(crate) fn run<T: 'static>(
+        &mut self,
+        at: usize,
+        main: impl Future<Output = T> + 'static,
+    ) -> T {
+        let program = self.spawn(at, main);
+        self.join(program)
+    }
+
+    /// Runs a program that uses the Rust client.
+    pub(crate) fn call<T: 'static>(
+        &mut self,
+        at: usize,
+        work: impl AsyncFnOnce(Client) -> T + 'static,
+    ) -> T {
+        self.run(at, async { work(connect().await).await })
+    }
+
+    /// Starts `roundelay leave`.
+    pub(crate) fn leave(&mut self, at: usize) -> Program<anyhow::Result<()>> {
+        self.note(at, "leave");
+        self.ask(at, Request::Leave);
+
+        let program = self.spawn(at, async {
+            let left = calls().await?.leave(v1::LeaveRequest {}).await.map(drop);
+            trace::note(format!("leave: {:?}", left.as_ref().map_err(tonic::Status::message)));
+            Ok(left?)
+        });
+        self.leaves.push(Arc::clone(&program.process));
+        program
+    }
+
+    /// Returns the problems and warnings of `roundelay doctor`.
+    pub(crate) fn doctor(&mut self, at: usize) -> anyhow::Result<Vec<String>> {
+        self.run(at, async {
+            let diagnosis = calls().await?.diagnose(v1::DiagnoseRequest::default()).await?;
+
+            let mut lines = Vec::new();
+            for finding in diagnosis.into_inner().findings {
+                if finding.severity() > v1::Severity::Good {
+                    let line = format!("{}: {}", finding.subject, finding.text);
+                    trace::note(format!("doctor: {line}"));
+                    lines.push(line);
+                }
+            }
+            Ok(lines)
+        })
+    }
+
+    /// Returns the `force` line that `doctor` prints on a machine, and where to run it.
+    pub(crate) fn advised_force(&mut self, at: usize) -> Option<(usize, v1::ForceRequest)> {
+        let lines = self.doctor(at).ok()?;
+        let (_, line) = lines.iter().find_map(|line| line.split_once("roundelay force --dead "))?;
+
+        let dead = line.split(' ').next()?.split(',').map(String::from).collect();
+        let request =
+            v1::ForceRequest { dead, anyway: line.contains("--anyway"), ..<_>::default() };
+
+        let is_named = |other: &usize| line.contains(&format!("(run it on {})", self.name(*other)));
+        Some((self.present().into_iter().find(is_named).unwrap_or(at), request))
+    }
+
+    pub(crate) fn force(&mut self, at: usize, request: v1::ForceRequest) -> anyhow::Result<()> {
+        self.note(at, "force");
+        self.judge.record(self.name(at), Fact::Forced);
+
+        self.run(at, async {
+            let forced = calls().await?.force(request).await;
+            forced.map(drop).map_err(|status| anyhow::anyhow!("{}", status.message()))
+        })
+    }
+}

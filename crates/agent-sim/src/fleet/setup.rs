@@ -1,0 +1,82 @@
+//! The machines of a fleet, and how their agents are configured.
+
+use crate::{dice::Dice, millis, secs, world::Clock};
+use std::time::Duration;
+
+/// The number of members that a group keeps by default.
+const PLACES: usize = 7;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Storage {
+    Memory,
+    DataDir,
+    Durable,
+}
+
+/// The ways of `docs/fleets.md` for agents to find each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum List {
+    File,
+    Dns,
+    Addresses,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Setup {
+    /// The machines that can be members.
+    pub(crate) machines: usize,
+    /// Further machines, with `--observer`.
+    pub(crate) observers: usize,
+    pub(crate) storage: Storage,
+    pub(crate) list: List,
+    pub(crate) has_key: bool,
+    pub(crate) has_wrong_clocks: bool,
+    /// Whether the clients set values and run jobs. An agent waits for those when it stops, which can hide other faults.
+    pub(crate) has_records: bool,
+    pub(crate) latency: Duration,
+    pub(crate) disk_delay: Duration,
+}
+
+impl Setup {
+    /// Good machines with a key, a file and data directories.
+    pub(crate) fn of(machines: usize) -> Self {
+        Self {
+            machines,
+            observers: 0,
+            storage: Storage::DataDir,
+            list: List::File,
+            has_key: true,
+            has_wrong_clocks: false,
+            has_records: true,
+            latency: Duration::ZERO,
+            disk_delay: millis(5),
+        }
+    }
+
+    /// Draws three to twelve machines. Most fleets are small, because those run fastest.
+    pub(crate) fn draw(dice: &mut Dice) -> Self {
+        use Storage::{DataDir, Durable, Memory};
+
+        let machines = if dice.one_in(8) { 7 + dice.below(4) } else { dice.pick(&[3, 3, 3, 4, 5]) };
+        let observers = dice.pick(&[0, 0, 0, 1, 1, 2]);
+        Self {
+            machines,
+            observers,
+            storage: dice.pick(&[Memory, DataDir, DataDir, Durable, Durable]),
+            list: dice.pick(&[List::File, List::Dns, List::Addresses]),
+            has_key: observers > 0 || machines >= PLACES || !dice.one_in(6),
+            has_wrong_clocks: dice.one_in(3),
+            latency: millis(dice.pick(&[0, 20, 60])),
+            disk_delay: millis(dice.pick(&[0, 10, 50])),
+            has_records: !dice.one_in(3),
+        }
+    }
+
+    /// Draws a clock that is as wrong as the guarantees permit.
+    pub(super) fn clock(&self, dice: &mut Dice) -> Clock {
+        if !self.has_wrong_clocks {
+            return Clock::EXACT;
+        }
+        Clock { percent: dice.pick(&[90, 100, 110]), ahead: dice.up_to(secs(3)) }
+    }
+}

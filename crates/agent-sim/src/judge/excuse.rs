@@ -1,0 +1,60 @@
+//! The reasons for which a failed check does not fail its run.
+
+/// A limit that the manual states, or a known fault. It counts only if a check has failed because of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Excuse {
+    /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
+    GroupForgotten,
+    /// The group has lost the data of members that it needs, and waits for `force`.
+    NeedsForce,
+    /// A holder has lost its lock, because its own machine or half of the members have failed.
+    HolderCutOff,
+    /// A healthy holder has lost a lock that it had got around the failure of another machine.
+    NotYetAHold,
+    /// A crash has cost ordered messages or their ids, and the group has announced that.
+    AnnouncedLoss,
+    /// Messages were only in memory, and half of the members or more were away.
+    MessagesNotOnDisk,
+    /// Values, job records or durable messages were on disks that are lost.
+    DisksLost,
+    /// A machine has failed before another one had its value or published message.
+    OnlyCopyLost,
+    /// An agent has stopped, and has warned that the others lack a value or a published message.
+    WarnedAtStop,
+    /// A `set` has failed, and has later replaced one that had succeeded.
+    FailedSetCameLate,
+    /// A subscriber has got a message again after a restart of its agent.
+    FirstCopyForgotten,
+
+    /// Known fault: the group announces a loss, although its last members have stopped in order.
+    StopAnnouncesLoss,
+    /// Known fault: `force` drops durable messages that have long been on the disk of a survivor.
+    ForceDropsMessages,
+    /// Known fault: durable messages from before `force` are gone after a later restart.
+    MessagesBeforeForceVanish,
+    /// Known fault: the group waits for a member that runs without its data, and `doctor` prints no `force` line.
+    DoctorMissesForce,
+    /// Known fault: no member is left, and `doctor` prints a `force` line that is refused.
+    AdvisedForceFails,
+    /// Known fault: an agent that is asked to stop ends with an error, although its disk works.
+    StopFails,
+}
+
+impl Excuse {
+    /// The share of the runs of a sweep that may need this excuse, in percent.
+    pub(crate) fn budget(self) -> usize {
+        match self {
+            Self::HolderCutOff => 70,
+            Self::MessagesNotOnDisk => 45,
+            Self::GroupForgotten => 25,
+            Self::NeedsForce | Self::DisksLost | Self::AnnouncedLoss => 20,
+            Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
+            Self::StopAnnouncesLoss | Self::DoctorMissesForce | Self::NotYetAHold => 4,
+            Self::MessagesBeforeForceVanish
+            | Self::AdvisedForceFails
+            | Self::StopFails
+            | Self::FailedSetCameLate
+            | Self::FirstCopyForgotten => 2,
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Draws a fleet and its faults from a seed. No fault asks whether the group can bear it.
+
+use crate::{dice::Dice, fleet::Setup, judge::Outcome, secs, trial::Trial};
+use std::cmp::min_by_key;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Terminate,
+    TerminateAll,
+    /// SIGTERM, and a start as soon as the agent has ended.
+    Restart,
+    Leave,
+    Kill,
+    TerminateOrKill,
+    PowerCut,
+    /// A new machine starts, and the old one is discarded as soon as its agent has stopped.
+    Replace,
+    /// A machine fails for good, and a new one arrives.
+    Destroy,
+    LoseDisk,
+    Partition,
+    BrokenLink,
+    Freeze,
+    SlowDisk,
+    FullDisk,
+}
+
+const FAULTS: [Fault; 17] = [
+    Fault::TerminateAll,
+    Fault::Terminate,
+    Fault::Terminate,
+    Fault::Restart,
+    Fault::Leave,
+    Fault::Kill,
+    Fault::TerminateOrKill,
+    Fault::PowerCut,
+    Fault::Replace,
+    Fault::Destroy,
+    Fault::LoseDisk,
+    Fault::Partition,
+    Fault::Partition,
+    Fault::BrokenLink,
+    Fault::Freeze,
+    Fault::SlowDisk,
+    Fault::FullDisk,
+];
+
+struct Scenario {
+    trial: Trial,
+    dice: Dice,
+}
+
+/// Runs one or two rounds of up to four faults, which overlap.
+pub(crate) fn run(seed: u64) -> Outcome {
+    let mut dice = Dice::new(seed);
+    let trial = Trial::new(Setup::draw(&mut dice), dice.fork());
+    let mut scenario = Scenario { trial, dice };
+
+    if scenario.round() && scenario.dice.one_in(2) {
+        scenario.round();
+    }
+    scenario.trial.fleet.judge.outcome()
+}
+
+impl Scenario {
+    fn round(&mut self) -> bool {
+        self.trial.fleet.wait(self.dice.up_to(secs(2)));
+
+        for _ in 0..=self.dice.below(4) {
+            let fault = self.dice.pick(&FAULTS);
+            self.inject(fault);
+            self.trial.fleet.wait(self.dice.time(&[200, 3_000, 8_000, 20_000]));
+
+            if self.dice.one_in(4) {
+                self.victims().into_iter().for_each(|at| self.trial.start(at));
+            }
+        }
+
+        // Only a long fault lets locks expire and values grow old.
+        if self.dice.one_in(3) {
+            self.trial.fleet.wait(secs(15));
+        }
+        self.trial.recover()
+    }
+
+    /// Draws one machine, some, or all, in any order.
+    fn victims(&mut self) -> Vec<usize> {
+        let present = self.trial.fleet.present();
+        let some = 1 + self.dice.below(present.len() - 1);
+        let count = self.dice.pick(&[1, 1, some, some, present.len()]);
+        self.dice.sample(present, count)
+    }
+
+    fn inject(&mut self, fault: Fault) {
+        let victims = match fault {
+            Fault::TerminateAll => self.trial.fleet.present(),
+            // The loss of all disks leaves little to check, so it is rarer.
+            Fault::Destroy | Fault::LoseDisk => {
+                min_by_key(self.victims(), self.victims(), Vec::len)
+            }
+            _ => self.victims(),
+        };
+        let spacing = self.dice.pick(&[0, 0, 100, 1_000, 4_000]);
+
+        for &at in &victims {
+            let fleet = &mut self.trial.fleet;
+            match fault {
+                Fault::Terminate | Fault::TerminateAll => fleet.terminate(at),
+                Fault::Restart => {
+                    self.stop(at);
+                    self.trial.start(at);
+                }
+                Fault::Leave => _ = fleet.leave(at),
+                Fault::TerminateOrKill if self.dice.one_in(2) => fleet.terminate(at),
+                Fault::Kill | Fault::TerminateOrKill => fleet.kill(at),
+                Fault::PowerCut => fleet.cut_power(at),
+                Fault::Replace => {
+                    let new = fleet.add_machine(fleet.is_observer(at));
+                    self.trial.start(new);
+                    self.trial.fleet.wait(self.dice.up_to(secs(3)));
+                    self.stop(at);
+                    self.trial.fleet.discard(at);
+                }
+                Fault::Destroy => {
+                    fleet.add_machine(fleet.is_observer(at));
+                    fleet.discard(at);
+                }
+                Fault::LoseDisk => fleet.erase(at),
+                Fault::Partition => return fleet.cut_off(&victims[..victims.len().div_ceil(2)]),
+                Fault::BrokenLink => {
+                    let ends = self.dice.sample(fleet.present(), 2);
+                    fleet.cut_link(ends[0], ends[1]);
+                }
+                Fault::Freeze => fleet.freeze(at),
+                Fault::SlowDisk => fleet.slow_down_disk(at, self.dice.time(&[500, 6_000])),
+                Fault::FullDisk => fleet.fill_disk(at),
+            }
+            self.trial.fleet.wait(self.dice.time(&[spacing]));
+        }
+    }
+
+    /// Stops an agent as Kubernetes does by default.
+    fn stop(&mut self, at: usize) {
+        let fleet = &mut self.trial.fleet;
+        fleet.terminate(at);
+        if !fleet.run_until(secs(30), |fleet| !fleet.is_running(at)) {
+            fleet.judge.count("stop longer than 30 s");
+            fleet.kill(at);
+        }
+    }
+}

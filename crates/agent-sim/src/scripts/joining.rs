@@ -1,0 +1,50 @@
+//! Agents create a group, or find their way back to one.
+
+use super::{before_start, on_fleet};
+use crate::{
+    fleet::{List, Setup},
+    secs,
+};
+
+#[test]
+fn first_start_needs_all_machines_of_the_current_list() {
+    before_start(Setup::of(10), |fleet| {
+        (0..10).filter(|at| *at != 6).for_each(|at| fleet.start(at));
+        fleet.wait(secs(5));
+
+        let [founder, other] = [0, 9].map(|at| fleet.doctor(at).unwrap().remove(0));
+        assert!(founder.contains("waiting for n6 to create the group; start them"));
+        assert!(other.contains("Start all machines"));
+        assert!(!founder.contains("force") && !other.contains("force"));
+
+        fleet.discard(6);
+        fleet.lock(9, "nightly");
+    });
+}
+
+/// Without a key, all agents are fixed members. Each of the two takes the other for its way into the group.
+#[test]
+fn new_members_that_meet_each_other_first_still_join() {
+    on_fleet(Setup { has_key: false, list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        let new = [(); 2].map(|()| fleet.add_machine(false));
+        fleet.cut_off(&new);
+        for at in new {
+            fleet.start(at);
+        }
+        fleet.wait(secs(10));
+
+        fleet.heal();
+        fleet.start_all(&new);
+    });
+}
+
+#[test]
+fn member_with_an_empty_disk_is_not_told_to_reach_itself() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        (0..2).for_each(|at| fleet.erase(at));
+        (0..2).for_each(|at| fleet.start(at));
+        fleet.wait(secs(20));
+
+        assert!(fleet.has_printed(0, "the group has not removed the previous process"));
+    });
+}

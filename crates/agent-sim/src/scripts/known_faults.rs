@@ -1,0 +1,59 @@
+//! Each script shows a known fault, and that the checks notice it. A repair removes the excuse, and keeps the script.
+
+use super::with_trace;
+use crate::{
+    dice::Dice,
+    fleet::{Setup, Storage},
+    judge::Excuse,
+    secs,
+    trial::Trial,
+};
+
+fn needs(excuse: Excuse, setup: Setup, faults: impl FnOnce(&mut Trial)) {
+    with_trace(|| {
+        let mut trial = Trial::new(setup, Dice::new(0));
+        faults(&mut trial);
+
+        assert!(trial.recover());
+        assert!(trial.fleet.judge.outcome().excuses.contains(&excuse));
+    });
+}
+
+fn durable() -> Setup {
+    Setup { storage: Storage::Durable, ..Setup::of(3) }
+}
+
+#[test]
+fn last_member_stops_soon_after_the_death_of_another() {
+    let setup = Setup { has_records: false, ..Setup::of(2) };
+    needs(Excuse::StopAnnouncesLoss, setup, |Trial { fleet, .. }| {
+        fleet.kill(1);
+        fleet.wait(secs(3));
+        fleet.terminate(0);
+    });
+}
+
+#[test]
+fn force_follows_a_power_cut() {
+    needs(Excuse::ForceDropsMessages, durable(), |Trial { fleet, .. }| {
+        fleet.cut_power(0);
+        (1..3).for_each(|at| fleet.discard(at));
+    });
+}
+
+#[test]
+fn power_cut_follows_force() {
+    needs(Excuse::MessagesBeforeForceVanish, durable(), |trial| {
+        (1..3).for_each(|at| trial.fleet.erase(at));
+        assert!(trial.recover());
+        (0..3).for_each(|at| trial.fleet.cut_power(at));
+    });
+}
+
+#[test]
+fn one_member_restarts_while_another_loses_its_disk() {
+    needs(Excuse::DoctorMissesForce, Setup::of(3), |Trial { fleet, .. }| {
+        fleet.kill(1);
+        fleet.erase(2);
+    });
+}

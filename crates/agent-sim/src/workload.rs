@@ -1,0 +1,101 @@
+//! The programs that use the agents. Each compares its answers with what all of them have done and seen.
+
+mod counter;
+mod gossip;
+mod jobs;
+mod locks;
+mod order;
+mod user;
+
+use crate::{dice::Dice, fleet::Setup, judge::Judge};
+use gossip::{Gossip, Kind};
+use jobs::Jobs;
+use locks::Locks;
+use order::Order;
+use std::{convert::Infallible, future::pending, rc::Rc};
+use tokio::task::spawn_local;
+use user::User;
+
+pub(crate) struct Workload {
+    setup: Setup,
+    locks: Locks,
+    jobs: Jobs,
+    order: Order,
+    published: Gossip,
+    values: Gossip,
+}
+
+impl Workload {
+    pub(crate) fn new(setup: Setup, judge: &Rc<Judge>) -> Self {
+        Self {
+            setup,
+            locks: Locks::new(Rc::clone(judge), setup),
+            jobs: Jobs::new(Rc::clone(judge)),
+            order: Order::new(Rc::clone(judge), setup.storage),
+            published: Gossip::new(Rc::clone(judge), Kind::Message),
+            values: Gossip::new(Rc::clone(judge), Kind::Value),
+        }
+    }
+
+    /// Runs all programs of a machine.
+    pub(crate) async fn run(self: Rc<Self>, machine: String, mut dice: Dice) -> Infallible {
+        let dice = &mut dice;
+        self.repeat(&machine, dice, async |all, user| all.locks.hold(user).await);
+        self.repeat(&machine, dice, async |all, user| all.order.send(user).await);
+        self.repeat(&machine, dice, async |all, user| all.order.follow(user).await);
+        self.repeat(&machine, dice, async |all, user| all.published.write(user).await);
+        self.repeat(&machine, dice, async |all, user| all.published.follow(user).await);
+
+        if self.setup.has_records {
+            self.repeat(&machine, dice, async |all, user| all.locks.count(user).await);
+            self.repeat(&machine, dice, async |all, user| all.locks.counter.peek(user).await);
+            self.repeat(&machine, dice, async |all, user| all.jobs.call(user).await);
+            self.repeat(&machine, dice, async |all, user| all.values.write(user).await);
+            self.repeat(&machine, dice, async |all, user| all.values.follow(user).await);
+        }
+        pending().await
+    }
+
+    /// Returns once a lock and an ordered message have worked on this machine.
+    pub(crate) async fn await_progress(self: Rc<Self>, machine: String, dice: Dice) {
+        let mut user = User::connect(machine, self.setup, dice).await;
+        while self.order.send_new(&mut user).await.is_none() || !self.locks.count(&mut user).await {
+            user.pause().await;
+        }
+    }
+
+    /// Checks that this machine has everything that was confirmed on any machine.
+    pub(crate) async fn audit(self: Rc<Self>, machine: String, dice: Dice) {
+        let user = User::connect(machine, self.setup, dice).await;
+        tokio::join!(
+            self.order.audit(&user),
+            self.published.audit(&user),
+            self.values.audit(&user)
+        );
+    }
+
+    /// Runs the checks that need the whole history of a round.
+    pub(crate) fn end_round(&self) {
+        self.order.check_announced_losses();
+        self.order.check_skipped();
+    }
+
+    /// Starts a program with a client of its own, which repeats `work` with pauses.
+    fn repeat<T>(
+        self: &Rc<Self>,
+        machine: &str,
+        dice: &mut Dice,
+        work: impl AsyncFn(&Self, &mut User) -> T + 'static,
+    ) {
+        let all = Rc::clone(self);
+        let connecting = User::connect(machine.into(), self.setup, dice.fork());
+
+        spawn_local(async move {
+            let mut user = connecting.await;
+            loop {
+                work(&all, &mut user).await;
+                user.pause().await;
+            }
+        });
+    }
+}

@@ -1,0 +1,238 @@
+//! Confirmed values and published messages reach every machine, once. Refused ones reach none.
+
+use super::user::{Answer, User, index_of};
+use crate::{
+    judge::{Excuse, Fact, Judge},
+    secs, trace,
+};
+use roundelay_client::{Error, Event};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::{Rc, Weak},
+    time::Duration,
+};
+use tokio::time::sleep;
+
+/// The time that a machine gets to catch up in an audit. It is shorter if only excused writes are missing.
+const AUDIT_MAX: Duration = secs(40);
+const AUDIT_MIN: Duration = secs(3);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Message,
+    Value,
+}
+
+pub(super) struct Gossip {
+    judge: Rc<Judge>,
+    kind: Kind,
+    /// Each write has a topic of its own, so that no later one hides its loss.
+    writes: RefCell<Vec<Write>>,
+    /// The open subscription of each machine.
+    subscriptions: RefCell<BTreeMap<String, Weak<RefCell<Subscription>>>>,
+}
+
+struct Subscription {
+    /// It has to get the writes after this time: its start, or its last notice of missed messages.
+    complete_since: Duration,
+    /// The time at which it has got each topic.
+    seen: BTreeMap<String, Duration>,
+}
+
+struct Write {
+    origin: String,
+    began: Duration,
+    answer: Answer,
+    /// The machines whose clients have read it, each with the last time.
+    readers: BTreeMap<String, Duration>,
+    /// Whether an audit has already missed it.
+    is_missed: bool,
+}
+
+impl Gossip {
+    pub(super) fn new(judge: Rc<Judge>, kind: Kind) -> Self {
+        Self { judge, kind, writes: RefCell::default(), subscriptions: RefCell::default() }
+    }
+
+    pub(super) async fn write(&self, user: &mut User) {
+        let index = self.writes.borrow().len();
+        self.writes.borrow_mut().push(Write {
+            origin: user.machine.clone(),
+            began: trace::now(),
+            answer: Answer::Unknown,
+            readers: BTreeMap::new(),
+            is_missed: false,
+        });
+
+        let topic = self.topic(index);
+        let written = match self.kind {
+            Kind::Message => user.limited().publish(&topic, index.to_string()).await,
+            Kind::Value => user.limited().set(&topic, index.to_string()).await,
+        };
+
+        self.writes.borrow_mut()[index].answer = Answer::of(&topic, &written.map(drop));
+        self.check_refusal(index);
+    }
+
+    /// Subscribes, until the stream fails.
+    pub(super) async fn follow(&self, user: &User) -> Result<(), Error> {
+        let mut stream = user.client.subscribe(&self.pattern()).await?;
+        let subscription = Subscription { complete_since: trace::now(), seen: BTreeMap::new() };
+        let subscription = Rc::new(RefCell::new(subscription));
+        self.subscriptions.borrow_mut().insert(user.machine.clone(), Rc::downgrade(&subscription));
+
+        while let Some(event) = stream.next().await? {
+            let Subscription { complete_since, seen } = &mut *subscription.borrow_mut();
+            if let Event::Missed(text) = &event {
+                let has_ended = self.judge.has(Fact::Stopped) || self.judge.has(Fact::Crashed);
+                self.judge.fail_unless(has_ended.then_some(Excuse::OnlyCopyLost), text);
+                *complete_since = trace::now();
+            }
+
+            let Event::Message(message) = event else { continue };
+            if message.removed {
+                // The group has lost the value, which the audit judges.
+                seen.remove(&message.topic);
+                continue;
+            }
+
+            self.note_read(index_of(&message.payload), user);
+            if let Some(first) = seen.insert(message.topic.clone(), trace::now()) {
+                // It may come again if no running agent has the first copy.
+                let has_ended =
+                    self.has_since(first, &user.machine, &[Fact::Stopped, Fact::Crashed]);
+                let excuse = has_ended.then_some(Excuse::FirstCopyForgotten);
+                self.judge
+                    .fail_unless(excuse, format!("a subscriber gets {} twice", message.topic));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn audit(&self, user: &User) {
+        let began = trace::now();
+        let missing = loop {
+            sleep(secs(1)).await;
+            let missing = self.missing(user, began).await;
+
+            let is_excused = missing.iter().all(|index| self.excuse_absence(*index).is_some());
+            let limit = if is_excused { AUDIT_MIN } else { AUDIT_MAX };
+            if missing.is_empty() || trace::now() >= began + limit {
+                break missing;
+            }
+        };
+
+        for index in missing {
+            let text = format!("the confirmed {:?}/{index} is missing", self.kind);
+            self.judge.fail_unless(self.excuse_absence(index), text);
+            self.writes.borrow_mut()[index].is_missed = true;
+        }
+    }
+
+    /// Returns the writes that were confirmed by a time, and that this machine or its subscriber lacks.
+    async fn missing(&self, user: &User, time: Duration) -> Vec<usize> {
+        let stored = self.stored(user).await;
+        let stored = stored.inspect_err(|error| _ = trace::note(error)).unwrap_or_default();
+
+        let writes = self.writes.borrow();
+        let is_owed = |write: &Write| write.answer.is_confirmed_by(time) && !write.is_missed;
+        (0..writes.len())
+            .filter(|index| {
+                is_owed(&writes[*index])
+                    && (!stored.contains(index) || self.is_unseen(*index, user))
+            })
+            .collect()
+    }
+
+    fn is_unseen(&self, index: usize, user: &User) -> bool {
+        let subscription = self.subscriptions.borrow().get(&user.machine).and_then(Weak::upgrade);
+        subscription.is_some_and(|subscription| {
+            let Subscription { complete_since, seen } = &*subscription.borrow();
+            self.writes.borrow()[index].began > *complete_since
+                && !seen.contains_key(&self.topic(index))
+        })
+    }
+
+    async fn stored(&self, user: &User) -> Result<BTreeSet<usize>, Error> {
+        let mut stored = BTreeSet::new();
+        if self.kind == Kind::Value {
+            let values = user.client.values(&self.pattern()).await?;
+            stored.extend(values.iter().map(|value| index_of(&value.payload)));
+        } else {
+            let mut stream = user.client.subscribe(&self.pattern()).once().await?;
+            while let Some(event) = stream.next().await? {
+                if let Event::Message(message) = event {
+                    stored.insert(index_of(&message.payload));
+                }
+            }
+        }
+
+        for index in &stored {
+            self.note_read(*index, user);
+        }
+        Ok(stored)
+    }
+
+    fn note_read(&self, index: usize, user: &User) {
+        self.judge.count(if self.kind == Kind::Value {
+            "checked: value"
+        } else {
+            "checked: published message"
+        });
+        self.writes.borrow_mut()[index].readers.insert(user.machine.clone(), trace::now());
+        self.check_refusal(index);
+    }
+
+    fn check_refusal(&self, index: usize) {
+        let write = &self.writes.borrow()[index];
+        if write.answer == Answer::Refused && !write.readers.is_empty() {
+            self.judge.fail(format!("the refused {:?}/{index} has arrived", self.kind));
+        }
+    }
+
+    fn excuse_absence(&self, index: usize) -> Option<Excuse> {
+        let write = &self.writes.borrow()[index];
+        let (forgets, warning): (&[Fact], _) = match self.kind {
+            Kind::Message => (&[Fact::Stopped, Fact::Crashed], Fact::WarnedOfPublished),
+            Kind::Value => (&[Fact::LostData], Fact::WarnedOfValues),
+        };
+        let origin_has = |facts: &[Fact]| self.has_since(write.began, &write.origin, facts);
+
+        // A reader may have got a value before its agent had saved it.
+        let reader_forgets = [forgets, &[Fact::Crashed]].concat();
+        let is_kept = write
+            .readers
+            .iter()
+            .any(|(machine, time)| !self.has_since(*time, machine, &reader_forgets));
+        if is_kept || !origin_has(forgets) {
+            return None;
+        }
+
+        // An agent that stops hands its data to one other agent, which may then crash or stop, too.
+        let has = |fact| self.judge.has_since(write.began, fact);
+        if self.kind == Kind::Message && has(Fact::HalfAway) {
+            Some(Excuse::MessagesNotOnDisk)
+        } else if has(warning) {
+            Some(Excuse::WarnedAtStop)
+        } else if has(Fact::Crashed) {
+            Some(Excuse::OnlyCopyLost)
+        } else {
+            self.judge.if_disks_lost(write.began)
+        }
+    }
+
+    /// Whether one of these facts has hit a machine since a time. A client hears of its agent a moment late.
+    fn has_since(&self, time: Duration, machine: &str, facts: &[Fact]) -> bool {
+        let since = self.judge.since(time.saturating_sub(secs(1)));
+        since.iter().any(|entry| entry.machine == machine && facts.contains(&entry.fact))
+    }
+
+    fn topic(&self, index: usize) -> String {
+        format!("{:?}/{index}", self.kind)
+    }
+
+    fn pattern(&self) -> String {
+        format!("{:?}/*", self.kind)
+    }
+}

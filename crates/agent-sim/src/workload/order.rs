@@ -1,0 +1,272 @@
+//! All readers get the same messages at the same positions: each confirmed one once, and no refused one.
+
+use super::user::{Answer, User, index_of};
+use crate::{
+    fleet::Storage,
+    judge::{Excuse, Fact, Judge},
+    millis, secs, trace,
+};
+use roundelay_client::{Error, Event};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    rc::Rc,
+    time::Duration,
+};
+use tokio::time::timeout;
+
+/// The time that a reader gets to catch up in an audit.
+const AUDIT_MAX: Duration = secs(30);
+
+pub(super) struct Order {
+    judge: Rc<Judge>,
+    storage: Storage,
+    messages: RefCell<Vec<Message>>,
+    /// The message at each position, according to any sender or reader.
+    positions: RefCell<BTreeMap<u64, usize>>,
+    /// The positions that a reader has passed without a message or a notice.
+    skipped: RefCell<Vec<(String, Range<u64>)>>,
+    /// The positions after which the group has announced a loss.
+    losses: RefCell<BTreeSet<u64>>,
+}
+
+#[derive(Clone)]
+struct Message {
+    sent: Duration,
+    has_id: bool,
+    is_repeated: bool,
+    answer: Answer,
+    position: Option<u64>,
+    /// Whether an audit has already missed it.
+    is_missed: bool,
+}
+
+impl Order {
+    pub(super) fn new(judge: Rc<Judge>, storage: Storage) -> Self {
+        Self {
+            judge,
+            storage,
+            messages: RefCell::default(),
+            positions: RefCell::default(),
+            skipped: RefCell::default(),
+            losses: RefCell::default(),
+        }
+    }
+
+    /// Sends a few new messages, and repeats a recent one of any machine with its id.
+    pub(super) async fn send(&self, user: &mut User) {
+        for _ in 0..=user.dice.below(3) {
+            self.send_new(user).await;
+        }
+
+        let index = self.messages.borrow().len().saturating_sub(1 + user.dice.below(12));
+        let message = self.messages.borrow()[index].clone();
+        if message.has_id && message.answer != Answer::Refused {
+            self.judge.count("checked: repeated id");
+            self.messages.borrow_mut()[index].is_repeated = true;
+            self.attempt(user, index).await;
+        }
+    }
+
+    /// Returns the position of a new message, if it is confirmed.
+    pub(super) async fn send_new(&self, user: &mut User) -> Option<u64> {
+        let index = self.messages.borrow().len();
+        self.messages.borrow_mut().push(Message {
+            sent: trace::now(),
+            has_id: user.dice.one_in(2),
+            is_repeated: false,
+            answer: Answer::Unknown,
+            position: None,
+            is_missed: false,
+        });
+        self.attempt(user, index).await
+    }
+
+    /// Reads all messages, until the stream fails.
+    pub(super) async fn follow(&self, user: &User) {
+        let ended = self.read(user, u64::MAX).await;
+        trace::note(format!("deliveries: {:?}", ended.map(drop)));
+    }
+
+    pub(super) async fn audit(&self, user: &User) {
+        let began = trace::now();
+        let is_owed =
+            |message: &Message| message.answer.is_confirmed_by(began) && !message.is_missed;
+        let last = self
+            .messages
+            .borrow()
+            .iter()
+            .filter(|it| is_owed(it))
+            .filter_map(|it| it.position)
+            .max();
+
+        let read = match timeout(AUDIT_MAX, self.read(user, last.unwrap_or(0))).await {
+            Ok(Ok(read)) => read,
+            failed => {
+                return self.judge.fail(format!("cannot read up to position {last:?}: {failed:?}"));
+            }
+        };
+
+        for (index, message) in self.messages.borrow_mut().iter_mut().enumerate() {
+            if is_owed(message) && !read.contains(&index) {
+                message.is_missed = true;
+                let text =
+                    format!("the confirmed message {index} at {:?} is gone", message.position);
+                self.judge.fail_unless(self.excuse_absence(message), text);
+            }
+        }
+    }
+
+    /// Checks that each announced loss follows a failure that can cause one.
+    pub(super) fn check_announced_losses(&self) {
+        for entry in self.judge.round() {
+            if let Fact::AnnouncedLoss(after) = entry.fact
+                && self.losses.borrow_mut().insert(after)
+            {
+                let text = format!("{} has announced a loss after position {after}", entry.machine);
+                self.judge.fail_unless(self.excuse_loss(entry.time), text);
+            }
+        }
+    }
+
+    /// Checks that readers have skipped only the second copies of messages.
+    pub(super) fn check_skipped(&self) {
+        for (machine, range) in self.skipped.take() {
+            for (position, index) in self.positions.borrow().range(range) {
+                if self.messages.borrow()[*index].position == Some(*position) {
+                    self.judge.fail(format!(
+                        "a reader on {machine} has silently skipped position {position}"
+                    ));
+                }
+            }
+        }
+    }
+
+    async fn attempt(&self, user: &mut User, index: usize) -> Option<u64> {
+        let has_id = self.messages.borrow()[index].has_id;
+        let call = user.limited().send(index.to_string());
+        let call = if has_id { call.id(&format!("id-{index}")) } else { call };
+
+        let sent = call.await.map(|sent| sent.position);
+        let answer = Answer::of(&format!("send {index}"), &sent);
+        self.note_answer(index, answer);
+        sent.ok().inspect(|position| self.check_position(index, *position))
+    }
+
+    fn note_answer(&self, index: usize, answer: Answer) {
+        let message = &mut self.messages.borrow_mut()[index];
+        // A refusal says nothing about other attempts with the same id.
+        if message.answer == Answer::Unknown && !(message.is_repeated && answer == Answer::Refused)
+        {
+            message.answer = answer;
+        }
+
+        if message.answer == Answer::Refused && message.position.is_some() {
+            self.judge.fail(format!("the delivered message {index} is refused"));
+        }
+    }
+
+    /// Reads from the first position up to `last`, and returns the messages.
+    async fn read(&self, user: &User, last: u64) -> Result<BTreeSet<usize>, Error> {
+        let mut stream = user.client.deliveries().start(1).await?;
+        let mut read = BTreeSet::new();
+        let mut next = 1;
+
+        while next <= last
+            && let Some(event) = stream.next().await?
+        {
+            let positions = match event {
+                Event::Message(message) => {
+                    let index = index_of(&message.payload);
+                    self.check_position(index, message.position);
+                    read.insert(index);
+                    message.position..=message.position
+                }
+                Event::Gap(positions) => positions,
+                Event::Reset => {
+                    self.judge.fail_unless(self.judge.if_forgotten(), "the order starts again");
+                    next = 1;
+                    continue;
+                }
+                _ => continue,
+            };
+
+            if *positions.start() < next {
+                self.judge.fail(format!("a reader gets {positions:?} after position {}", next - 1));
+            } else if *positions.start() > next {
+                self.skipped.borrow_mut().push((user.machine.clone(), next..*positions.start()));
+            }
+            next = positions.end() + 1;
+        }
+        Ok(read)
+    }
+
+    fn check_position(&self, index: usize, position: u64) {
+        self.judge.count("checked: position");
+        let other = *self.positions.borrow_mut().entry(position).or_insert(index);
+        if other != index {
+            let text = format!("position {position} has the messages {other} and {index}");
+            self.judge.fail_unless(self.judge.if_forgotten(), text);
+        }
+
+        let message = &mut self.messages.borrow_mut()[index];
+        if message.answer == Answer::Refused {
+            self.judge.fail(format!("the refused message {index} is delivered"));
+        }
+
+        let first = *message.position.get_or_insert(position);
+        if first != position {
+            let text = format!("the message {index} is at the positions {first} and {position}");
+            self.judge.fail_unless(self.excuse_repetition(message), text);
+        }
+    }
+
+    fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {
+        let since = self.judge.since(message.sent);
+        let has_loss = since.iter().any(|entry| matches!(entry.fact, Fact::AnnouncedLoss(_)));
+        self.judge.if_forgotten().or(has_loss.then_some(Excuse::AnnouncedLoss))
+    }
+
+    fn excuse_absence(&self, message: &Message) -> Option<Excuse> {
+        let has = |fact| self.judge.has_since(message.sent, fact);
+        if self.storage != Storage::Durable {
+            let is_forgotten = has(Fact::HalfAway) && (has(Fact::Stopped) || has(Fact::Crashed));
+            return is_forgotten.then_some(Excuse::MessagesNotOnDisk);
+        }
+
+        // Every disk has a message that is older than the first fault of the round.
+        let long_ago = self.judge.round().first()?.time.saturating_sub(secs(1));
+        if self.judge.has(Fact::Forced) && message.answer.is_confirmed_by(long_ago) {
+            Some(Excuse::ForceDropsMessages)
+        } else if has(Fact::Forced) && !self.judge.has(Fact::Forced) {
+            Some(Excuse::MessagesBeforeForceVanish)
+        } else {
+            self.judge.if_disks_lost(message.sent)
+        }
+    }
+
+    fn excuse_loss(&self, announced: Duration) -> Option<Excuse> {
+        // Messages wait for a crashed member until the group has removed it. So only failures after the last confirmed
+        // message can explain a loss.
+        let messages = self.messages.borrow();
+        let last = messages
+            .iter()
+            .rfind(|it| it.answer.is_confirmed_by(announced.saturating_sub(millis(100))));
+        let worked = last.map_or(Duration::ZERO, |it| it.sent);
+
+        let since = self.judge.since(worked);
+        let has = |fact| since.iter().any(|entry| entry.fact == fact && entry.time <= announced);
+        if !has(Fact::HalfAway) {
+            None
+        } else if has(Fact::LostData) {
+            Some(Excuse::DisksLost)
+        } else if self.storage == Storage::Durable {
+            None
+        } else if has(Fact::Crashed) {
+            Some(Excuse::AnnouncedLoss)
+        } else {
+            has(Fact::Stopped).then_some(Excuse::StopAnnouncesLoss)
+        }
+    }
+}

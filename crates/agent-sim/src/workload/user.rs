@@ -1,0 +1,67 @@
+//! One program on a machine, and the answers that it can get.
+
+use crate::{
+    dice::Dice,
+    fleet::{Setup, connect},
+    millis, secs, trace,
+};
+use roundelay_client::{Client, Error, ErrorKind};
+use std::{fmt::Debug, time::Duration};
+use tokio::time::sleep;
+
+/// The longest pause of a program, for each machine of the fleet. So fleets of all sizes get the same load.
+const PAUSE: Duration = millis(1200);
+
+pub(super) struct User {
+    pub(super) machine: String,
+    pub(super) client: Client,
+    pub(super) dice: Dice,
+    longest_pause: Duration,
+}
+
+/// What a writer knows about its message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Answer {
+    /// The call has not ended, or its outcome is unknown.
+    Unknown,
+    Refused,
+    /// The call has succeeded at this time.
+    Confirmed(Duration),
+}
+
+impl User {
+    pub(super) async fn connect(machine: String, setup: Setup, dice: Dice) -> Self {
+        let longest_pause = PAUSE * (setup.machines + setup.observers) as u32;
+        Self { machine, client: connect().await, dice, longest_pause }
+    }
+
+    /// Returns the client with a time limit that a fault may or may not outlast.
+    pub(super) fn limited(&mut self) -> Client {
+        self.client.with_timeout(secs(self.dice.pick(&[2, 8, 20])))
+    }
+
+    pub(super) async fn pause(&mut self) {
+        sleep(self.dice.up_to(self.longest_pause)).await;
+    }
+}
+
+impl Answer {
+    /// Classifies the result of a write, and adds it to the trace.
+    pub(super) fn of<T: Debug>(call: &str, result: &Result<T, Error>) -> Self {
+        trace::note(format!("{call}: {result:?}"));
+        match result {
+            Ok(_) => Self::Confirmed(trace::now()),
+            Err(error) if error.kind() == ErrorKind::UnknownOutcome => Self::Unknown,
+            Err(_) => Self::Refused,
+        }
+    }
+
+    pub(super) fn is_confirmed_by(self, time: Duration) -> bool {
+        matches!(self, Self::Confirmed(confirmed) if confirmed <= time)
+    }
+}
+
+/// Each payload is the index of its write.
+pub(super) fn index_of(payload: &[u8]) -> usize {
+    str::from_utf8(payload).unwrap().parse().unwrap()
+}

@@ -1,0 +1,73 @@
+//! The disk of a machine: a real directory, and a record of what has been synced.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+pub(crate) struct Disk {
+    /// The longest time that a write waits.
+    pub(crate) delay: Duration,
+    pub(crate) is_full: bool,
+    dir: PathBuf,
+    /// The length of each file at its last sync, by inode.
+    synced: BTreeMap<u64, u64>,
+}
+
+impl Disk {
+    pub(super) fn new(dir: PathBuf) -> Self {
+        fs::create_dir(&dir).unwrap();
+        Self { delay: Duration::ZERO, is_full: false, dir, synced: BTreeMap::new() }
+    }
+
+    pub(crate) fn erase(&mut self) {
+        fs::remove_dir_all(&self.dir).unwrap();
+        fs::create_dir(&self.dir).unwrap();
+        self.synced.clear();
+    }
+
+    pub(super) fn begin_write(&self) -> io::Result<()> {
+        if self.is_full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+
+    pub(super) fn sync(&mut self, file: &File) -> io::Result<()> {
+        let file = file.metadata()?;
+        if file.is_file() {
+            self.begin_write()?;
+            self.synced.insert(file.ino(), file.len());
+        }
+        Ok(())
+    }
+
+    /// Cuts each file back to its synced length. A database syncs by itself, before each of its calls returns.
+    pub(super) fn lose_unsynced(&self) {
+        for path in files(&self.dir).iter().filter(|path| !is_database(path)) {
+            let file = File::options().write(true).open(path).unwrap();
+            let now = file.metadata().unwrap();
+            let synced = self.synced.get(&now.ino()).copied().unwrap_or(0);
+            file.set_len(synced.min(now.len())).unwrap();
+        }
+    }
+
+    /// Replaces each database with a copy, so that the destructors of a killed process cannot close it in order.
+    pub(super) fn detach_databases(&self) {
+        for path in files(&self.dir).iter().filter(|path| is_database(path)) {
+            let copy = path.with_extension("copy");
+            fs::copy(path, &copy).unwrap();
+            fs::rename(copy, path).unwrap();
+        }
+    }
+}
+
+fn is_database(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "redb")
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
