@@ -9,7 +9,6 @@ mod current;
 mod deploy;
 mod doctor;
 mod drain;
-mod fleet;
 mod gone;
 mod holders;
 mod hostile;

@@ -97,7 +97,10 @@ fn sweep_is_independent_of_threads() {
 fn sweep_prints_totals() {
     let Ended { stdout, stderr, .. } =
         sim("sweep --seeds 5..25 --protocol gossip --nodes 4").prints(0, "");
-    assert!(stdout.starts_with("20 seeds, 5..25: all checked guarantees held\n  hash "), "{stdout}");
+    assert!(
+        stdout.starts_with("20 seeds, 5..25: all checked guarantees held\n  hash "),
+        "{stdout}"
+    );
     for word in ["seeds/s", "per second of CPU time", "\n  waived ", "dropped rumors"] {
         assert_contains(&stdout, word);
     }

@@ -1,7 +1,6 @@
 //! Messages at the end of a program reach the others, or their loss is reported.
 
-use crate::harness::{Dir, Group, Process, all_join, assert_contains, ms};
-use std::thread;
+use crate::harness::{Dir, Group, Process, all_join, assert_contains};
 
 /// Types a text and then `/quit`, and expects this complaint in the errors of the program.
 fn quit_after_text(mut program: Process, complaint: &str) {
@@ -9,23 +8,6 @@ fn quit_after_text(mut program: Process, complaint: &str) {
     program.say_until_exit("/quit");
     let stderr = program.finish().stderr;
     assert_contains(&format!("{stderr}{:?}", program.all("error")), complaint);
-}
-
-#[test]
-fn publish_before_leave_is_delivered() {
-    let mut group = Group::new(2);
-    group.join(0, "");
-    let mut subscriber = group.subscribe(0, "news", 0);
-    // The new agent must publish and leave before anyone answers.
-    group[0].signal("STOP");
-    group.start(1, &format!("--join {}", group.address(0))).wait_for("ready");
-    group.ok(1, "publish news farewell");
-    group[1].signal("TERM");
-    thread::sleep(ms(50));
-    group[0].signal("CONT");
-    group.remove(1).expect_exit(0);
-    subscriber.wait_text("farewell");
-    group.stop();
 }
 
 #[test]

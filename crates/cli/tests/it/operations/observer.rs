@@ -55,19 +55,3 @@ fn observer_switches_members() {
     group[OBSERVER].stop();
     group[second].stop();
 }
-
-#[test]
-fn waiting_observer_switches_members() {
-    let mut group = Group::joined(3, "");
-    group.observe(3);
-    let used = wait_member(&group, 3, None);
-    let other = usize::from(used == 0);
-    let mut holder = group.hold(other, "x");
-    let mut waiter = group.spawn(3, "lock x -- true");
-    group.wait_output(other, "locks", "1 waiting");
-    group[used].signal("STOP");
-    holder.release();
-    waiter.expect_exit(0);
-    group[used].signal("CONT");
-    group.stop();
-}

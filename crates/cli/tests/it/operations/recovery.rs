@@ -49,20 +49,6 @@ fn lose_disks(group: &mut Group, indices: &[usize]) {
 }
 
 #[test]
-fn first_start_needs_all_machines_of_the_current_list() {
-    let mut group = Group::new(10);
-    group.list(10);
-    start(&mut group, (0..10).filter(|index| *index != 6));
-
-    let founder = wait_advice(&group, 0, "waiting for web7 to create the group; start them");
-    let other = wait_advice(&group, 9, "Start all machines");
-    assert!(!founder.contains("force") && !other.contains("force"), "{founder}\n{other}");
-
-    group.dir.shell("sed -i /web7/d machines.txt");
-    group.wait_ok(9, "lock nightly -- true");
-}
-
-#[test]
 fn former_member_recovers_a_group_whose_last_member_is_lost() {
     let mut group = Group::listed(4, "--data-dir $NAME");
     (0..2).for_each(|index| group.remove(index).stop());

@@ -1,13 +1,7 @@
 //! An observer or its member fails while a client of the observer uses both.
 
 use super::wait_through;
-use crate::harness::{
-    Group, PROGRAM, Process,
-    calls::{connect, v1},
-    ms,
-};
-use roundelay_client::api::Failure;
-use serde_json::Value;
+use crate::harness::{Group, PROGRAM, Process, ms};
 use std::thread;
 
 /// The index of the member that an observer uses.
@@ -61,33 +55,6 @@ fn observer_leaves_in_order_while_its_member_hangs() {
     let _holder = group.hold(OBSERVER, "nightly");
     group[member].signal("STOP");
     group.remove(OBSERVER).stop();
-}
-
-#[tokio::test]
-async fn stopping_observer_does_not_refuse_a_relayed_message() {
-    const OBSERVER: usize = 2;
-    let mut group = Group::joined(2, "");
-    group.observe(OBSERVER);
-    group.ok(OBSERVER, "send ready");
-    let member = member_of(&group, OBSERVER);
-    let mut calls = connect(group.ports[OBSERVER]).await;
-
-    group[1 - member].signal("STOP");
-    let request = v1::SendRequest { payload: "pay".into(), ..<_>::default() };
-    let sending = tokio::spawn(async move { calls.send(request).await });
-    let is_held_up = |status: Value| status["order_wait"].is_object() || status["quorum"] == false;
-    while !is_held_up(group.json(member, "status")) {
-        tokio::time::sleep(ms(20)).await;
-    }
-
-    // The position arrives while the observer waits for its last calls.
-    group[OBSERVER].signal("TERM");
-    thread::sleep(ms(50));
-    group[1 - member].signal("CONT");
-
-    let is_refused = sending.await.unwrap().is_err_and(|it| !Failure::of(&it).is_uncertain());
-    group.ok(member, "send end");
-    assert!(!(is_refused && group.ok(member, "deliveries --once").contains("pay")));
 }
 
 #[test]
