@@ -4,6 +4,7 @@ mod joining;
 mod known_faults;
 mod observers;
 mod stopping;
+mod values;
 
 use crate::{
     dice::Dice,

@@ -1,0 +1,65 @@
+//! A value outlasts the machine that has set it, and an old one says so.
+
+use super::on_fleet;
+use crate::{
+    fleet::{Fleet, Setup},
+    secs,
+};
+use roundelay_client::Value;
+
+fn set(fleet: &mut Fleet, at: usize, text: &'static str) {
+    fleet.call(at, async move |client| client.set("motd", text).await.unwrap());
+}
+
+fn get(fleet: &mut Fleet, at: usize) -> Value {
+    fleet.call(at, async |client| client.get("motd").await.unwrap().unwrap())
+}
+
+#[test]
+fn agent_stops_only_when_another_one_has_saved_its_value() {
+    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+        (0..3).for_each(|at| fleet.slow_down_disk(at, secs(15)));
+        set(fleet, 3, "new");
+        fleet.stop(&[3]);
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        fleet.heal();
+        fleet.start_all(&[0, 1, 2]);
+        assert_eq!(get(fleet, 0).payload, "new");
+    });
+}
+
+#[test]
+fn value_under_a_lock_is_on_a_majority_of_the_disks() {
+    on_fleet(Setup::of(3), |fleet| {
+        (1..3).for_each(|at| fleet.slow_down_disk(at, secs(2)));
+        fleet.call(0, async |client| {
+            let _guard = client.lock("motd").await.unwrap();
+            client.set("motd", "new").await.unwrap();
+        });
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        fleet.heal();
+        fleet.start_all(&[1, 2]);
+        assert_eq!(get(fleet, 1).payload, "new");
+    });
+}
+
+#[test]
+fn minority_admits_that_its_value_may_be_old() {
+    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+        set(fleet, 0, "old");
+        fleet.wait(secs(1));
+        fleet.cut_off(&[2, 3]);
+        set(fleet, 0, "new");
+
+        fleet.wait(secs(10));
+        assert_eq!([1, 2, 3].map(|at| get(fleet, at).may_be_old), [false, true, true]);
+
+        fleet.heal();
+        fleet.wait(secs(20));
+        for value in [2, 3].map(|at| get(fleet, at)) {
+            assert!(value.payload == "new" && !value.may_be_old);
+        }
+    });
+}
