@@ -120,7 +120,13 @@ impl Trial {
             request.dead.iter().all(|name| lost.contains(name)).then_some(Excuse::NeedsForce);
         judge.fail_unless(excuse, format!("the group waits for {}", request.dead.join(", ")));
 
+        let names_all = judge.missed_members().iter().all(|name| request.dead.contains(name));
         let Err(error) = self.fleet.force(at, request) else { return true };
+        if !names_all {
+            trace::note(error);
+            return self.force_unadvised();
+        }
+
         let excuse = judge.has(Fact::MembersLostData).then_some(Excuse::AdvisedForceFails);
         judge.fail_unless(excuse, format!("the `force` line of `doctor` fails: {error}"));
         false
@@ -142,7 +148,8 @@ impl Trial {
         } else {
             judge.has(Fact::MembersLostData).then_some(Excuse::GroupForgotten)
         };
-        judge.fail_unless(excuse, "the group waits, and `doctor` prints no `force` line");
+        judge
+            .fail_unless(excuse, "the group waits, and `doctor` prints no `force` line that works");
         is_forced
     }
 

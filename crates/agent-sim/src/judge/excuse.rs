@@ -32,7 +32,7 @@ pub(crate) enum Excuse {
     ForceDropsMessages,
     /// Known fault: durable messages from before `force` are gone after a later restart.
     MessagesBeforeForceVanish,
-    /// Known fault: the group waits for a member that runs without its data, and `doctor` prints no `force` line.
+    /// Known fault: the group waits for a member that runs without its data, and `doctor` names it in no `force` line.
     DoctorMissesForce,
     /// Known fault: no member is left, and `doctor` prints a `force` line that is refused.
     AdvisedForceFails,
