@@ -31,7 +31,7 @@ impl Workload {
             setup,
             locks: Locks::new(Rc::clone(judge), setup),
             jobs: Jobs::new(Rc::clone(judge)),
-            order: Order::new(Rc::clone(judge), setup.storage),
+            order: Order::new(Rc::clone(judge), setup),
             published: Gossip::new(Rc::clone(judge), Kind::Message),
             values: Gossip::new(Rc::clone(judge), Kind::Value),
         }

@@ -13,6 +13,8 @@ pub(crate) enum Excuse {
     NotYetAHold,
     /// A crash has cost ordered messages or their ids, and the group has announced that.
     AnnouncedLoss,
+    /// Without a key, restarted members cannot ask each other for the ids of earlier messages.
+    IdsNeedKey,
     /// Messages were only in memory, and half of the members or more were away.
     MessagesNotOnDisk,
     /// Values, job records or durable messages were on disks that are lost.
@@ -53,6 +55,7 @@ impl Excuse {
             Self::MessagesBeforeForceVanish
             | Self::AdvisedForceFails
             | Self::StopFails
+            | Self::IdsNeedKey
             | Self::FailedSetCameLate
             | Self::FirstCopyForgotten => 2,
         }

@@ -2,7 +2,7 @@
 
 use super::user::{Answer, User, index_of};
 use crate::{
-    fleet::Storage,
+    fleet::{Setup, Storage},
     judge::{Excuse, Fact, Judge},
     millis, secs, trace,
 };
@@ -21,7 +21,7 @@ const AUDIT_MAX: Duration = secs(30);
 
 pub(super) struct Order {
     judge: Rc<Judge>,
-    storage: Storage,
+    setup: Setup,
     messages: RefCell<Vec<Message>>,
     /// The message at each position, according to any sender or reader.
     positions: RefCell<BTreeMap<u64, usize>>,
@@ -43,10 +43,10 @@ struct Message {
 }
 
 impl Order {
-    pub(super) fn new(judge: Rc<Judge>, storage: Storage) -> Self {
+    pub(super) fn new(judge: Rc<Judge>, setup: Setup) -> Self {
         Self {
             judge,
-            storage,
+            setup,
             messages: RefCell::default(),
             positions: RefCell::default(),
             skipped: RefCell::default(),
@@ -225,12 +225,17 @@ impl Order {
     fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {
         let since = self.judge.since(message.sent);
         let has_loss = since.iter().any(|entry| matches!(entry.fact, Fact::AnnouncedLoss(_)));
-        self.judge.if_forgotten().or(has_loss.then_some(Excuse::AnnouncedLoss))
+        let needs_key =
+            !self.setup.has_key && self.excuse_absence(message) == Some(Excuse::MessagesNotOnDisk);
+
+        let excuse =
+            has_loss.then_some(Excuse::AnnouncedLoss).or(needs_key.then_some(Excuse::IdsNeedKey));
+        self.judge.if_forgotten().or(excuse)
     }
 
     fn excuse_absence(&self, message: &Message) -> Option<Excuse> {
         let has = |fact| self.judge.has_since(message.sent, fact);
-        if self.storage != Storage::Durable {
+        if self.setup.storage != Storage::Durable {
             let is_forgotten = has(Fact::HalfAway) && (has(Fact::Stopped) || has(Fact::Crashed));
             return is_forgotten.then_some(Excuse::MessagesNotOnDisk);
         }
@@ -261,7 +266,7 @@ impl Order {
             None
         } else if has(Fact::LostData) {
             Some(Excuse::DisksLost)
-        } else if self.storage == Storage::Durable {
+        } else if self.setup.storage == Storage::Durable {
             None
         } else if has(Fact::Crashed) {
             Some(Excuse::AnnouncedLoss)
