@@ -62,6 +62,8 @@ pub struct Readiness {
     has_been_connected: bool,
     /// Whether the agent has lost its connection since it last began to catch up.
     was_cut_off: bool,
+    /// Whether it has had an outage, and has not compared its values with current ones since.
+    is_stale: bool,
 }
 
 // The inputs.
@@ -149,6 +151,7 @@ impl Readiness {
         let is_connected = self.majority(facts).is_ok() && !progress.is_isolated;
         self.was_cut_off |= !is_connected && (self.has_been_connected || self.catch_up.is_none());
         self.has_been_connected |= is_connected;
+        self.is_stale |= self.was_cut_off || was_paused;
 
         // All that the node knows about its neighbours may be from before the outage.
         if was_paused || (is_connected && take(&mut self.was_cut_off)) {
@@ -158,7 +161,17 @@ impl Readiness {
             return true;
         }
 
+        // The neighbours of a member include its majority. Those of an observer may all have been cut off with it: its calls
+        // can reach a member again before any link of gossip does.
+        let has_source = facts.path == Path::Own
+            || progress.has_read_informed
+            || progress.has_member_without_values;
+        if is_connected && progress.has_compared && has_source {
+            self.is_stale = false;
+        }
+
         let has_all = progress.is_informed
+            && (has_source || !self.is_stale)
             && progress.has_compared
             && progress.has_rumors
             && !progress.misses_values;
@@ -225,6 +238,11 @@ impl Readiness {
         let Some(catch_up) = self.catch_up else { return Ok(()) };
         Reason::Behind.before(catch_up.deadline, now)?;
         Reason::Behind.when(catch_up.was_off)
+    }
+
+    /// Returns whether the neighbours must not rely on the values of this agent. Only [`Self::on_progress`] changes that.
+    pub fn is_stale(&self) -> bool {
+        self.is_stale
     }
 
     /// Returns whether the node has had a view.

@@ -149,6 +149,12 @@ impl Node {
         self.requests().send_now(Request::Values(Command::Compare));
     }
 
+    /// Tells the neighbors whether this node may have missed changes. See [`Progress::has_read_informed`].
+    #[doc(hidden)]
+    pub fn mark_values_stale(&self, is_stale: bool) {
+        self.requests().send_now(Request::Values(Command::Stale(is_stale)));
+    }
+
     /// Waits until this node has the values that the other members have now, and until they have its own, with a
     /// majority of them on disk. It waits for as long as this node is no member, or keeps no values.
     ///

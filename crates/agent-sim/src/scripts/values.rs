@@ -2,10 +2,11 @@
 
 use super::on_fleet;
 use crate::{
-    fleet::{Fleet, Setup},
-    secs,
+    fleet::{Fleet, Setup, connect},
+    millis, secs,
 };
 use roundelay_client::Value;
+use tokio::time::sleep;
 
 fn set(fleet: &mut Fleet, at: usize, text: &'static str) {
     fleet.call(at, async move |client| client.set("motd", text).await.unwrap());
@@ -13,6 +14,17 @@ fn set(fleet: &mut Fleet, at: usize, text: &'static str) {
 
 fn get(fleet: &mut Fleet, at: usize) -> Value {
     fleet.call(at, async |client| client.get("motd").await.unwrap().unwrap())
+}
+
+async fn first_without_warning() -> Value {
+    let client = connect().await;
+    loop {
+        let value = client.get("motd").await.unwrap().unwrap();
+        if !value.may_be_old {
+            return value;
+        }
+        sleep(millis(50)).await;
+    }
 }
 
 #[test]
@@ -60,6 +72,27 @@ fn minority_admits_that_its_value_may_be_old() {
         fleet.wait(secs(20));
         for value in [2, 3].map(|at| get(fleet, at)) {
             assert!(value.payload == "new" && !value.may_be_old);
+        }
+    });
+}
+
+/// The calls of an observer can reach a member before gossip does. The length of the partition decides that race.
+#[test]
+fn observers_do_not_vouch_for_each_other_after_a_partition() {
+    on_fleet(Setup { observers: 2, ..Setup::of(3) }, |fleet| {
+        set(fleet, 1, "old");
+
+        for (text, seconds) in [("a", 12), ("b", 15), ("c", 19), ("d", 24)] {
+            fleet.wait(secs(2));
+            fleet.cut_off(&[0, 3, 4]);
+            set(fleet, 1, text);
+            fleet.wait(secs(seconds));
+            fleet.heal();
+
+            for reader in [3, 4].map(|at| fleet.spawn(at, first_without_warning())) {
+                assert_eq!(fleet.join(reader).payload, text);
+            }
+            fleet.lock(0, "ready");
         }
     });
 }

@@ -37,8 +37,12 @@ impl GroupState {
 
         // The calls that wait for a progress ask for it themselves, so nobody is woken.
         self.readiness.send_if_modified(|readiness| {
+            let was_stale = readiness.is_stale();
             if readiness.on_progress(progress, &facts) {
                 self.node.compare_values();
+            }
+            if readiness.is_stale() != was_stale {
+                self.node.mark_values_stale(readiness.is_stale());
             }
             false
         });

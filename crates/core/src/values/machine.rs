@@ -31,12 +31,17 @@ const PEERS_MAX: usize = 1024;
 
 /// The values of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Values {
     instance: InstanceId,
     table: Table,
     /// The neighbours that have a link.
     peers: BTreeMap<NodeId, Peer>,
     is_informed: bool,
+    /// Whether this node may have missed changes in an outage (K7).
+    is_stale: bool,
+    /// Whether it has read the table of an informed neighbour since it last began to compare.
+    has_read_informed: bool,
     /// This node last asked all members for their tables during this view.
     read_in: u64,
     /// The duration of the announcement timer, while it runs.
@@ -63,6 +68,8 @@ impl Values {
             table: Table::default(),
             peers: BTreeMap::new(),
             is_informed: false,
+            is_stale: false,
+            has_read_informed: false,
             read_in: 1,
             announce_pause: None,
             fetch: None,
@@ -94,6 +101,10 @@ impl Values {
     /// Whether this node has all values that a peer has announced.
     pub(crate) fn has_read(&self, peer: NodeId) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.summary.is_some() && !peer.is_ahead())
+    }
+
+    pub(crate) fn has_read_informed(&self) -> bool {
+        self.has_read_informed
     }
 
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
@@ -209,6 +220,10 @@ impl Protocol for Values {
             }
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
+            Input::Command(Command::Stale(is_stale)) => {
+                self.is_stale = is_stale;
+                self.announce_to_all(cx);
+            }
             Input::Command(Command::Exchange(ticket)) => self.request_exchange(ticket),
             Input::Command(Command::HandOver) => self.begin_hand_over(cx),
             Input::Command(Command::Stay) => {
@@ -268,7 +283,8 @@ impl Values {
     // ---- Summaries ----
 
     fn summary(&self) -> Summary {
-        Summary::new(self.instance, self.table.end(), self.table.hash(), self.is_informed)
+        let informs = self.is_informed && !self.is_stale;
+        Summary::new(self.instance, self.table.end(), self.table.hash(), informs)
     }
 
     fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
@@ -350,8 +366,8 @@ impl Values {
         let blank = Peer { is_leaving: peer.is_leaving, ..Peer::default() };
         let former = has_restarted.then(|| mem::replace(peer, blank));
 
-        let progress = |summary: &Summary| (summary.end, summary.is_informed);
-        peer.summary = known.into_iter().chain([summary]).max_by_key(progress);
+        // A peer can become stale without a change of its table, so the later of two equal ends counts.
+        peer.summary = known.filter(|known| known.end > summary.end).or(Some(summary));
 
         if let Some(former) = former {
             self.note_missing(former.listed);
@@ -379,6 +395,7 @@ impl Values {
             peer.listed = <_>::default();
             self.confirm(id, summary, cx);
             if summary.is_informed {
+                self.has_read_informed = true;
                 self.set_informed(cx);
             }
         } else if self.fetch.is_none() {
@@ -456,6 +473,7 @@ impl Values {
 
     fn compare(&mut self, cx: &mut Cx<'_>) {
         self.peers.values_mut().for_each(|peer| peer.comparison = Comparison::Again);
+        self.has_read_informed = false;
         self.fetch_timeout = FETCH_TIMEOUT;
 
         // The answer to an open request may be as old as the summaries.

@@ -1,4 +1,4 @@
-//! Step tests of the rules. The simulator checks whole stacks (`sim/src/values.rs`).
+//! Step tests of the rules. The simulator checks whole stacks (`sim/src/run/values`).
 
 mod exchanges;
 
@@ -170,6 +170,29 @@ fn only_an_informed_neighbour_informs() {
         group.run_until(|group| group.machines[&node].is_informed());
         assert_eq!(group.machines[&node].table().topics(), 3);
     }
+}
+
+#[test]
+fn stale_neighbour_informs_only_when_it_has_recovered() {
+    let mut informed = loaded(small_values(3));
+    let summary = Summary::new(instance_id(9), 0, 0, true);
+    informed.link_up([9]);
+    let message = Message::Summary { summary, answer: false };
+    informed.handle(Input::Message { from: name(9).id(), message });
+    informed.handle(Input::LinkDown(name(9).id()));
+
+    let mut group = group(vec![Vec::new()], Faults::NONE);
+    group.start_instance(1, informed.machine, None);
+    group.run_until(|group| group.machines[&0].has_read_informed());
+
+    group.command(1, Command::Stale(true));
+    group.run(Duration::from_secs(5));
+    group.command(0, Command::Compare);
+    group.run(Duration::from_secs(5));
+    assert!(!group.machines[&0].has_read_informed());
+
+    group.command(1, Command::Stale(false));
+    group.run_until(|group| group.machines[&0].has_read_informed());
 }
 
 #[test]

@@ -75,7 +75,7 @@ pub struct Summary {
     pub end: u64,
     /// The hash of all its topics and versions.
     pub hash: u64,
-    /// Whether the instance has got the values from before its start (K6).
+    /// Whether the instance has got the values from before its start (K6), and from its last outage (K7).
     pub is_informed: bool,
 }
 
@@ -200,6 +200,8 @@ pub enum Command {
     Saved(u64),
     /// Exchange the values with all other members, as soon as this node is one (K10). The tickets grow from 1.
     Exchange(u64),
+    /// Whether this node may have missed changes in an outage. Meanwhile, it informs no neighbour (K7).
+    Stale(bool),
 }
 
 /// What the protocol reports.

@@ -75,6 +75,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::returns_in_vain,"-      -      -       -      warn   -      -      -      no"),
             (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      no"),
             (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
+            (Agent::reads_stale,    "-      -      -       -      warn   -      -      -      yes"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
             (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),
         ],
@@ -256,6 +257,12 @@ impl Agent {
         self.observes();
         self.pass(0);
         self.pass(2);
+    }
+
+    fn reads_stale(&mut self) {
+        self.starts_cut_off();
+        self.progress.has_compared = true;
+        self.pass(3);
     }
 
     fn has_slow_member(&mut self) {
