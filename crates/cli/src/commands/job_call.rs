@@ -2,14 +2,14 @@
 
 use super::reporter::Reporter;
 use crate::{args::client::Lock, report::LockReport};
-use roundelay::{calendar::Zone, jobs::Request};
+use roundelay::{calendar::Zone, host::clock::wall_ms, jobs::Request};
 use roundelay_client::{
     api::{jobs::Withheld, v1},
     connection::Misconfigured,
     locking::NotRun,
 };
 use roundelay_program::Usage;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Returns the job, if the flags ask for one.
 pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
@@ -63,7 +63,7 @@ pub(super) fn job_name(args: &Lock) -> String {
 pub(super) fn variables(due: &v1::Due, args: &Lock) -> [(&'static str, String); 2] {
     // A run out of turn stands for the latest time of its schedule, however long it has waited.
     let calendar = args.job.now.then(|| args.job.calendar()).flatten();
-    let time_ms = calendar.and_then(|it| it.latest(now_ms())).unwrap_or(due.scheduled_ms());
+    let time_ms = calendar.and_then(|it| it.latest(wall_ms())).unwrap_or(due.scheduled_ms());
 
     let zone = args.job.zone().unwrap_or_else(|_| Zone::utc());
     [
@@ -163,10 +163,6 @@ pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 
         reporter.announce(&report);
     }
     code
-}
-
-pub(super) fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// Returns whether `--quiet` hides a reason. It never hides that a time which `--repeat` has awaited gets no run.

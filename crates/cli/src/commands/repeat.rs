@@ -2,13 +2,13 @@
 
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
-    job_call::{dropped, job_name, now_ms, unknown_zone},
+    job_call::{dropped, job_name, unknown_zone},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
-use roundelay::{LockName, Name, calendar::Calendar, jobs::HISTORY_MAX};
+use roundelay::{LockName, Name, calendar::Calendar, host::clock::wall_ms, jobs::HISTORY_MAX};
 use std::{ffi::OsString, iter, ops::Range, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
@@ -34,7 +34,7 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
     let mut first_line = line.clone();
     first_line.insert(2, "--catch-up".into());
 
-    let mut called_ms = now_ms();
+    let mut called_ms = wall_ms();
     let mut served_ms = called_ms;
     let reporter = Reporter { format: args.format, is_terminal: false };
     reporter.announce(&LockReport::Repeating {
@@ -98,7 +98,7 @@ async fn next_time(calendar: &mut Calendar, mut called_ms: u64) -> anyhow::Resul
         }
 
         // The clock may have been set back.
-        let now_ms = now_ms();
+        let now_ms = wall_ms();
         called_ms = called_ms.min(now_ms);
 
         let next_ms = calendar.next_after(called_ms).context(NO_TIME)?;

@@ -1,10 +1,9 @@
 //! The reports about jobs.
 
-use roundelay::calendar::Zone;
+use roundelay::{calendar::Zone, host::clock::wall_ms};
 use roundelay_client::api::v1;
 use roundelay_program::output::{align, escape, exactly, fence_fields, lasting, run_result};
 use serde::Serialize;
-use std::time::UNIX_EPOCH;
 
 /// A job with its last run. Points in time are milliseconds of Unix time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -222,7 +221,7 @@ pub(crate) fn row(job: &JobLine) -> [String; 7] {
 }
 
 fn next(job: &JobLine) -> String {
-    let is_overdue = job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < now_ms());
+    let is_overdue = job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < wall_ms());
 
     match &job.success {
         _ if job.paused_ms.is_some() => "paused".into(),
@@ -279,12 +278,12 @@ fn took(ms: Option<u64>) -> String {
 }
 
 fn due(time_ms: Option<u64>) -> String {
-    let left = time_ms.and_then(|time| time.checked_sub(now_ms()));
+    let left = time_ms.and_then(|time| time.checked_sub(wall_ms()));
     left.map_or_else(|| "now".into(), |ms| format!("in {}", lasting(ms.saturating_add(999))))
 }
 
 pub(super) fn ago(time_ms: u64) -> String {
-    match now_ms().saturating_sub(time_ms) {
+    match wall_ms().saturating_sub(time_ms) {
         ..1000 => "just now".into(),
         ms => format!("{} ago", lasting(ms)),
     }
@@ -292,8 +291,4 @@ pub(super) fn ago(time_ms: u64) -> String {
 
 fn unless_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
-}
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
