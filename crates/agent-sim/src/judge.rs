@@ -65,7 +65,7 @@ pub(crate) struct Outcome {
 pub(crate) struct Judge {
     members: RefCell<Members>,
     entries: RefCell<Vec<Entry>>,
-    /// The last time at which the fleet was whole, and all machines had all data.
+    /// The last time when the fleet was whole, and all machines had all data.
     round_began: Cell<Duration>,
     outcome: RefCell<Outcome>,
 }

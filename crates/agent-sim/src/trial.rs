@@ -10,7 +10,7 @@ use crate::{
 use roundelay_client::api::v1::ForceRequest;
 use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
 
-/// The time in which a repaired fleet has to serve all of its machines.
+/// A repaired fleet has to serve all of its machines within this time.
 const PROGRESS_MAX: Duration = secs(120);
 /// An operator who has lost disks asks `doctor` after this time.
 const PATIENCE: Duration = secs(25);

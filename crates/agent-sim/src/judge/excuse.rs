@@ -1,4 +1,4 @@
-//! The reasons for which a failed check does not fail its run.
+//! The reasons why a failed check does not fail its run.
 
 /// A limit that the manual states, or a known fault. It counts only if a check has failed because of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

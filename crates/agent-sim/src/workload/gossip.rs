@@ -36,7 +36,7 @@ pub(super) struct Gossip {
 struct Subscription {
     /// It has to get the writes after this time: its start, or its last notice of missed messages.
     complete_since: Duration,
-    /// The time at which it has got each topic.
+    /// The arrival time of each topic.
     seen: BTreeMap<String, Duration>,
 }
 

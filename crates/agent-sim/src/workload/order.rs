@@ -27,7 +27,7 @@ pub(super) struct Order {
     positions: RefCell<BTreeMap<u64, usize>>,
     /// The positions that a reader has passed without a message or a notice.
     skipped: RefCell<Vec<(String, Range<u64>)>>,
-    /// The positions after which the group has announced a loss.
+    /// The last position before each announced loss.
     losses: RefCell<BTreeSet<u64>>,
 }
 

@@ -21,7 +21,7 @@ pub async fn lookup_host(address: impl AsRef<str>) -> io::Result<vec::IntoIter<S
     Ok(found.into_iter())
 }
 
-/// Returns the address from which this machine would reach `target`. Nothing is sent.
+/// Returns the source address of a connection to `target`. Nothing is sent.
 pub fn source_ip(target: SocketAddr) -> Option<IpAddr> {
     return_if_simulated!(process => process.source_ip(target));
 

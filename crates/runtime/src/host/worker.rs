@@ -15,7 +15,7 @@ pub(crate) trait Work: Send + 'static {
     /// Handles the jobs that have arrived since the previous turn. The last turn follows the end of the [`Worker`].
     fn turn(&mut self, jobs: impl Iterator<Item = Self::Job>, is_last: bool);
 
-    /// Returns the time after which the next turn is due even without a job.
+    /// Returns the time until the next turn, which is due even without a job.
     fn idle_time(&self) -> Duration {
         Duration::MAX
     }

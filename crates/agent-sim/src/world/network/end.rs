@@ -42,7 +42,7 @@ pub(super) struct End {
     pub(super) user_timeout: Option<Duration>,
     pub(super) keep_alive: Option<Duration>,
 
-    /// The segments under way, each with the time at which it should arrive.
+    /// The segments under way, each with its arrival time.
     outgoing: VecDeque<(Duration, Segment)>,
     outgoing_bytes: usize,
     retry_at: Duration,
