@@ -62,7 +62,7 @@ pub struct Readiness {
     has_been_connected: bool,
     /// Whether the agent has lost its connection since it last began to catch up.
     was_cut_off: bool,
-    /// Whether it has had an outage, and has not compared its values with current ones since.
+    /// Whether it has been without its group, and has not compared its values with current ones since.
     is_stale: bool,
 }
 
@@ -151,7 +151,7 @@ impl Readiness {
         let is_connected = self.majority(facts).is_ok() && !progress.is_isolated;
         self.was_cut_off |= !is_connected && (self.has_been_connected || self.catch_up.is_none());
         self.has_been_connected |= is_connected;
-        self.is_stale |= self.was_cut_off || was_paused;
+        self.is_stale |= !is_connected || self.was_cut_off || was_paused;
 
         // All that the node knows about its neighbours may be from before the outage.
         if was_paused || (is_connected && take(&mut self.was_cut_off)) {
@@ -163,20 +163,19 @@ impl Readiness {
 
         // The neighbours of a member include its majority. Those of an observer may all have been cut off with it: its calls
         // can reach a member again before any link of gossip does.
-        let has_source = facts.path == Path::Own
-            || progress.has_read_informed
-            || progress.has_member_without_values;
-        if is_connected && progress.has_compared && has_source {
+        let has_source =
+            facts.path == Path::Own || progress.has_source || progress.has_member_without_values;
+        let has_compared = progress.has_compared && now >= self.resumes_until;
+        if is_connected && has_compared && has_source {
             self.is_stale = false;
         }
 
-        let has_all = progress.is_informed
-            && (has_source || !self.is_stale)
-            && progress.has_compared
-            && progress.has_rumors
-            && !progress.misses_values;
-        if has_all && now >= self.resumes_until && !self.is_searching(facts) {
+        // Without its group, the agent makes do with what its neighbours have. It catches up again later.
+        let has_all = progress.is_informed && progress.has_rumors && !progress.misses_values;
+        let expects_more = (is_connected && self.is_stale) || self.is_searching(facts);
+        if has_compared && has_all && !expects_more {
             self.catch_up = None;
+            self.was_cut_off |= !is_connected;
         } else if has_news && let Some(catch_up) = &mut self.catch_up {
             catch_up.on_arrival(now);
         }

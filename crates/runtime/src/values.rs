@@ -149,7 +149,7 @@ impl Node {
         self.requests().send_now(Request::Values(Command::Compare));
     }
 
-    /// Tells the neighbors whether this node may have missed changes. See [`Progress::has_read_informed`].
+    /// Tells the neighbors whether this node may have missed changes. See [`Progress::has_source`].
     #[doc(hidden)]
     pub fn mark_values_stale(&self, is_stale: bool) {
         self.requests().send_now(Request::Values(Command::Stale(is_stale)));

@@ -23,8 +23,8 @@ pub struct Progress {
     pub has_member_without_values: bool,
     /// Whether it has read the tables of all responsive neighbours (K7).
     pub has_compared: bool,
-    /// Whether one of the tables that it has read is that of an informed neighbour (K7).
-    pub has_read_informed: bool,
+    /// Whether one of those neighbours is informed, and not stale (K7).
+    pub has_source: bool,
     /// Whether other nodes may exist, and none responds.
     pub is_isolated: bool,
     /// Since when it lacks a value that a neighbour has listed.
@@ -66,7 +66,7 @@ impl Stack {
             has_member_without_values: self.has_member_without_values(),
             has_compared: values
                 .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
-            has_read_informed: values.is_none_or(Values::has_read_informed),
+            has_source: values.is_none_or(Values::has_source),
             is_isolated: values
                 .is_some_and(|it| !is_only_member && !it.peers().any(|peer| self.is_up(peer))),
             lacks_since: values.and_then(Values::lacks_since),

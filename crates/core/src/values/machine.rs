@@ -31,7 +31,6 @@ const PEERS_MAX: usize = 1024;
 
 /// The values of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Values {
     instance: InstanceId,
     table: Table,
@@ -40,8 +39,6 @@ pub struct Values {
     is_informed: bool,
     /// Whether this node may have missed changes in an outage (K7).
     is_stale: bool,
-    /// Whether it has read the table of an informed neighbour since it last began to compare.
-    has_read_informed: bool,
     /// This node last asked all members for their tables during this view.
     read_in: u64,
     /// The duration of the announcement timer, while it runs.
@@ -69,7 +66,6 @@ impl Values {
             peers: BTreeMap::new(),
             is_informed: false,
             is_stale: false,
-            has_read_informed: false,
             read_in: 1,
             announce_pause: None,
             fetch: None,
@@ -103,8 +99,8 @@ impl Values {
         self.peers.get(&peer).is_some_and(|peer| peer.summary.is_some() && !peer.is_ahead())
     }
 
-    pub(crate) fn has_read_informed(&self) -> bool {
-        self.has_read_informed
+    pub(crate) fn has_source(&self) -> bool {
+        self.peers.values().any(|peer| peer.is_source)
     }
 
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
@@ -283,8 +279,7 @@ impl Values {
     // ---- Summaries ----
 
     fn summary(&self) -> Summary {
-        let informs = self.is_informed && !self.is_stale;
-        Summary::new(self.instance, self.table.end(), self.table.hash(), informs)
+        Summary::new(self.instance, self.table.end(), self.table.hash(), self.is_informed)
     }
 
     fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
@@ -311,10 +306,15 @@ impl Values {
     }
 
     fn summary_for(&self, peer: &Peer) -> Message {
+        let summary = self.summary();
+        let answer = peer.summary.is_none();
+
         if self.hand_over.is_some() && peer.knows_hand_over() {
-            Message::Leaving(self.summary())
+            Message::Leaving(summary)
+        } else if self.is_stale {
+            Message::Stale { summary, answer }
         } else {
-            Message::Summary { summary: self.summary(), answer: peer.summary.is_none() }
+            Message::Summary { summary, answer }
         }
     }
 
@@ -363,11 +363,11 @@ impl Values {
 
         let known = peer.summary.filter(|known| known.instance == summary.instance);
         let has_restarted = known.is_none() && peer.summary.is_some();
-        let blank = Peer { is_leaving: peer.is_leaving, ..Peer::default() };
+        let blank = Peer { is_leaving: peer.is_leaving, vouches: peer.vouches, ..Peer::default() };
         let former = has_restarted.then(|| mem::replace(peer, blank));
 
-        // A peer can become stale without a change of its table, so the later of two equal ends counts.
-        peer.summary = known.filter(|known| known.end > summary.end).or(Some(summary));
+        let progress = |summary: &Summary| (summary.end, summary.is_informed);
+        peer.summary = known.into_iter().chain([summary]).max_by_key(progress);
 
         if let Some(former) = former {
             self.note_missing(former.listed);
@@ -391,11 +391,11 @@ impl Values {
 
         if !peer.is_ahead() {
             peer.comparison = Comparison::Done;
+            peer.is_source = peer.vouches && summary.is_informed;
             peer.lacks_since = None;
             peer.listed = <_>::default();
             self.confirm(id, summary, cx);
             if summary.is_informed {
-                self.has_read_informed = true;
                 self.set_informed(cx);
             }
         } else if self.fetch.is_none() {
@@ -463,17 +463,22 @@ impl Values {
         }
     }
 
-    fn note_leaving(&mut self, id: NodeId, is_leaving: bool) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.is_leaving = is_leaving;
-        }
+    /// Notes what the kind of a summary says about its sender.
+    fn note_kind(&mut self, id: NodeId, summary: &Message) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+
+        peer.is_leaving = matches!(summary, Message::Leaving(_));
+        peer.vouches = matches!(summary, Message::Summary { .. });
+        peer.is_source &= peer.vouches;
     }
 
     // ---- Requests ----
 
     fn compare(&mut self, cx: &mut Cx<'_>) {
-        self.peers.values_mut().for_each(|peer| peer.comparison = Comparison::Again);
-        self.has_read_informed = false;
+        for peer in self.peers.values_mut() {
+            peer.comparison = Comparison::Again;
+            peer.is_source = false;
+        }
         self.fetch_timeout = FETCH_TIMEOUT;
 
         // The answer to an open request may be as old as the summaries.
@@ -484,12 +489,12 @@ impl Values {
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
-            Message::Summary { summary, answer } => {
-                self.note_leaving(from, false);
+            Message::Summary { summary, answer } | Message::Stale { summary, answer } => {
+                self.note_kind(from, &message);
                 self.on_summary(from, summary, answer, cx);
             }
             Message::Leaving(summary) => {
-                self.note_leaving(from, true);
+                self.note_kind(from, &message);
                 self.on_summary(from, summary, false, cx);
             }
             Message::Confirm(summary) => self.on_confirm(from, summary, false),

@@ -21,6 +21,10 @@ pub(super) struct Peer {
     pub(super) has: u64,
     /// Whether the peer hands its values over.
     pub(super) is_leaving: bool,
+    /// Whether its last summary was [`Message::Summary`](super::Message::Summary): it is neither stale nor leaving.
+    pub(super) vouches: bool,
+    /// Whether this node has read its table while it was informed and vouched for it (K7).
+    pub(super) is_source: bool,
     /// This node promises to keep that summary once it has saved its own changes up to that number.
     pub(super) promise: Option<(Summary, u64)>,
 }

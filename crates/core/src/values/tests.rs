@@ -173,7 +173,7 @@ fn only_an_informed_neighbour_informs() {
 }
 
 #[test]
-fn stale_neighbour_informs_only_when_it_has_recovered() {
+fn stale_neighbour_informs_but_is_no_source() {
     let mut informed = loaded(small_values(3));
     let summary = Summary::new(instance_id(9), 0, 0, true);
     informed.link_up([9]);
@@ -182,17 +182,16 @@ fn stale_neighbour_informs_only_when_it_has_recovered() {
     informed.handle(Input::LinkDown(name(9).id()));
 
     let mut group = group(vec![Vec::new()], Faults::NONE);
+    informed.command(Command::Stale(true));
     group.start_instance(1, informed.machine, None);
-    group.run_until(|group| group.machines[&0].has_read_informed());
+    group.run_until(|group| group.machines[&0].is_informed());
+    assert!(!group.machines[&0].has_source());
 
-    group.command(1, Command::Stale(true));
-    group.run(Duration::from_secs(5));
-    group.command(0, Command::Compare);
-    group.run(Duration::from_secs(5));
-    assert!(!group.machines[&0].has_read_informed());
-
-    group.command(1, Command::Stale(false));
-    group.run_until(|group| group.machines[&0].has_read_informed());
+    for is_stale in [false, true] {
+        group.command(1, Command::Stale(is_stale));
+        group.run(Duration::from_secs(1));
+        assert_eq!(group.machines[&0].has_source(), !is_stale);
+    }
 }
 
 #[test]

@@ -75,7 +75,7 @@ pub struct Summary {
     pub end: u64,
     /// The hash of all its topics and versions.
     pub hash: u64,
-    /// Whether the instance has got the values from before its start (K6), and from its last outage (K7).
+    /// Whether the instance has got the values from before its start (K6).
     pub is_informed: bool,
 }
 
@@ -158,6 +158,13 @@ pub enum Message {
         /// Whether it has all confirmed values (K11).
         is_complete: bool,
     },
+    /// Like [`Message::Summary`], from a node that may have missed changes in an outage (K7).
+    Stale {
+        /// The description.
+        summary: Summary,
+        /// Whether the sender needs the summary of the receiver.
+        answer: bool,
+    },
 }
 
 /// The timers of the protocol. None runs while all neighbours have the same values, and no exchange is open.
@@ -200,7 +207,7 @@ pub enum Command {
     Saved(u64),
     /// Exchange the values with all other members, as soon as this node is one (K10). The tickets grow from 1.
     Exchange(u64),
-    /// Whether this node may have missed changes in an outage. Meanwhile, it informs no neighbour (K7).
+    /// Tell the neighbours whether this node may have missed changes in an outage (K7).
     Stale(bool),
 }
 

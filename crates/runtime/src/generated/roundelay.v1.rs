@@ -503,6 +503,9 @@ pub struct ValueSummary {
     /// Whether the sender needs the summary of the receiver.
     #[prost(bool, tag = "5")]
     pub answer: bool,
+    /// Whether the sender may have missed changes in an outage.
+    #[prost(bool, tag = "6")]
+    pub is_stale: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AskChanges {

@@ -16,6 +16,10 @@ use std::sync::Arc;
 pub(super) fn from_values(message: &Message) -> v1::Values {
     let (request, body) = match *message {
         Message::Summary { summary, answer } => (0, Body::Summary(from_summary(summary, answer))),
+        // Earlier versions take this for an ordinary summary.
+        Message::Stale { summary, answer } => {
+            (0, Body::Summary(v1::ValueSummary { is_stale: true, ..from_summary(summary, answer) }))
+        }
         Message::Confirm(summary) => (0, Body::Confirm(from_summary(summary, false))),
         Message::Leaving(summary) => (0, Body::Leaving(from_summary(summary, false))),
         Message::Kept(summary) => (0, Body::Kept(from_summary(summary, false))),
@@ -52,6 +56,9 @@ pub(super) fn to_values(message: v1::Values) -> IfKnown<Message> {
     let v1::Values { request, body: Some(body) } = message else { return Ok(None) };
 
     Ok(Some(match body {
+        Body::Summary(it) if it.is_stale => {
+            Message::Stale { summary: to_summary(&it)?, answer: it.answer }
+        }
         Body::Summary(it) => Message::Summary { summary: to_summary(&it)?, answer: it.answer },
         Body::Confirm(summary) => Message::Confirm(to_summary(&summary)?),
         Body::Leaving(summary) => Message::Leaving(to_summary(&summary)?),
@@ -137,7 +144,8 @@ pub(super) fn to_id(id: v1::MessageId) -> MessageId {
 
 fn from_summary(summary: Summary, answer: bool) -> v1::ValueSummary {
     let Summary { instance, end, hash, is_informed, .. } = summary;
-    v1::ValueSummary { instance: from_instance(instance), end, hash, is_informed, answer }
+    let instance = from_instance(instance);
+    v1::ValueSummary { instance, end, hash, is_informed, answer, is_stale: false }
 }
 
 fn to_summary(summary: &v1::ValueSummary) -> Checked<Summary> {

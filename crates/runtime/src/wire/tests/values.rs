@@ -13,7 +13,7 @@ impl Random {
         let instance = self.instance();
         let summary = Summary::new(instance, number, hash, self.flag());
 
-        match self.below(10) {
+        match self.below(11) {
             0 => values::Message::Summary { summary, answer: self.flag() },
             1 => values::Message::Confirm(summary),
             6 => values::Message::Leaving(summary),
@@ -25,6 +25,7 @@ impl Random {
                 is_saved: self.flag(),
                 is_complete: self.flag(),
             },
+            10 => values::Message::Stale { summary, answer: self.flag() },
             2 => values::Message::Ask { request, instance, after: number },
             3 => {
                 let versions = self.list(0..=5, |random| (random.topic(), random.version()));
