@@ -48,6 +48,8 @@ pub(crate) struct Clients<'a> {
     orders: u64,
     /// Whether the tasks of the scenario are planned.
     has_begun: bool,
+    /// Whether a break or a switch has found no member.
+    pub(crate) has_skipped_order: bool,
 }
 
 impl<'a> Clients<'a> {
@@ -71,6 +73,7 @@ impl<'a> Clients<'a> {
             pending: BTreeMap::new(),
             orders: 0,
             has_begun: false,
+            has_skipped_order: false,
         }
     }
 
@@ -169,7 +172,7 @@ impl<'a> Clients<'a> {
                 let node = self.scenario.nodes[0].id();
                 handled.map_err(|fault| fault.at(now, node, format!("client{}", number + 1)))?;
             }
-            Due::Order(..) if self.world.members.is_empty() => {}
+            Due::Order(..) if self.world.members.is_empty() => self.has_skipped_order = true,
             Due::Order(command, mut dice) => {
                 let node = dice.pick(&self.world.members);
                 self.world.outbox.push((ms(1), node, Command::Holds(command)));

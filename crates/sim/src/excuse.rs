@@ -66,6 +66,22 @@ excuses! {
         MixedDeparture,
         /// A fleet with older rules, or with a machine without a disk, did not have to keep its view in a stop.
         MixedShutdown,
+        /// A hand-over or a replacement in a mixed fleet had no holder that had to go on.
+        NoHolder,
+        /// All members had logs, and a view began with a loss after `force` or a lost disk.
+        LossWithLogs,
+        /// `force` had no effect on an unreliable network, and the operator repeated it.
+        RepeatedForce,
+        /// The branches of a split group reunited only when the operator erased disks.
+        EraseToReunite,
+        /// They reunited only when the operator used `force` again.
+        ForceToReunite,
+        /// The table of locks was full, so a member of a split group got no fence to compare.
+        FullLockTable,
+        /// A member with older rules went on looking for others in the idle period.
+        OldMemberSearch,
+        /// A publisher was left alone, and did not have to learn who had its rumor.
+        LonePublisher,
         /// An operator may have split the group, so holds did not have to exclude each other.
         HoldsInSplit,
         /// Backups were restored in a partition, which ends the invariants about views, locks and order.
@@ -80,10 +96,18 @@ excuses! {
     Skipped {
         /// A machine kept the last record of the group, because the nodes would otherwise create another one.
         LastDiskLoss,
-        /// No member ran when an operator wanted to act during the faults.
+        /// The node was down already, did not reach the step of its crash, or was one of two members in a replacement.
+        Crash,
+        /// The node had ended already, or the incidents had begun.
+        Leave,
+        /// No suitable node ran when an operator wanted to act.
         Intervention,
         /// All members have older rules, which know no size.
         Resize,
+        /// All machines were members.
+        RestartOfObservers,
+        /// No member was ahead of the others, so none outlived a power failure.
+        Survivor,
         /// The view was not full, had mixed storage, or fewer than two candidates.
         CrashLoop,
         /// No observer could take a place.

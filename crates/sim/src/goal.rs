@@ -138,6 +138,11 @@ impl Goals {
         self.left.contains(&who)
     }
 
+    /// Whether a running node has not been told that all have heard its rumor.
+    pub(crate) fn has_waiting_publisher(&self) -> bool {
+        !self.followed.is_empty()
+    }
+
     /// Returns the decided views from this number on.
     pub(crate) fn views_since(&self, number: u64) -> impl Iterator<Item = &View> {
         self.decided.range(number..).map(|(_, view)| view)

@@ -105,6 +105,8 @@ struct Run<'a, P: SystemUnderTest> {
     /// The values, if the applications set any.
     values: Option<Values>,
     excuses: Excuses,
+    /// The number of crashes that were due, and have not ended an instance so far.
+    missed_crashes: usize,
     goals: Goals,
     applications: BTreeMap<NodeId, Application>,
     clients: Clients<'a>,
@@ -191,6 +193,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             branches: Branches::new(invariants),
             values: scenario.has_values().then(Values::default),
             excuses: Excuses::default(),
+            missed_crashes: 0,
             goals: Goals::default(),
             applications: scenario.nodes.iter().map(application).collect(),
             clients: Clients::new(scenario),
@@ -219,11 +222,18 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
 
     fn report(mut self, healing: Duration) -> Report {
         let scenario = self.scenario;
-        let no_group =
-            (scenario.group && !scenario.group_can_start()).then_some(Excuse::NoBootstrap);
-        let drops = (!scenario.gossip_retains()).then_some(Excuse::DroppedRumors);
-        for excuse in [self.standstill, self.branches.excuse, no_group, drops].into_iter().flatten()
-        {
+        let excuses = [
+            self.standstill,
+            self.branches.excuse,
+            self.branches.has_tolerated_loss().then_some(Excuse::LossWithLogs),
+            (scenario.group && !scenario.group_can_start()).then_some(Excuse::NoBootstrap),
+            (!scenario.gossip_retains()).then_some(Excuse::DroppedRumors),
+            (scenario.gossip_retains() && self.goals.has_waiting_publisher())
+                .then_some(Excuse::LonePublisher),
+            (self.missed_crashes > 0).then_some(Excuse::Crash),
+            self.clients.has_skipped_order.then_some(Excuse::Intervention),
+        ];
+        for excuse in excuses.into_iter().flatten() {
             self.excuses.note(excuse);
         }
 
@@ -362,13 +372,15 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             self.goals.see(who, seen);
             let Seen::Sent(to, message) = seen else { continue };
             self.links.count_copies(to, message);
-            if self.quiet
-                && !is_background(message, self.scenario, self.standstill.is_some())
-                && !is_search_of_old_member(who, message)
-            {
+            if !self.quiet || is_background(message, self.scenario, self.standstill.is_some()) {
+                continue;
+            }
+
+            if !is_search_of_old_member(who, message) {
                 let message = format!("{message:?}");
                 return Err(Failure::Restless { time, name: name(), message });
             }
+            self.excuses.note(Excuse::OldMemberSearch);
         }
         if step.ended.is_some() {
             self.on_crash_in_step(node);

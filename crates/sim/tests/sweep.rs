@@ -3,7 +3,7 @@
 //! The second test runs only the fleets among a range of seeds:
 //!
 //! ```text
-//! FLEET_SEEDS=9000000..9010000 cargo test --workspace --test simulator -- chosen_fleets --nocapture
+//! FLEET_SEEDS=9000000..9010000 cargo test --release -p roundelay-sim --test simulator -- --ignored --nocapture chosen_fleets
 //! ```
 
 use roundelay_core::{
@@ -18,7 +18,7 @@ use roundelay_sim::{
     fault::Tally,
     goal::Counts,
 };
-use std::{env, sync::Mutex, thread};
+use std::{env, iter, ops::Range, sync::Mutex, thread};
 
 const SEEDS: u64 = 1000;
 
@@ -38,14 +38,26 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::EarlyHandOver => 4,
         Excuse::MixedDeparture => 22,
         Excuse::MixedShutdown => 15,
+        Excuse::NoHolder => 16,
+        Excuse::LossWithLogs => 12,
+        Excuse::RepeatedForce => 1,
+        Excuse::EraseToReunite => 4,
+        Excuse::ForceToReunite => 6,
+        Excuse::FullLockTable => 16,
+        Excuse::OldMemberSearch => 22,
+        Excuse::LonePublisher => 1,
         Excuse::HoldsInSplit => 15,
         Excuse::HistoryAfterRestore => 32,
         Excuse::HistoryAfterOverlap => 3,
         Excuse::DroppedRumors => 70,
         Excuse::NoBootstrap => 20,
         Excuse::LastDiskLoss => 16,
-        Excuse::Intervention => 25,
-        Excuse::Resize => 1,
+        Excuse::Crash => 210,
+        Excuse::Leave => 70,
+        Excuse::Intervention => 32,
+        Excuse::Resize => 3,
+        Excuse::RestartOfObservers => 3,
+        Excuse::Survivor => 7,
         Excuse::CrashLoop => 20,
         Excuse::HandOver => 10,
         Excuse::Departure => 10,
@@ -58,20 +70,7 @@ fn budget(excuse: Excuse) -> u64 {
 
 #[test]
 fn thousand_seeds_pass_and_cover_all_faults() {
-    let totals = Mutex::default();
-    thread::scope(|scope| {
-        scope.spawn(|| (0..SEEDS / 2).for_each(|seed| run(seed, &totals)));
-        (SEEDS / 2..SEEDS).for_each(|seed| run(seed, &totals));
-    });
-
-    let Totals { counts, faults, excuses, old_proposals, failed } = totals.into_inner().unwrap();
-    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
-    for excuse in Excuse::ALL.iter().copied() {
-        assert!(
-            excuses.of(excuse) <= budget(excuse),
-            "{excuse:?} exceeds its budget: {excuses:#?}"
-        );
-    }
+    let Totals { counts, faults, old_proposals, .. } = sweep(0..SEEDS, |_| true);
 
     assert_exercised(&counts);
     assert_injected(&faults);
@@ -79,17 +78,12 @@ fn thousand_seeds_pass_and_cover_all_faults() {
 }
 
 #[test]
+#[ignore = "a long run; see docs/internals/testing.md"]
 fn chosen_fleets_pass() {
-    let Ok(seeds) = env::var("FLEET_SEEDS") else { return };
-    let (first, end) = seeds.split_once("..").expect("FLEET_SEEDS is a range");
-    let seeds = first.parse::<u64>().unwrap()..end.parse().unwrap();
+    let seeds = env::var("FLEET_SEEDS").unwrap_or_default();
+    let (first, end) = seeds.split_once("..").expect("FLEET_SEEDS is a range such as 0..10000");
 
-    let totals = Mutex::default();
-    seeds.filter(|seed| seed % 10 == 9).for_each(|seed| run(seed, &totals));
-
-    let Totals { excuses, failed, .. } = totals.into_inner().unwrap();
-    println!("excuses: {excuses:?}");
-    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
+    sweep(first.parse().unwrap()..end.parse().unwrap(), |seed| seed % 10 == 9);
 }
 
 #[derive(Default)]
@@ -99,6 +93,29 @@ struct Totals {
     excuses: Excuses,
     old_proposals: u64,
     failed: Vec<u64>,
+}
+
+/// Runs the chosen seeds of a range on all cores. All of them have to pass, within the budgets for that range.
+fn sweep(range: Range<u64>, is_chosen: fn(&u64) -> bool) -> Totals {
+    let thousands = (range.end - range.start).div_ceil(SEEDS);
+    let seeds = Mutex::new(range.filter(is_chosen));
+    let next = || seeds.lock().unwrap().next();
+
+    let totals = Mutex::default();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| iter::from_fn(next).for_each(|seed| run(seed, &totals)));
+        }
+    });
+
+    let totals: Totals = totals.into_inner().unwrap();
+    println!("excuses: {:?}", totals.excuses);
+    assert!(totals.failed.is_empty(), "these seeds have failed: {:?}", totals.failed);
+    for &excuse in Excuse::ALL {
+        let runs = totals.excuses.of(excuse);
+        assert!(runs <= thousands * budget(excuse), "{excuse:?} exceeds its budget");
+    }
+    totals
 }
 
 fn run(seed: u64, totals: &Mutex<Totals>) {

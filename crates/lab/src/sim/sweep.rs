@@ -217,7 +217,8 @@ fn print(outcome: &Outcome, wall: Duration, cpu: Duration, jobs: usize, out: &mu
     }
 }
 
-fn page(Outcome { seeds, totals, failures }: &Outcome, selection: Selection) -> Page {
+fn page(outcome: &Outcome, selection: Selection) -> Page {
+    let Outcome { seeds, totals, failures } = outcome;
     let [passed, steps, seconds] =
         [seeds.end - seeds.start, totals.steps, totals.virtual_time.as_secs()].map(grouped);
     let about = format!(
@@ -230,8 +231,8 @@ fn page(Outcome { seeds, totals, failures }: &Outcome, selection: Selection) -> 
         page.alarm(&format!("Seed {seed} violates {}: {failure}", failure.property()));
         page.table(false, &[], [["reproduce", &Case::new(*seed, selection).reproduction()]]);
     }
-    if failures.is_empty() {
-        let verdict = [excuses::verdict(&totals.excuses), format!("hash {:016x}", totals.hash)];
+    if !outcome.is_cut_short() {
+        let verdict = [outcome.verdict(), format!("hash {:016x}", totals.hash)];
         page.table(false, &[], iter::once(verdict).chain(excuses::rows(&totals.excuses)));
     }
     page.charts(&counts::charts(&totals.counts, &totals.faults));

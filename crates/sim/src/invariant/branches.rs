@@ -40,6 +40,12 @@ impl Branches {
         !self.forced.is_empty()
     }
 
+    /// Whether members with logs have lost messages on any branch.
+    pub(crate) fn has_tolerated_loss(&self) -> bool {
+        let forced = self.forced.iter().map(|forced| &forced.invariants);
+        forced.chain([&self.first]).any(|it| it.table.durability.has_tolerated_loss)
+    }
+
     /// Checks one step of the instance `who`.
     pub(crate) fn check<P: SystemUnderTest>(
         &mut self,
@@ -57,8 +63,10 @@ impl Branches {
             return self.first.check(who, step);
         }
 
-        let status = step.machine.node().brief_status().founding;
-        self.groups.extend(status.and_then(|status| Some((who, status.run?))));
+        // A status costs more than the step, and most nodes are in an open group.
+        let node = step.machine.node();
+        let id = node.open_group().map(|it| it.run).or_else(|| node.brief_status().founding?.run);
+        self.groups.extend(id.map(|id| (who, id)));
 
         // An instance without a group may join any branch.
         let group = self.groups.get(&who).copied();

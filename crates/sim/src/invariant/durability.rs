@@ -21,8 +21,10 @@ pub(super) struct Durability {
     members: BTreeSet<NodeId>,
     /// Nodes that have used a log since then.
     logged: BTreeSet<NodeId>,
-    /// Whether a member has restarted without its disk.
+    /// Whether a member has restarted without its disk, or `force` has given one up.
     has_lost_disk: bool,
+    /// Whether a view has begun with a loss since then.
+    pub(super) has_tolerated_loss: bool,
     logs: BTreeMap<Instance, Log>,
 }
 
@@ -70,9 +72,10 @@ impl Invariant for Durability {
                 return self.logs.get_mut(&who).map_or(Ok(()), |log| log.on_send(message));
             }
             Seen::Emitted(stack::Event::View { view, loss: true, .. })
-                if !self.has_lost_disk && self.members.is_subset(&self.logged) =>
+                if self.members.is_subset(&self.logged) =>
             {
-                return Err(format!("view {} begins with a loss", view.number));
+                ensure!(self.has_lost_disk, "view {} begins with a loss", view.number);
+                self.has_tolerated_loss = true;
             }
             _ => {}
         }

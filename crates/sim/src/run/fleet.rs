@@ -69,6 +69,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Targets::Observers => !members.contains(&who.node),
             Targets::All => true,
         });
+        if chosen.is_empty() {
+            self.excuses.note(Excuse::Intervention);
+        }
 
         for who in chosen {
             let at = self.sim.now() + dice.up_to(spread);
@@ -82,11 +85,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn resize(&mut self, size: usize) {
         let mut members = self.members();
         members.retain(|node| self.scenario.machine(*node) != Machine::Old);
+        let Some(first) = members.first() else { return self.excuses.note(Excuse::Resize) };
 
-        if let Some(first) = members.first() {
-            let node = self.dice_of(*first).pick(&members);
-            self.sim.command(node, Command::Roles(roles::Command::Resize(size)));
-        }
+        let node = self.dice_of(*first).pick(&members);
+        self.sim.command(node, Command::Roles(roles::Command::Resize(size)));
     }
 
     /// Returns the running members of the newest view.

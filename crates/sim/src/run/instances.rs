@@ -15,8 +15,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn apply(&mut self, control: Control) {
         match control {
             // The instance may have crashed in the meantime.
-            Control::Leave(who) | Control::Stop(who) if !self.is_alive(who) => {}
-            Control::Leave(_) if self.has_incidents => {}
+            Control::Stop(who) if !self.is_alive(who) => {}
+            Control::Leave(who) if !self.is_alive(who) || self.has_incidents => {
+                self.excuses.note(Excuse::Leave);
+            }
             Control::Leave(who) => self.leave(who.node),
             Control::Depart(who) => self.depart(who),
             Control::LimitLeave(who, until) => self.limit_leave(who, until),
@@ -56,14 +58,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn crash(&mut self, outage: Outage) {
         let node = outage.node;
         if let Some(crash_point) = outage.crash_point {
+            self.missed_crashes += 1;
             self.sim.plan_crash(node, crash_point);
         } else {
+            self.missed_crashes += usize::from(!self.sim.runs(node));
             self.sim.crash(node);
             self.on_crash(outage);
         }
     }
 
     pub(super) fn on_crash_in_step(&mut self, node: NodeId) {
+        self.missed_crashes -= 1;
         let outage = self.scenario.fault_plan.outages.iter().find(|outage| outage.node == node);
         self.on_crash(*outage.expect("only an outage plans a crash"));
     }

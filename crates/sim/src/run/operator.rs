@@ -17,6 +17,7 @@ use crate::{
     fault::Fault,
     goal::{GRANTED, REUNITED},
     invariant::{Branches, Instance},
+    limits::Meter,
     network::{Partition, Rule, Shape},
     scenario::Scenario,
     sim::{Disk, Simulator, Step},
@@ -52,6 +53,7 @@ pub(super) struct Operator<'a, 's, P: SystemUnderTest> {
     clients: &'a mut Clients<'s>,
     watch: &'a mut dyn FnMut(&Step<'_, P>),
     branches: &'a mut Branches,
+    meter: &'a mut Meter,
     excuses: &'a mut Excuses,
     dice: Dice,
     nodes: Vec<NodeId>,
@@ -72,7 +74,7 @@ pub(super) struct Operator<'a, 's, P: SystemUnderTest> {
 
 impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
     pub(super) fn new(run: &'a mut Run<'s, P>) -> Self {
-        let Run { scenario, sim, clients, watch, branches, excuses, .. } = run;
+        let Run { scenario, sim, clients, watch, branches, meter, excuses, .. } = run;
 
         Self {
             nodes: sim.running().map(|(node, _)| node).collect(),
@@ -81,6 +83,7 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
             clients,
             watch: *watch,
             branches,
+            meter,
             excuses,
             dice: Dice::new(scenario.seed ^ STREAM),
             island: Vec::new(),
@@ -178,6 +181,7 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
                 if waiting.is_empty() {
                     break;
                 }
+                self.excuses.note(Excuse::EraseToReunite);
                 for node in waiting {
                     self.restart(node, Some(Disk::default()));
                 }
@@ -204,6 +208,7 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
 
     /// Uses `force`. Switches off the nodes that make it fail, until it has succeeded.
     fn recover_at(&mut self, node: NodeId) -> Result<(), Failure> {
+        self.excuses.note(Excuse::ForceToReunite);
         self.obstacles.clear();
         loop {
             self.force(node);
@@ -354,10 +359,13 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
 
             (self.watch)(&step);
             let who = Instance { node: step.node, id: step.machine.node().instance() };
-            self.branches.check(who, &step).map_err(|violation| Failure::Violation {
-                violation,
-                name: self.scenario.name(who.node).into(),
-            })?;
+            self.branches
+                .check(who, &step)
+                .and_then(|()| self.meter.measure(self.scenario, &step))
+                .map_err(|violation| Failure::Violation {
+                    violation,
+                    name: self.scenario.name(who.node).into(),
+                })?;
             self.clients.observe(&step)?;
             let (node, events) = (step.node, step.events().cloned().collect::<Vec<_>>());
             for event in events {
@@ -390,6 +398,7 @@ impl<'a, 's, P: SystemUnderTest> Operator<'a, 's, P> {
             },
             // The first part of the run may have filled the table of locks.
             Event::Lock(tokenring::Event::Refused { reason: Refusal::TooMany, .. }) => {
+                self.excuses.note(Excuse::FullLockTable);
                 self.ledger.serve(node);
             }
             event => {

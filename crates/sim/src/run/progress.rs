@@ -74,8 +74,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let saved = views.max_by_key(|view| view.number);
 
         // A later view may be decided although no running node has saved it.
+        let decided = self.goals.views_since(0).last().into_iter().chain(&self.goals.newest);
         let mut views =
-            self.goals.views_since(0).last().into_iter().chain(&self.goals.newest).chain(saved);
+            decided.filter(|view| saved.is_none_or(|it| it.number <= view.number)).chain(saved);
         views.find_map(|view| self.goals.standstill(view, self.scenario, |who| self.fate(who)))
     }
 

@@ -80,8 +80,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return Ok(());
         }
 
-        let faults = &self.scenario.fault_plan;
-        self.sim.network.add([Rule::loss(faults.loss), Rule::duplication(faults.duplication)]);
+        self.disturb_network();
         self.add_work(dice);
         self.pass(dice.up_to(ms(2000)))?;
         self.resize(size);
@@ -160,10 +159,14 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     fn stop_observers(&mut self) {
         let members = self.members();
-        for who in self.running() {
-            if !members.contains(&who.node) {
-                self.kill(who.node);
-            }
+        let mut observers = self.running();
+        observers.retain(|who| !members.contains(&who.node));
+        if observers.is_empty() {
+            self.excuses.note(Excuse::RestartOfObservers);
+        }
+
+        for who in observers {
+            self.kill(who.node);
         }
     }
 
@@ -182,9 +185,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
                     continue;
                 }
 
-                if dice.chance(kills) && run.members().len() >= 3 {
+                if !dice.chance(kills) {
+                    run.leave(node);
+                } else if run.members().len() >= 3 {
                     run.kill(node);
                 } else {
+                    run.excuses.note(Excuse::Crash);
                     run.leave(node);
                 }
                 run.expect(ONE_VIEW, "a machine does not leave", |run| !run.sim.runs(node))?;
@@ -215,12 +221,32 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.ensure(STABLE, "the view changes without a quorum", self.view_number() == before)?;
 
         let names = dead.iter().map(|node| self.scenario.node(*node).config.name.clone());
+        self.force(survivors[0], Command::Force(names.collect()), dice)
+    }
+
+    /// Recovers the group while the network is unreliable. The operator repeats a command that has had no effect.
+    pub(super) fn force(&mut self, node: NodeId, command: Command, dice: &mut Dice) -> Outcome {
+        let before = self.view_number();
         self.sim.count(Fault::Force);
-        self.sim.command(survivors[0], Command::Force(names.collect()));
+
+        self.disturb_network();
+        self.sim.command(node, command.clone());
+        self.pass(dice.up_to(ms(3000)))?;
+        self.sim.heal();
+
+        if !self.wait_for(REPLACEMENT_TIME, |run| run.view_number() > before)? {
+            self.excuses.note(Excuse::RepeatedForce);
+            self.sim.command(node, command);
+        }
         self.await_working_group()?;
 
         self.add_work(dice);
         Ok(())
+    }
+
+    fn disturb_network(&mut self) {
+        let faults = &self.scenario.fault_plan;
+        self.sim.network.add([Rule::loss(faults.loss), Rule::duplication(faults.duplication)]);
     }
 
     /// Checks that a healthy holder and the record of a job outlast an incident. The invariants check the fences.
@@ -229,9 +255,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
         dice: &mut Dice,
         incident: impl FnOnce(&mut Self, &mut Dice) -> Outcome,
     ) -> Outcome {
-        self.assign(self.members()[0], vec![(Duration::ZERO, Task::Job(Duration::ZERO))]);
-        self.pass(ms(1000))?;
-        if !self.has_old_machine() {
+        self.run_job()?;
+        if self.has_old_machine() {
+            self.excuses.note(Excuse::NoHolder);
+        } else {
             self.add_holder(dice)?;
         }
 
@@ -246,6 +273,20 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.clients.counts().outlasted += u64::from(self.clients.count_healthy().1 > 0);
         self.clients.dismiss(self.sim.now());
         Ok(())
+    }
+
+    /// Gives all members a record of the job. The first call may miss its period while it waits for a lease.
+    fn run_job(&mut self) -> Outcome {
+        let has_record = |run: &Self| run.oldest_job_record().is_some();
+
+        for _ in 0..2 {
+            self.assign(self.members()[0], vec![(Duration::ZERO, Task::Job(Duration::ZERO))]);
+            self.pass(ms(1000))?;
+            if self.wait_for(REPLACEMENT_TIME, has_record)? {
+                break;
+            }
+        }
+        self.ensure(SURVIVES, "a job has no record", has_record(self))
     }
 
     fn add_holder(&mut self, dice: &mut Dice) -> Outcome {

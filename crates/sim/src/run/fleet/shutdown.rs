@@ -43,6 +43,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let is_mixed =
             self.is_mixed() || candidates.iter().any(|it| kind(it) != kind(&candidates[0]));
         if is_mixed {
+            self.excuses.note(Excuse::NoHolder);
             leave(self, dice)?;
         } else {
             self.keeping_state(dice, leave)?;
@@ -106,7 +107,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Starts machines that have stopped. The group must continue, unless it depends on some without disks.
     pub(super) fn restart_after_stop(&mut self, machines: &[NodeId]) -> Outcome {
         self.restart_all(machines);
-        self.standstill = self.reach_goals(Self::explain_standstill)?.and(Some(Excuse::LostInStop));
+        self.standstill = match self.reach_goals(Self::explain_standstill)? {
+            Some(Excuse::MajorityLost) => Some(Excuse::LostInStop),
+            other => other,
+        };
         Ok(())
     }
 
@@ -138,11 +142,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             .map(|(name, _)| name)
             .filter(|name| !self.sim.runs(name.id()));
         let command = Command::Recover { dead: dead.collect(), fence_above: 0 };
-
-        self.sim.count(Fault::Force);
-        self.sim.command(node, command);
-        self.await_working_group()?;
-        self.add_work(dice);
+        self.force(node, command, dice)?;
 
         // The lost machine may return after all, and must not leave two groups behind.
         machines.extend(last.members.iter().map(|member| member.id).filter(|_| dice.chance(500)));
@@ -162,7 +162,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         let continues = |run: &Self| run.view_number() > last.number;
         if !self.wait_for(STANDSTILL_TIME, continues)?
-            && let Some(excuse) = self.explain_wait(last, machines)
+            && let Some(excuse) = self.explain_wait(last)
         {
             self.excuses.note(excuse);
             self.restart_all(machines);
@@ -171,9 +171,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Returns the reason why a majority of this view may wait for the other machines, if there is one.
-    fn explain_wait(&self, view: &View, machines: &[NodeId]) -> Option<Excuse> {
+    fn explain_wait(&self, view: &View) -> Option<Excuse> {
         let scenario = self.scenario;
-        if machines.iter().any(|node| scenario.machine(*node) == Machine::Old) {
+        if view.members.iter().any(|member| scenario.machine(member.id) == Machine::Old) {
             return Some(Excuse::WaitBesideOldMember);
         }
 
@@ -219,6 +219,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let members = self.members();
         let has_survivor = members.len() >= 3 && dice.chance(500);
         let ahead = self.await_lead()?;
+        if has_survivor && ahead.is_none() {
+            self.excuses.note(Excuse::Survivor);
+        }
 
         for node in machines.iter().copied() {
             if has_survivor && Some(node) == ahead {
