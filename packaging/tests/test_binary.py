@@ -57,7 +57,9 @@ def test_wheel_brings_its_dependencies(wheel: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("project", [".", "python"])
 def test_wheel_builds_from_its_source_archive(project: str, tmp_path: Path) -> None:
     arguments = ["-m", "build", "--no-isolation", "--outdir", str(tmp_path), project]
-    run(sys.executable, *arguments, WHEEL_PROGRAM=str(PROGRAM))
+    program = tmp_path / "roundelay"
+    run("strip", "-o", program, PROGRAM)
+    run(sys.executable, *arguments, WHEEL_PROGRAM=str(program))
 
     target, wheel = tmp_path / "installed", next(tmp_path.glob("*.whl"))
     run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", target, wheel)

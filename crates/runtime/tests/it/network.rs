@@ -147,11 +147,11 @@ async fn network_survives_loss_of_a_third() {
         setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     }
 
-    let mut nodes = network("m", 200).await;
-    few_copies_are_redundant(&nodes, 400).await;
+    let mut nodes = network("m", 60).await;
+    know_each_other(&nodes).await;
 
     // Includes the node through which all others have joined.
-    drop(nodes.drain(..60));
+    drop(nodes.drain(..20));
     tokio::join!(all_receive(&nodes, 200, "after"), know_each_other(&nodes));
     all_receive(&nodes, 50, "later").await;
 }

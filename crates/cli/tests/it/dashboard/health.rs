@@ -18,19 +18,28 @@ fn dead_member_is_shown() {
     let _holder = group.hold(2, "nightly");
     group.kill(&[2]);
 
-    let mut next = group.spawn(0, "lock nightly -- true");
-    wait_until("the remaining lease in the list of locks", || {
-        assert!(next.is_running(), "the list did not show that the lock waits for a lease");
-        group.json(0, "locks")["locks"][0]["lease_ms"].as_u64().is_some_and(|left| left <= 5500)
-    });
-    next.expect_exit(0);
-
+    group.ok(0, "lock nightly -- true");
     assert_eq!(group.json(0, "status")["missing"][0]["name"], "web3");
     assert_contains(&group.run(0, "doctor").stdout, "web3: gone");
     if let Some(browser) = &browser {
         browser.wait_health("All 2 members are online; gone: web3");
     }
     group.stop();
+}
+
+/// The lease outlasts the test, so a slow machine cannot miss it.
+#[test]
+fn remaining_lease_is_listed() {
+    let mut group = Group::listed(3, "--data-dir $NAME --lease 60s");
+    group.ok(0, "holds off");
+    let _holder = group.hold(2, "nightly");
+    group.kill(&[2]);
+
+    let mut next = group.spawn(0, "lock nightly -- true");
+    wait_until("the remaining lease in the list of locks", || {
+        group.json(0, "locks")["locks"][0]["lease_ms"].as_u64().is_some_and(|left| left <= 66_000)
+    });
+    assert!(next.is_running());
 }
 
 #[test]

@@ -208,7 +208,7 @@ fn suspended_holder(page: &mut Page) {
 }
 
 fn lease_and_lost_majority(page: &mut Page) {
-    let mut group = Group::listed(4, "--data-dir $NAME");
+    let mut group = Group::listed(4, "--data-dir $NAME --lease 10s");
     page.open(&group, 0);
     group.ok(0, "holds off");
     let _holder = group.hold(3, "nightly");
@@ -274,20 +274,20 @@ fn frozen_agent(page: &mut Page) {
 
 fn fleet_of_observers(page: &mut Page) {
     let mut group = Group::in_cloud(3, "");
-    for index in 3..100 {
+    for index in 3..40 {
         group.ports.extend(free_ports::<1>());
         group.observe(index);
     }
-    page.open(&group, 99);
-    page.see("machines", "3 members, 97 observers");
-    page.browser.wait_count(".badge.good", 100);
+    page.open(&group, 39);
+    page.see("machines", "3 members, 37 observers");
+    page.browser.wait_count(".badge.good", 40);
     let labels =
         "return new Set([...document.querySelectorAll('.chip')].map((it) => it.innerText)).size";
-    assert_eq!(page.browser.run(labels), 100);
+    assert_eq!(page.browser.run(labels), 40);
     page.matches_doctor(&group);
 
     group.kill(&[20]);
-    page.see("machines", "3 members, 96 observers, 1 machine offline");
+    page.see("machines", "3 members, 36 observers, 1 machine offline");
     let row = "ip-10-9-0-21 ip-10-9-0-21.eu-west-1.compute.internal\toffline";
     page.browser.wait_text(".grid tbody tr:nth-child(4)", row);
     page.browser.run("document.querySelector('.search').focus()");

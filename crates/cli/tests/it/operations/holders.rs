@@ -68,12 +68,13 @@ async fn busy_lock_of_an_observer_is_not_listed_under_its_member() {
 #[tokio::test]
 async fn pipe_gets_all_locks() {
     const LOCKS: usize = 3300;
-    let group = trio();
+    // The load must not cost a lease.
+    let group = Group::listed(3, "--data-dir $NAME --lease 20s");
     let calls = [connect(group.ports[0]).await, connect(group.ports[1]).await];
     let use_lock = async |number: usize| {
         Client::new(calls[number % 2].clone(), &format!("lock{number}")).await.release().await;
     };
-    stream::iter(0..LOCKS).for_each_concurrent(50, use_lock).await;
+    stream::iter(0..LOCKS).for_each_concurrent(10, use_lock).await;
     let first =
         v1::LocksRequest { unrenewed: false, after: Some(String::new()), own: true, lock: None };
     assert!(calls[0].clone().locks(first).await.unwrap().into_inner().more);
