@@ -8,11 +8,6 @@ RELEASES := $(shell cat $(RELEASE_LIST))
 # The commits that agents are upgraded from and downgraded to.
 export BEFORE ?= $(lastword $(RELEASES))
 
-# The tests that `make model` leaves out. CI skips the slowest models; smaller ones check the same rules.
-SKIP ?=
-LONGEST = one_of_three_wants_it_again all_three_want_it one_sends_and_another_leaves \
-  a_reader_is_left_out a_sender_is_restarted two_suspect one_suspects_and_two_send two_of_four_start
-
 TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
 DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
 # `make before` puts the sources and the program of each commit into a directory below this one.
@@ -65,41 +60,40 @@ TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
 # Most of their tests wait for processes, so more of them run at once than a small machine has cores.
 THREADS ?= 6
 
-.PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms instructions
+.PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms check-arm64 instructions
 .PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
 .PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
-	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
+	@sed -n 's/^\([a-z0-9-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
-CHECK = fmt clippy test-units sim-short
-
-check: $(CHECK)                      ## format, lints, step tests and a short simulation; starts no agent
+check: fmt clippy test-units sim-short ## format, lints, step tests and a short simulation; starts no agent
 
 # The steps of `make test`. `.ci/steps` explains the three lists.
-FIRST = build-tests python-if-possible lecture-if-possible
-WAITING = test-units test-docs test-processes test-dashboard test-lecture test-python test-bench
+FIRST = build-tests python-if-possible+lecture-if-possible
+WAITING = test-units test-docs test-processes test-dashboard test-lecture+test-python test-bench
 COMPUTING = test-simulator test-agents
 
 test:                                ## all tests, with a summary of times, failures and skipped tests
-	@.ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(filter-out $(FIRST),$(WAITING))' '$(COMPUTING)'
+	@.ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(WAITING)' '$(COMPUTING)'
 
 ci: test                             ## all checks of CI
-ci: export SKIP = $(LONGEST)
 # `test-simulator` has the first thousand.
 ci: export SWEEP = 1000..3000
-ci ci-full: FIRST := $(CHECK) $(INSTALL_TOOLS) doc deny lint-python lint-browser platforms instructions before $(FIRST)
+# Cargo locks the directory of a profile, so steps that run side by side have different ones.
+ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) deny+lint-python+lint-browser \
+  build-tests+platforms doc+instructions before+lecture-if-possible
 ci ci-full: WAITING += demo fleet
-ci ci-full: COMPUTING += model sim
-# `test-simulator` has the other models.
-ci ci-full: export MODELS = --ignored
+ci ci-full: COMPUTING += sim
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
 ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
 ci-full: BEFORE = $(RELEASES)
+ci-full: FIRST += check-arm64
 ci-full: WAITING += test-older test-many-members
+ci-full: COMPUTING += model
 ci-full: export AGENT_SEEDS = 0..100
 ci-full: export SWEEP = 0..100000
 
@@ -174,10 +168,8 @@ test-arm64:                          ## an emulated arm64 agent in a group of na
 	ARM64_PROGRAM='$(abspath $(TARGET_DIR))/$(ARM64)/debug/roundelay' \
 	  $(CARGO) test --workspace --locked --test it -- --ignored platforms::arm64
 
-MODELS ?= --include-ignored
-
 model:                               ## all states of small groups, with their counts
-	$(call run_tests,--test simulator) model $(MODELS) --nocapture $(SKIP:%=--skip %)
+	$(call run_tests,--test simulator) model --include-ignored --nocapture
 
 fix: python-if-possible              ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
@@ -200,10 +192,16 @@ lint-browser:                        ## the linter and the type checker for the 
 	  browser/node_modules/.bin/eslint --config browser/eslint.config.js $(TYPED_SCRIPTS) && \
 	  browser/node_modules/.bin/tsc --project browser
 
-platforms:                           ## checks the code for macOS and arm64, the library for FreeBSD, and the release workflow
+# A check runs no code, so the C library need not be optimized.
+cross_check = $(call cross,check,$(1),--target-dir '$(TARGET_DIR)/platforms' --config profile.dev.package.aws-lc-sys.opt-level=0 $(2))
+
+platforms:                           ## checks the code for macOS on arm64, the library for FreeBSD, and the release workflow
 	@$(call with_tool,actionlint) $(CROSS) actionlint
-	@$(call with_tool,cargo-zigbuild) $(call cross,check,aarch64-apple-darwin) && $(call cross,check,$(ARM64)) && \
-	  $(call cross,check,x86_64-unknown-freebsd,--package roundelay --no-default-features --features 'disk recording')
+	@$(call with_tool,cargo-zigbuild) $(call cross_check,aarch64-apple-darwin) && \
+	  $(call cross_check,x86_64-unknown-freebsd,--package roundelay --no-default-features --features 'disk recording')
+
+check-arm64:                         ## checks the code for Linux on arm64
+	@$(call with_tool,cargo-zigbuild) $(call cross_check,$(ARM64))
 
 lint-python: python-if-possible
 	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \

@@ -95,9 +95,9 @@ function print_skipped(    reason, count, steps, i, rest, lines) {
         lines = lines sprintf("  %d %s: %s\n", count, count == 1 ? "test" : "tests", reason)
     }
 
-    count = split(planned, steps)
+    count = split(planned, steps, /[ +]+/)
     for (i = 1; i <= count; i++) {
-        if (!(steps[i] in has_run)) rest = rest " " steps[i]
+        if (steps[i] != "" && !(steps[i] in has_run)) rest = rest " " steps[i]
     }
     if (rest != "") lines = lines "  make" rest ": an earlier step has failed\n"
 
