@@ -62,7 +62,7 @@ pub struct Readiness {
     has_been_connected: bool,
     /// Whether the agent has lost its connection since it last began to catch up.
     was_cut_off: bool,
-    /// Whether it has been without its group, and has not compared its values with current ones since.
+    /// Whether it has been without its group or a source, and has not compared its values with current ones since.
     is_stale: bool,
 }
 
@@ -151,7 +151,12 @@ impl Readiness {
         let is_connected = self.majority(facts).is_ok() && !progress.is_isolated;
         self.was_cut_off |= !is_connected && (self.has_been_connected || self.catch_up.is_none());
         self.has_been_connected |= is_connected;
-        self.is_stale |= !is_connected || self.was_cut_off || was_paused;
+
+        // The neighbours of a member include its majority. Those of an observer may all be cut off with it, before its calls
+        // to a member fail and after they work again.
+        let has_source =
+            facts.path == Path::Own || progress.has_source || progress.has_member_without_values;
+        self.is_stale |= !is_connected || !has_source || self.was_cut_off || was_paused;
 
         // All that the node knows about its neighbours may be from before the outage.
         if was_paused || (is_connected && take(&mut self.was_cut_off)) {
@@ -161,10 +166,6 @@ impl Readiness {
             return true;
         }
 
-        // The neighbours of a member include its majority. Those of an observer may all have been cut off with it: its calls
-        // can reach a member again before any link of gossip does.
-        let has_source =
-            facts.path == Path::Own || progress.has_source || progress.has_member_without_values;
         let has_compared = progress.has_compared && now >= self.resumes_until;
         if is_connected && has_compared && has_source {
             self.is_stale = false;
@@ -321,7 +322,7 @@ impl Readiness {
 
         let lags = self.progress.lacks_since.is_some_and(|since| facts.now.since(since) > LAG_MAX);
         Reason::Behind.when(lags || self.progress.misses_values)?;
-        Reason::Behind.when(self.was_cut_off || self.catch_up.is_some())
+        Reason::Behind.when(self.is_stale || self.was_cut_off || self.catch_up.is_some())
     }
 
     fn group(&self, facts: &Facts) -> Verdict {

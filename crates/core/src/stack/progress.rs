@@ -66,7 +66,7 @@ impl Stack {
             has_member_without_values: self.has_member_without_values(),
             has_compared: values
                 .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
-            has_source: values.is_none_or(Values::has_source),
+            has_source: values.is_none_or(|it| it.sources().any(|peer| self.is_up(peer))),
             is_isolated: values
                 .is_some_and(|it| !is_only_member && !it.peers().any(|peer| self.is_up(peer))),
             lacks_since: values.and_then(Values::lacks_since),

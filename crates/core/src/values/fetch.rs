@@ -12,6 +12,8 @@ const ANSWER_BYTES: usize = 256 << 10;
 pub(super) struct Fetch {
     pub(super) peer: NodeId,
     pub(super) request: u64,
+    /// Whether the peer was informed, and not stale, before it was asked (K7).
+    pub(super) is_current: bool,
     /// The last change in the list that has arrived.
     pub(super) last: u64,
     /// Whether that list has reached the end of the table.
@@ -23,8 +25,9 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub(super) fn new(peer: NodeId, request: u64) -> Self {
-        Self { peer, request, last: 0, is_final: false, had_news: false, wanted: VecDeque::new() }
+    pub(super) fn new(peer: NodeId, request: u64, is_current: bool) -> Self {
+        let wanted = VecDeque::new();
+        Self { peer, request, is_current, last: 0, is_final: false, had_news: false, wanted }
     }
 
     pub(super) fn on_changes(&mut self, last: u64, versions: Vec<(Topic, Version)>) {

@@ -99,8 +99,8 @@ impl Values {
         self.peers.get(&peer).is_some_and(|peer| peer.summary.is_some() && !peer.is_ahead())
     }
 
-    pub(crate) fn has_source(&self) -> bool {
-        self.peers.values().any(|peer| peer.is_source)
+    pub(crate) fn sources(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.is_source).map(|(id, _)| *id)
     }
 
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
@@ -217,6 +217,8 @@ impl Protocol for Values {
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
             Input::Command(Command::Stale(is_stale)) => {
+                // A late confirmation of an earlier summary must not end the announcements of this one.
+                self.table.skip_number();
                 self.is_stale = is_stale;
                 self.announce_to_all(cx);
             }
@@ -389,9 +391,10 @@ impl Values {
             peer.has = self.table.end();
         }
 
+        let is_current = peer.vouches && summary.is_informed;
         if !peer.is_ahead() {
             peer.comparison = Comparison::Done;
-            peer.is_source = peer.vouches && summary.is_informed;
+            peer.is_source = is_current;
             peer.lacks_since = None;
             peer.listed = <_>::default();
             self.confirm(id, summary, cx);
@@ -400,7 +403,7 @@ impl Values {
             }
         } else if self.fetch.is_none() {
             let request = cx.random();
-            self.fetch = Some(Fetch::new(id, request));
+            self.fetch = Some(Fetch::new(id, request, is_current));
             cx.send(id, Message::Ask { request, instance: summary.instance, after: peer.read });
             cx.set_timer(Timer::Fetch, self.fetch_timeout);
         }
@@ -555,6 +558,8 @@ impl Values {
         peer.read = peer.read.max(fetch.last);
         if fetch.is_final {
             peer.comparison = Comparison::Done;
+            // The peer may be ahead again by now, and stay so for as long as a publisher is busy.
+            peer.is_source |= fetch.is_current && peer.vouches;
             // More may have changed during a transfer, so only a list without news ends the lack.
             peer.lacks_since.take_if(|_| !fetch.had_news);
         }

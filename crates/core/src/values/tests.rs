@@ -185,13 +185,46 @@ fn stale_neighbour_informs_but_is_no_source() {
     informed.command(Command::Stale(true));
     group.start_instance(1, informed.machine, None);
     group.run_until(|group| group.machines[&0].is_informed());
-    assert!(!group.machines[&0].has_source());
+    assert_eq!(group.machines[&0].sources().count(), 0);
 
     for is_stale in [false, true] {
         group.command(1, Command::Stale(is_stale));
         group.run(Duration::from_secs(1));
-        assert_eq!(group.machines[&0].has_source(), !is_stale);
+        assert_eq!(group.machines[&0].sources().next().is_none(), is_stale);
     }
+}
+
+#[test]
+fn busy_neighbour_is_a_source_after_one_transfer() {
+    let summary = |end| {
+        let summary = Summary::new(instance_id(9), end, end, true);
+        Message::Summary { summary, answer: false }
+    };
+    let mut node = loaded(Vec::new());
+    node.link_up([9]);
+
+    let ask = receive(&mut node, 9, summary(1)).into_iter().find_map(|effect| match effect {
+        Effect::Send { message: Message::Ask { request, .. }, .. } => Some(request),
+        _ => None,
+    });
+    receive(&mut node, 9, summary(2));
+    assert_eq!(node.machine.sources().count(), 0);
+
+    receive(&mut node, 9, Message::Changes { request: ask.unwrap(), last: 1, versions: vec![] });
+    assert!(node.machine.is_fetching());
+    assert_eq!(node.machine.sources().count(), 1);
+}
+
+#[test]
+fn late_confirmation_does_not_hide_that_a_node_is_stale() {
+    let mut node = loaded(small_values(3));
+    node.link_up([9]);
+    let before = same_table(&node, 1);
+
+    node.command(Command::Stale(true));
+    receive(&mut node, 9, Message::Confirm(before));
+    let effects = node.handle(Input::Timer(Timer::Announce));
+    assert!(matches!(effects[..], [Effect::Send { message: Message::Stale { .. }, .. }, ..]));
 }
 
 #[test]

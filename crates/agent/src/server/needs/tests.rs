@@ -76,6 +76,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::resumes,        "-      -      -       wait   wait   wait   wait   -      no"),
             (Agent::starts_cut_off, "-      -      -       -      wait   -      -      -      no"),
             (Agent::reads_stale,    "-      -      -       -      warn   -      -      -      yes"),
+            (Agent::is_among_stale, "-      -      -       -      warn   -      -      -      yes"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
             (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),
         ],
@@ -143,6 +144,7 @@ impl Agent {
         let mut progress = Progress::default();
         progress.is_informed = true;
         progress.has_compared = true;
+        progress.has_source = true;
         progress.has_rumors = true;
         progress.has_jobs = true;
 
@@ -251,6 +253,7 @@ impl Agent {
 
     fn starts_cut_off(&mut self) {
         self.readiness = Readiness::new(Time::ZERO, false, false);
+        self.progress.has_source = false;
         self.loses_member();
         (0..2).for_each(|_| self.pass(1));
 
@@ -263,6 +266,12 @@ impl Agent {
         self.starts_cut_off();
         self.progress.has_compared = true;
         self.pass(3);
+    }
+
+    fn is_among_stale(&mut self) {
+        self.observes();
+        self.progress.has_source = false;
+        self.pass(1);
     }
 
     fn has_slow_member(&mut self) {
