@@ -17,7 +17,7 @@ use roundelay::{MessageId, Node, core::view::Member, file};
 use roundelay_agent_core::id_survey::IdSurvey;
 use roundelay_client::api::v1;
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashSet},
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
@@ -40,7 +40,7 @@ pub(crate) struct EarlierIds {
 #[derive(Default)]
 struct Known {
     group: u64,
-    ids: HashMap<MessageId, v1::SentId>,
+    ids: BTreeMap<MessageId, v1::SentId>,
     survey: IdSurvey,
 }
 
