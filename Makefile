@@ -182,6 +182,8 @@ fmt:
 clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	$(CARGO) check -p roundelay --no-default-features --locked
+	@features=$$($(CARGO) tree --locked --package roundelay-cli --edges normal --format '{p} {f}') && \
+	  if echo "$$features" | grep -w simulated; then echo 'only tests may turn on the feature `simulated`'; exit 1; fi
 
 # The dashboard's files and tests that begin with `// @ts-check`, those of the lecture, and the settings of the linter.
 TYPED_SCRIPTS = $(shell grep -l '^// @ts-check' crates/agent/src/http/dashboard/*.js crates/cli/tests/it/dashboard/*.js) \
