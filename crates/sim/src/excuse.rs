@@ -66,6 +66,8 @@ excuses! {
         MixedDeparture,
         /// A fleet with older rules, or with a machine without a disk, did not have to keep its view in a stop.
         MixedShutdown,
+        /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
+        SizeBesideOldMember,
         /// A hand-over or a replacement in a mixed fleet had no holder that had to go on.
         NoHolder,
         /// All members had logs, and a view began with a loss after `force` or a lost disk.

@@ -38,6 +38,7 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::EarlyHandOver => 4,
         Excuse::MixedDeparture => 22,
         Excuse::MixedShutdown => 15,
+        Excuse::SizeBesideOldMember => 5,
         Excuse::NoHolder => 16,
         Excuse::LossWithLogs => 12,
         Excuse::RepeatedForce => 1,

@@ -81,6 +81,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn cut_power(&mut self, number: usize) {
         let now = self.sim.now();
         let gone = self.sim.cut_power();
+        self.missed_crashes += usize::from(gone.is_empty());
+
         for node in &gone {
             self.on_end(*node);
         }

@@ -397,8 +397,9 @@ fn draw_stop(dice: &mut Dice, is_harsh: bool) -> Stop {
 
 fn draw_incidents(dice: &mut Dice, size: usize) -> Vec<Incident> {
     let mut all = vec![Incident::Resize(size)];
+    let other_sizes: Vec<_> = [3, 4, 5, 7].into_iter().filter(|other| *other != size).collect();
     let choices = [
-        Incident::Resize(dice.pick(&[3, 4, 5, 7])),
+        Incident::Resize(dice.pick(&other_sizes)),
         Incident::CrashLoop,
         Incident::Departure,
         Incident::Departure,

@@ -21,7 +21,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let mut unmet = self.unmet_places();
-        let Some(plan) = self.newest_plan() else { return unmet };
+        let Some(plan) = self.newest_plan() else {
+            let mut members = self.members().into_iter();
+            if members.any(|node| self.scenario.machine(node) != Machine::Old) {
+                unmet.push(PLAN_KNOWN.unmet("no member has the plan of its view".into()));
+            }
+            return unmet;
+        };
 
         for (node, machine) in self.sim.running() {
             let known = machine.node().plan().map_or(0, |known| known.view);

@@ -41,9 +41,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let dice = &mut Dice::new(self.scenario.seed ^ INCIDENTS);
         self.has_incidents = true;
 
+        let mut size = None;
         for incident in &fleet.incidents {
             match incident {
-                Incident::Resize(size) => self.resize_under_load(*size, dice)?,
+                Incident::Resize(new) => {
+                    size = Some(*new);
+                    self.resize_under_load(*new, dice)?;
+                }
                 Incident::CrashLoop => self.kill_beside_crash_loop(dice)?,
                 Incident::Departure => self.let_members_leave(dice)?,
                 Incident::RestartOfObservers => self.stop_observers(),
@@ -66,13 +70,27 @@ impl<P: SystemUnderTest> Run<'_, P> {
             }
             self.planned_until = self.planned_until.max(self.sim.now() + TICK);
             self.reach_goals(|_| None)?;
+            size.map_or(Ok(()), |size| self.check_size(size))?;
         }
         Ok(())
     }
 
+    fn check_size(&mut self, size: usize) -> Outcome {
+        let is_kept = self.newest_plan().is_some_and(|plan| plan.size == Some(size));
+        if !is_kept && self.may_forget_size() {
+            return self.skip(Excuse::SizeBesideOldMember);
+        }
+        self.ensure(RESIZED, "the group has lost its size", is_kept)
+    }
+
+    /// A proposer with older rules drops the size, and the other nodes remember it only until they restart (R2).
+    fn may_forget_size(&self) -> bool {
+        self.scenario.ids().any(|node| self.scenario.machine(node) == Machine::Old)
+    }
+
     /// Changes the size while the members have work, and the network is unreliable.
     fn resize_under_load(&mut self, size: usize, dice: &mut Dice) -> Outcome {
-        let has_size = |run: &Self| run.newest_plan().is_none_or(|plan| plan.size == Some(size));
+        let has_size = |run: &Self| run.newest_plan().is_some_and(|plan| plan.size == Some(size));
         if self.newest_plan().is_none() {
             return self.skip(Excuse::Resize);
         }
@@ -126,6 +144,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let before = self.view_number();
         crash_for(self, REPLACEMENT_TIME)?;
         let is_stable = self.view_number() <= before + 2 && !self.members().contains(&looping);
+        if !is_stable && self.may_forget_size() {
+            return self.skip(Excuse::SizeBesideOldMember);
+        }
         self.ensure(STABLE, "the views change beside a crash loop", is_stable)
     }
 
