@@ -4,7 +4,15 @@ use crate::{
     judge::{Excuse, Outcome},
     scenario, trace,
 };
-use std::{collections::BTreeMap, env, ops::Range, panic::catch_unwind, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, iter,
+    ops::Range,
+    panic::catch_unwind,
+    sync::Mutex,
+    thread,
+    time::Duration,
+};
 
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 /// The kinds of answers that the workload checks.
@@ -16,8 +24,8 @@ const SPARE_RUNS: usize = 2;
 struct Summary {
     runs: usize,
     simulated: Duration,
-    failed: Vec<u64>,
-    excused: BTreeMap<Excuse, Vec<u64>>,
+    failed: BTreeSet<u64>,
+    excused: BTreeMap<Excuse, BTreeSet<u64>>,
     counts: BTreeMap<String, usize>,
 }
 
@@ -27,16 +35,9 @@ fn seeds_keep_the_promises() {
         parse(&text).unwrap_or_else(|| panic!("{text:?} names no seed; write 7 or 0..100"))
     });
 
-    let mut summary = Summary::default();
-    for seed in seeds.clone() {
-        let outcome = run(seed);
-        if seeds.end - seeds.start == 1 {
-            println!("{}", trace::lines().join("\n"));
-        }
-        summary.add(seed, outcome);
-    }
-
+    let summary = sweep(seeds);
     summary.print();
+
     let checks = summary.counts.keys().filter(|what| what.starts_with("checked: ")).count();
     assert!(summary.runs < 10 || checks == CHECKS, "one kind of call has never succeeded");
     assert!(
@@ -80,6 +81,31 @@ fn parse(text: &str) -> Option<Range<u64>> {
     Some(seeds).filter(|seeds| !seeds.is_empty())
 }
 
+/// Runs the seeds on all cores. Each run stays in one thread.
+fn sweep(seeds: Range<u64>) -> Summary {
+    let prints_log = seeds.end - seeds.start == 1;
+    let seeds = Mutex::new(seeds);
+    let next = || seeds.lock().unwrap().next();
+
+    let summary = Mutex::new(Summary::default());
+    let work = || {
+        for seed in iter::from_fn(next) {
+            let outcome = run(seed);
+            if prints_log {
+                println!("{}", trace::lines().join("\n"));
+            }
+            summary.lock().unwrap().add(seed, outcome);
+        }
+    };
+
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(work);
+        }
+    });
+    summary.into_inner().unwrap()
+}
+
 fn run(seed: u64) -> Outcome {
     catch_unwind(|| scenario::run(seed)).unwrap_or_else(|_| Outcome {
         violations: vec![trace::note("VIOLATION: a panic")],
@@ -94,10 +120,10 @@ impl Summary {
 
         if let Some(violation) = outcome.violations.first() {
             println!("seed {seed} fails: {violation}");
-            self.failed.push(seed);
+            self.failed.insert(seed);
         }
         for excuse in outcome.excuses {
-            self.excused.entry(excuse).or_default().push(seed);
+            self.excused.entry(excuse).or_default().insert(seed);
         }
         for (what, count) in outcome.counts {
             *self.counts.entry(what).or_default() += count;
@@ -123,7 +149,7 @@ impl Summary {
         println!("\n{:32} {:>7} {:>7}  first seeds", "excuse", "runs", "budget");
         for (excuse, seeds) in &self.excused {
             let name = format!("{excuse:?}");
-            let first = &seeds[..seeds.len().min(5)];
+            let first: Vec<_> = seeds.iter().take(5).collect();
             println!("{name:32} {:7} {:7}  {first:?}", seeds.len(), self.budget(*excuse));
         }
 

@@ -32,8 +32,8 @@ impl Workload {
             locks: Locks::new(Rc::clone(judge), setup),
             jobs: Jobs::new(Rc::clone(judge)),
             order: Order::new(Rc::clone(judge), setup),
-            published: Gossip::new(Rc::clone(judge), Kind::Message),
-            values: Gossip::new(Rc::clone(judge), Kind::Value),
+            published: Gossip::new(Rc::clone(judge), Kind::Message, setup.has_wrong_clocks),
+            values: Gossip::new(Rc::clone(judge), Kind::Value, setup.has_wrong_clocks),
         }
     }
 

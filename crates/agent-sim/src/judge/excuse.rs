@@ -5,6 +5,8 @@
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
     GroupForgotten,
+    /// Such a group has data directories, so it has not waited for the holders of the former one.
+    HolderForgotten,
     /// The group has lost the data of members that it needs, and waits for `force`.
     NeedsForce,
     /// A holder has lost its lock, because its own machine or half of the members have failed.
@@ -27,6 +29,8 @@ pub(crate) enum Excuse {
     FailedSetCameLate,
     /// A subscriber has got a message again after a restart of its agent.
     FirstCopyForgotten,
+    /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
+    StartByWrongClock,
 
     /// Known fault: the group announces a loss, although its last members have stopped in order.
     StopAnnouncesLoss,
@@ -34,6 +38,8 @@ pub(crate) enum Excuse {
     ForceDropsMessages,
     /// Known fault: durable messages from before `force` are gone after a later restart.
     MessagesBeforeForceVanish,
+    /// Known fault: after `force`, a former member names its old group for a moment, and its readers start again.
+    ForceResetsReaders,
     /// Known fault: the group waits for a member that runs without its data, and `doctor` names it in no `force` line.
     DoctorMissesForce,
     /// Known fault: no member is left, and `doctor` prints a `force` line that is refused.
@@ -53,9 +59,12 @@ impl Excuse {
             Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
             Self::StopAnnouncesLoss | Self::DoctorMissesForce | Self::NotYetAHold => 4,
             Self::MessagesBeforeForceVanish
+            | Self::ForceResetsReaders
             | Self::AdvisedForceFails
             | Self::StopFails
             | Self::IdsNeedKey
+            | Self::HolderForgotten
+            | Self::StartByWrongClock
             | Self::FailedSetCameLate
             | Self::FirstCopyForgotten => 2,
         }

@@ -2,7 +2,7 @@
 
 use super::{before_start, on_fleet};
 use crate::{
-    fleet::{List, Setup},
+    fleet::{List, Setup, Storage},
     secs,
 };
 
@@ -47,4 +47,21 @@ fn member_with_an_empty_disk_is_not_told_to_reach_itself() {
 
         assert!(fleet.has_printed(0, "the group has not removed the previous process"));
     });
+}
+
+/// The manual tells the operator to wait. Without data directories, the agents do that by themselves (A2).
+#[test]
+fn new_group_waits_for_former_holders_only_without_disks() {
+    for storage in [Storage::Memory, Storage::DataDir] {
+        on_fleet(Setup { storage, observers: 1, ..Setup::of(3) }, |fleet| {
+            let holder = fleet.hold(3, "x");
+            fleet.wait(secs(1));
+            fleet.cut_off(&[3]);
+            (0..3).for_each(|at| fleet.erase(at));
+
+            (0..3).for_each(|at| fleet.start(at));
+            fleet.lock(0, "x");
+            assert_eq!(holder.is_running(), storage == Storage::DataDir);
+        });
+    }
 }

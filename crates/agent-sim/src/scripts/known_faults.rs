@@ -5,7 +5,7 @@ use crate::{
     dice::Dice,
     fleet::{Setup, Storage},
     judge::Excuse,
-    secs,
+    millis, secs,
     trial::Trial,
 };
 
@@ -55,5 +55,17 @@ fn one_member_restarts_while_another_loses_its_disk() {
     needs(Excuse::DoctorMissesForce, Setup::of(3), |Trial { fleet, .. }| {
         fleet.kill(1);
         fleet.erase(2);
+    });
+}
+
+#[test]
+fn former_member_observes_during_force() {
+    let setup = Setup { has_records: false, latency: millis(60), ..Setup::of(8) };
+    needs(Excuse::ForceResetsReaders, setup, |Trial { fleet, .. }| {
+        for at in 0..6 {
+            fleet.kill(at);
+            fleet.wait(secs(1));
+        }
+        fleet.erase(6);
     });
 }

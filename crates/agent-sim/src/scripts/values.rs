@@ -79,20 +79,37 @@ fn minority_admits_that_its_value_may_be_old() {
 /// The calls of an observer can reach a member before gossip does. The length of the partition decides that race.
 #[test]
 fn observers_do_not_vouch_for_each_other_after_a_partition() {
-    on_fleet(Setup { observers: 2, ..Setup::of(3) }, |fleet| {
-        set(fleet, 1, "old");
-
-        for (text, seconds) in [("a", 12), ("b", 15), ("c", 19), ("d", 24)] {
+    for length in (13_300..17_000).step_by(700) {
+        on_fleet(Setup { observers: 2, ..Setup::of(3) }, |fleet| {
+            set(fleet, 1, "old");
             fleet.wait(secs(2));
-            fleet.cut_off(&[0, 3, 4]);
-            set(fleet, 1, text);
-            fleet.wait(secs(seconds));
-            fleet.heal();
+            fleet.cut_off(&[3, 4]);
+            set(fleet, 1, "new");
+            fleet.wait(millis(length));
 
+            fleet.heal();
             for reader in [3, 4].map(|at| fleet.spawn(at, first_without_warning())) {
-                assert_eq!(fleet.join(reader).payload, text);
+                assert_eq!(fleet.join(reader).payload, "new");
             }
-            fleet.lock(0, "ready");
-        }
+        });
+    }
+}
+
+/// TCP repeats the rumor of the change only after a pause, and a call on a new connection overtakes it.
+#[test]
+fn holder_reads_a_value_whose_rumor_is_late() {
+    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+        set(fleet, 0, "old");
+        fleet.wait(secs(2));
+        fleet.cut_off(&[3]);
+        set(fleet, 0, "new");
+        fleet.wait(millis(1600));
+
+        fleet.heal();
+        let value = fleet.call(3, async |client| {
+            let _guard = client.lock("motd").await.unwrap();
+            client.get("motd").await.unwrap().unwrap()
+        });
+        assert_eq!(value.payload, "new");
     });
 }

@@ -27,6 +27,7 @@ pub(super) enum Kind {
 pub(super) struct Gossip {
     judge: Rc<Judge>,
     kind: Kind,
+    has_wrong_clocks: bool,
     /// Each write has a topic of its own, so that no later one hides its loss.
     writes: RefCell<Vec<Write>>,
     /// The open subscription of each machine.
@@ -51,8 +52,14 @@ struct Write {
 }
 
 impl Gossip {
-    pub(super) fn new(judge: Rc<Judge>, kind: Kind) -> Self {
-        Self { judge, kind, writes: RefCell::default(), subscriptions: RefCell::default() }
+    pub(super) fn new(judge: Rc<Judge>, kind: Kind, has_wrong_clocks: bool) -> Self {
+        Self {
+            judge,
+            kind,
+            has_wrong_clocks,
+            writes: RefCell::default(),
+            subscriptions: RefCell::default(),
+        }
     }
 
     pub(super) async fn write(&self, user: &mut User) {
@@ -112,11 +119,14 @@ impl Gossip {
 
     pub(super) async fn audit(&self, user: &User) {
         let began = trace::now();
+        let excuse =
+            |index| self.excuse_absence(index).or_else(|| self.excuse_start(index, user, began));
+
         let missing = loop {
             sleep(secs(1)).await;
             let missing = self.missing(user, began).await;
 
-            let is_excused = missing.iter().all(|index| self.excuse_absence(*index).is_some());
+            let is_excused = missing.iter().all(|index| excuse(*index).is_some());
             let limit = if is_excused { AUDIT_MIN } else { AUDIT_MAX };
             if missing.is_empty() || trace::now() >= began + limit {
                 break missing;
@@ -125,7 +135,7 @@ impl Gossip {
 
         for index in missing {
             let text = format!("the confirmed {:?}/{index} is missing", self.kind);
-            self.judge.fail_unless(self.excuse_absence(index), text);
+            self.judge.fail_unless(excuse(index), text);
             self.writes.borrow_mut()[index].is_missed = true;
         }
     }
@@ -146,12 +156,15 @@ impl Gossip {
     }
 
     fn is_unseen(&self, index: usize, user: &User) -> bool {
-        let subscription = self.subscriptions.borrow().get(&user.machine).and_then(Weak::upgrade);
-        subscription.is_some_and(|subscription| {
+        self.subscription(user).is_some_and(|subscription| {
             let Subscription { complete_since, seen } = &*subscription.borrow();
             self.writes.borrow()[index].began > *complete_since
                 && !seen.contains_key(&self.topic(index))
         })
+    }
+
+    fn subscription(&self, user: &User) -> Option<Rc<RefCell<Subscription>>> {
+        self.subscriptions.borrow().get(&user.machine)?.upgrade()
     }
 
     async fn stored(&self, user: &User) -> Result<BTreeSet<usize>, Error> {
@@ -220,6 +233,17 @@ impl Gossip {
         } else {
             self.judge.if_disks_lost(write.began)
         }
+    }
+
+    /// An agent that catches up tells new messages from earlier ones by their age, which other machines have measured.
+    /// Their clocks differ by up to a fifth of the time until the audit.
+    fn excuse_start(&self, index: usize, user: &User, audit: Duration) -> Option<Excuse> {
+        let write = &self.writes.borrow()[index];
+        let start = self.subscription(user)?.borrow().complete_since;
+
+        let is_stored = write.readers.contains_key(&user.machine);
+        let is_early = write.began < start + audit.saturating_sub(start) / 5;
+        (self.has_wrong_clocks && is_stored && is_early).then_some(Excuse::StartByWrongClock)
     }
 
     /// Whether one of these facts has hit a machine since a time. A client hears of its agent a moment late.

@@ -2,7 +2,7 @@
 
 use super::{counter::Counter, user::User};
 use crate::{
-    fleet::Setup,
+    fleet::{Setup, Storage},
     judge::{Excuse, Fact, Judge},
     millis, trace,
 };
@@ -27,7 +27,7 @@ const AFTER_FAILURE: Duration = millis(2000);
 pub(super) struct Locks {
     judge: Rc<Judge>,
     by_name: RefCell<BTreeMap<&'static str, Lock>>,
-    has_values: bool,
+    setup: Setup,
     pub(super) counter: Counter,
 }
 
@@ -43,6 +43,7 @@ struct Lock {
 #[derive(Debug)]
 struct Holder {
     machine: String,
+    granted: Duration,
     access: Access,
     slot: Option<u32>,
 }
@@ -58,7 +59,7 @@ impl Locks {
     pub(super) fn new(judge: Rc<Judge>, setup: Setup) -> Self {
         Self {
             counter: Counter::new(Rc::clone(&judge), setup.has_wrong_clocks),
-            has_values: setup.has_records,
+            setup,
             judge,
             by_name: RefCell::default(),
         }
@@ -77,7 +78,7 @@ impl Locks {
     /// Takes the lock of the counter, and advances that if the fleet has values. Returns whether that has succeeded.
     pub(super) async fn count(&self, user: &mut User) -> bool {
         let client = user.limited();
-        let work = async { !self.has_values || self.counter.advance(&client).await };
+        let work = async { !self.setup.has_records || self.counter.advance(&client).await };
         self.run(user, "counter", Access::Exclusive, work).await == Some(true)
     }
 
@@ -94,7 +95,8 @@ impl Locks {
         let guard = acquired.ok()?;
         let granted = trace::now();
 
-        let holder = Rc::new(Holder { machine: user.machine.clone(), access, slot: guard.slot() });
+        let machine = user.machine.clone();
+        let holder = Rc::new(Holder { machine, granted, access, slot: guard.slot() });
         self.check_exclusion(name, &holder);
         self.check_fence(name, access, guard.fence());
 
@@ -128,13 +130,20 @@ impl Locks {
                 _ => false,
             };
             if !may_overlap {
-                self.judge.fail(format!("{} still holds the lock {name}", other.machine));
+                let text = format!("{} still holds the lock {name}", other.machine);
+                self.judge.fail_unless(self.excuse_overlap(&other), text);
             }
         }
         if new.slot >= Some(PERMITS.into()) {
             self.judge.fail(format!("the lock {name} has no permit {:?}", new.slot));
         }
         holders.push(Rc::downgrade(new));
+    }
+
+    /// An agent cannot tell an emptied data directory from that of a first start.
+    fn excuse_overlap(&self, earlier: &Holder) -> Option<Excuse> {
+        let is_forgotten = self.judge.has_since(earlier.granted, Fact::Forgotten);
+        (is_forgotten && self.setup.storage != Storage::Memory).then_some(Excuse::HolderForgotten)
     }
 
     fn check_fence(&self, name: &'static str, access: Access, fence: u64) {

@@ -185,7 +185,9 @@ impl Order {
                 }
                 Event::Gap(positions) => positions,
                 Event::Reset => {
-                    self.judge.fail_unless(self.judge.if_forgotten(), "the order starts again");
+                    let forced = self.judge.has(Fact::Forced).then_some(Excuse::ForceResetsReaders);
+                    let excuse = self.judge.if_forgotten().or(forced);
+                    self.judge.fail_unless(excuse, "the order starts again");
                     next = 1;
                     continue;
                 }
