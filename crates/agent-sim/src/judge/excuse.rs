@@ -34,6 +34,8 @@ pub(crate) enum Excuse {
 
     /// Known fault: the group announces a loss, although its last members have stopped in order.
     StopAnnouncesLoss,
+    /// Known fault: all agents that have a published message stop in order, and none warns that the others lack it.
+    StopLosesPublished,
     /// Known fault: `force` drops durable messages that have long been on the disk of a survivor.
     ForceDropsMessages,
     /// Known fault: durable messages from before `force` are gone after a later restart.
@@ -59,6 +61,7 @@ impl Excuse {
             Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
             Self::StopAnnouncesLoss | Self::DoctorMissesForce | Self::NotYetAHold => 4,
             Self::MessagesBeforeForceVanish
+            | Self::StopLosesPublished
             | Self::ForceResetsReaders
             | Self::AdvisedForceFails
             | Self::StopFails

@@ -34,6 +34,16 @@ fn last_member_stops_soon_after_the_death_of_another() {
 }
 
 #[test]
+fn observers_stop_while_they_are_cut_off() {
+    let setup = Setup { observers: 2, has_records: false, ..Setup::of(3) };
+    needs(Excuse::StopLosesPublished, setup, |Trial { fleet, .. }| {
+        fleet.cut_off(&[3, 4]);
+        fleet.wait(secs(10));
+        fleet.stop(&[3, 4]);
+    });
+}
+
+#[test]
 fn force_follows_a_power_cut() {
     needs(Excuse::ForceDropsMessages, durable(), |Trial { fleet, .. }| {
         fleet.cut_power(0);

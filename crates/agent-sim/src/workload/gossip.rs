@@ -230,6 +230,8 @@ impl Gossip {
             Some(Excuse::WarnedAtStop)
         } else if has(Fact::Crashed) {
             Some(Excuse::OnlyCopyLost)
+        } else if self.kind == Kind::Message && write.readers.keys().any(|it| *it != write.origin) {
+            Some(Excuse::StopLosesPublished)
         } else {
             self.judge.if_disks_lost(write.began)
         }
