@@ -152,8 +152,8 @@ impl Readiness {
         self.was_cut_off |= !is_connected && (self.has_been_connected || self.catch_up.is_none());
         self.has_been_connected |= is_connected;
 
-        // The neighbours of a member include its majority. Those of an observer may all be cut off with it, before its calls
-        // to a member fail and after they work again.
+        // The neighbours of a member include its majority. Those of an observer may all be cut off with it. Its calls
+        // can reach a member again before any link of gossip does.
         let has_source =
             facts.path == Path::Own || progress.has_source || progress.has_member_without_values;
         self.is_stale |= !is_connected || !has_source || self.was_cut_off || was_paused;

@@ -31,7 +31,7 @@ pub struct Progress {
     pub lacks_since: Option<Time>,
     /// Whether it lacks a value that a former neighbour has listed (K9).
     pub misses_values: bool,
-    /// The number of changes of its values.
+    /// A number that grows with each change of its values.
     pub changes: u64,
     /// Whether it has all rumors that its neighbours have announced.
     pub has_rumors: bool,

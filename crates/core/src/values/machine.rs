@@ -217,7 +217,7 @@ impl Protocol for Values {
             Input::Command(Command::Saved(change)) => self.saved = self.saved.max(Some(change)),
             Input::Command(Command::Compare) => self.compare(cx),
             Input::Command(Command::Stale(is_stale)) => {
-                // A late confirmation of an earlier summary must not end the announcements of this one.
+                // Otherwise a late confirmation of the same values would end the announcements.
                 self.table.skip_number();
                 self.is_stale = is_stale;
                 self.announce_to_all(cx);
@@ -471,8 +471,10 @@ impl Values {
         let Some(peer) = self.peers.get_mut(&id) else { return };
 
         peer.is_leaving = matches!(summary, Message::Leaving(_));
-        peer.vouches = matches!(summary, Message::Summary { .. });
-        peer.is_source &= peer.vouches;
+        if !peer.is_leaving {
+            peer.vouches = matches!(summary, Message::Summary { .. });
+            peer.is_source &= peer.vouches;
+        }
     }
 
     // ---- Requests ----

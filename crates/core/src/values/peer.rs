@@ -21,7 +21,7 @@ pub(super) struct Peer {
     pub(super) has: u64,
     /// Whether the peer hands its values over.
     pub(super) is_leaving: bool,
-    /// Whether its last summary was [`Message::Summary`](super::Message::Summary): it is neither stale nor leaving.
+    /// Whether it has last said that it is not stale. A peer that leaves says neither.
     pub(super) vouches: bool,
     /// Whether this node has read its table while it was informed and vouched for it (K7).
     pub(super) is_source: bool,

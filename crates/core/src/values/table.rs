@@ -54,7 +54,7 @@ impl Table {
         later.map(|(number, value)| (*number, value))
     }
 
-    /// Returns the number of the last change.
+    /// Returns the number of the last change, or a later one that was left out.
     pub fn end(&self) -> u64 {
         self.end
     }

@@ -192,6 +192,12 @@ fn stale_neighbour_informs_but_is_no_source() {
         group.run(Duration::from_secs(1));
         assert_eq!(group.machines[&0].sources().next().is_none(), is_stale);
     }
+
+    group.command(1, Command::Stale(false));
+    group.run(Duration::from_secs(1));
+    group.command(1, Command::HandOver);
+    group.run(Duration::from_secs(1));
+    assert_eq!(group.machines[&0].sources().count(), 1, "a source that leaves stays one");
 }
 
 #[test]
