@@ -121,6 +121,12 @@ impl Judge {
         self.has(Fact::Forgotten).then_some(Excuse::GroupForgotten)
     }
 
+    /// Returns the excuse for a reader on this machine that has to start again.
+    pub(crate) fn if_reset(&self, machine: &str) -> Option<Excuse> {
+        let gives_way = self.has(Fact::Forced) && self.members.borrow().is_former(machine);
+        self.if_forgotten().or(gives_way.then_some(Excuse::ForceResetsReaders))
+    }
+
     /// Returns the excuse for the loss of something that a majority has stored after this time.
     pub(crate) fn if_disks_lost(&self, written: Duration) -> Option<Excuse> {
         let are_lost =

@@ -5,7 +5,7 @@
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
     GroupForgotten,
-    /// Such a group has data directories, so it has not waited for the holders of the former one.
+    /// A new group with empty data directories has not waited for the holders of the former one.
     HolderForgotten,
     /// The group has lost the data of members that it needs, and waits for `force`.
     NeedsForce,
@@ -34,7 +34,7 @@ pub(crate) enum Excuse {
 
     /// Known fault: the group announces a loss, although its last members have stopped in order.
     StopAnnouncesLoss,
-    /// Known fault: all agents that have a published message stop in order, and none warns that the others lack it.
+    /// Known fault: agents that are cut off together stop in order, and none warns that the others lack a published message.
     StopLosesPublished,
     /// Known fault: `force` drops durable messages that have long been on the disk of a survivor.
     ForceDropsMessages,

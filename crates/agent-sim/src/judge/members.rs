@@ -52,6 +52,11 @@ impl Members {
         &self.names - &self.with_data
     }
 
+    /// Whether a machine has the data of a member, and is none any more.
+    pub(super) fn is_former(&self, machine: &str) -> bool {
+        self.with_data.contains(machine) && !self.names.contains(machine)
+    }
+
     /// Returns the facts about the whole group that hold now.
     pub(super) fn facts(&self) -> Vec<Fact> {
         let has_majority = |machines| 2 * (&self.names & machines).len() > self.names.len();

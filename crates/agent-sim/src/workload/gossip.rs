@@ -222,6 +222,9 @@ impl Gossip {
             return None;
         }
 
+        let was_cut_off = self.judge.machines(&[Fact::Impaired]).contains(&write.origin);
+        let was_shared = write.readers.keys().any(|reader| *reader != write.origin);
+
         // An agent that stops hands its data to one other agent, which may then crash or stop, too.
         let has = |fact| self.judge.has_since(write.began, fact);
         if self.kind == Kind::Message && has(Fact::HalfAway) {
@@ -230,7 +233,7 @@ impl Gossip {
             Some(Excuse::WarnedAtStop)
         } else if has(Fact::Crashed) {
             Some(Excuse::OnlyCopyLost)
-        } else if self.kind == Kind::Message && write.readers.keys().any(|it| *it != write.origin) {
+        } else if self.kind == Kind::Message && was_cut_off && was_shared {
             Some(Excuse::StopLosesPublished)
         } else {
             self.judge.if_disks_lost(write.began)
@@ -238,14 +241,16 @@ impl Gossip {
     }
 
     /// An agent that catches up tells new messages from earlier ones by their age, which other machines have measured.
-    /// Their clocks differ by up to a fifth of the time until the audit.
+    /// The rates of their clocks differ by up to a fifth, so the error is at most that share of the time until the audit.
     fn excuse_start(&self, index: usize, user: &User, audit: Duration) -> Option<Excuse> {
         let write = &self.writes.borrow()[index];
         let start = self.subscription(user)?.borrow().complete_since;
 
-        let is_stored = write.readers.contains_key(&user.machine);
-        let is_early = write.began < start + audit.saturating_sub(start) / 5;
-        (self.has_wrong_clocks && is_stored && is_early).then_some(Excuse::StartByWrongClock)
+        let is_stored = write.readers.get(&user.machine).is_some_and(|read| *read > audit);
+        let is_early = (start..start + audit.saturating_sub(start) / 5).contains(&write.began);
+        let is_excused =
+            self.kind == Kind::Message && self.has_wrong_clocks && is_stored && is_early;
+        is_excused.then_some(Excuse::StartByWrongClock)
     }
 
     /// Whether one of these facts has hit a machine since a time. A client hears of its agent a moment late.

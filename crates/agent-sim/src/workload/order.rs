@@ -185,8 +185,7 @@ impl Order {
                 }
                 Event::Gap(positions) => positions,
                 Event::Reset => {
-                    let forced = self.judge.has(Fact::Forced).then_some(Excuse::ForceResetsReaders);
-                    let excuse = self.judge.if_forgotten().or(forced);
+                    let excuse = self.judge.if_reset(&user.machine);
                     self.judge.fail_unless(excuse, "the order starts again");
                     next = 1;
                     continue;
