@@ -44,6 +44,12 @@ excuses! {
         WitnessLost,
         /// A restarted majority without logs waits for a lost disk, because fixed members count as durable.
         LostBesideFixedMember,
+        /// A member without a log has accepted a cut and restarted. Members with logs wait for its messages, or for a lost disk.
+        CutForgotten,
+        /// A view needs a member that cannot install it, because the previous view has lost its quorum.
+        Stranded,
+        /// Members with older rules wait for an observer that does not know that they have admitted it.
+        UnknownView,
         /// An orderly stop has left the group to machines without disks, and these have stopped, too.
         LostInStop,
         /// Backups have replaced all records of the newest view.

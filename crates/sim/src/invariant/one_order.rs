@@ -28,9 +28,16 @@ impl Invariant for OneOrder {
         "docs/internals/multicast.md: uniform total order, integrity (T6, T8, T10)";
     const PAPER: &str = "Défago, Schiper and Urbán 2004, section 2: uniform total order";
     const ALLOWS_GAPS: bool = true;
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
+        // A node can catch up on another branch, and then continue on this one.
+        if facts.is_elsewhere {
+            self.delivered.extend(new_position(seen).map(|position| (who, position)));
+            return Ok(());
+        }
+
         match seen {
             Seen::Emitted(stack::Event::View { view, joins: false, position, .. })
                 if view.number == 1 =>
@@ -91,6 +98,17 @@ impl OneOrder {
     }
 }
 
+fn new_position(seen: Seen<'_>) -> Option<u64> {
+    let Seen::Emitted(stack::Event::Order(event)) = seen else { return None };
+    match event {
+        Event::Delivered(Delivery { position, .. }) | Event::Restored { position, .. } => {
+            Some(*position)
+        }
+        Event::Missed { to, .. } => Some(*to),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{super::testing::*, *};
@@ -112,6 +130,15 @@ mod tests {
         start().rejects(&[(1, delivers(3, 6, 1, 2, "y"))], "position 3 follows Some(1)");
         start().rejects(&[(1, delivers(1, 5, 1, 1, "x"))], "position 1 follows Some(1)");
         start().rejects(&[(2, delivers(2, 5, 1, 1, "x"))], "position 2 follows Some(0)");
+    }
+
+    #[test]
+    fn position_counts_on_all_branches() {
+        let elsewhere = start().on_other_branch(true).allows(&[(1, delivers(2, 6, 2, 1, "y"))]);
+        let back = elsewhere.on_other_branch(false);
+
+        back.allows(&[(1, order_event(Event::Missed { from: 3, to: 9 }))]);
+        back.rejects(&[(1, order_event(Event::Missed { from: 4, to: 9 }))], "has missed");
     }
 
     #[test]

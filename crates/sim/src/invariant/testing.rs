@@ -32,6 +32,11 @@ impl<I: Invariant + Clone> History<I> {
         self
     }
 
+    pub(super) fn on_other_branch(mut self, is_elsewhere: bool) -> Self {
+        self.facts.is_elsewhere = is_elsewhere;
+        self
+    }
+
     /// Asserts that the invariant holds after each line, and returns the longer history.
     #[track_caller]
     pub(super) fn allows(&self, lines: &[(u64, Line)]) -> Self {

@@ -1,9 +1,10 @@
 //! True coverage: a publisher never learns of more receivers than there are.
 
-use super::{Checked, Facts, Instance, Invariant, Seen};
+use super::{Checked, Facts, Instance, Invariant, Seen, numbers::rumors_in};
 use roundelay_core::{
     gossip::{Event, Heard, Origin},
     id::NodeId,
+    protocol::Input,
     stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,15 @@ impl Invariant for TrueReach {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
+        // A node can confirm a rumor, and crash before its application hears it.
+        if let Seen::Input(Input::Message { message: stack::Message::Gossip(message), .. }) = seen
+            && let Some(rumors) = rumors_in(message)
+        {
+            for sequence in rumors.first..=rumors.last {
+                self.heard.entry((rumors.origin, sequence)).or_default().insert(who.node);
+            }
+        }
+
         let Seen::Emitted(stack::Event::Gossip(event)) = seen else { return Ok(()) };
         match event {
             Event::Heard(Heard { origin, sequence, .. }) => {
@@ -55,5 +65,8 @@ mod tests {
         let own = History::of(TrueReach::default()).allows(&[(1, hears(0)), (1, reports(1))]);
         let two = own.allows(&[(2, hears(1)), (1, reports(2))]);
         two.rejects(&[(2, hears(1)), (1, reports(3))], "only 2 have it");
+
+        let arrival = receives(1, stack::Message::Gossip(rumor(1, 1, 1)));
+        two.allows(&[(3, arrival), (1, reports(3))]);
     }
 }

@@ -5,10 +5,11 @@ use crate::{
     excuse::Excuse,
     goal::{Fate, Unmet},
     invariant::Instance,
+    scenario::Machine,
     system::SystemUnderTest,
 };
 use core::time::Duration;
-use roundelay_core::id::NodeId;
+use roundelay_core::{id::NodeId, view::View};
 
 /// A group that has a reason to wait counts as waiting after this time.
 pub(super) const STANDSTILL_TIME: Duration = Duration::from_secs(25);
@@ -77,7 +78,59 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let decided = self.goals.views_since(0).last().into_iter().chain(&self.goals.newest);
         let mut views =
             decided.filter(|view| saved.is_none_or(|it| it.number <= view.number)).chain(saved);
-        views.find_map(|view| self.goals.standstill(view, self.scenario, |who| self.fate(who)))
+        views.find_map(|view| self.explain_end_of(view))
+    }
+
+    fn explain_end_of(&self, view: &View) -> Option<Excuse> {
+        let without_stranded =
+            |who| if self.is_stranded(who, view) { Fate::Absent } else { self.fate(who) };
+
+        if let Some(excuse) = self.goals.standstill(view, self.scenario, |who| self.fate(who)) {
+            Some(excuse)
+        } else if self.is_cut_forgotten(view) {
+            Some(Excuse::CutForgotten)
+        } else if self.is_unknown_to_newcomers(view) {
+            Some(Excuse::UnknownView)
+        } else {
+            self.goals.standstill(view, self.scenario, without_stranded).and(Some(Excuse::Stranded))
+        }
+    }
+
+    /// Members with older rules send no plans, so a volunteer that observes again does not learn of its place (R4).
+    fn is_unknown_to_newcomers(&self, view: &View) -> bool {
+        let is_old = |node| self.scenario.machine(node) == Machine::Old;
+        let knows_view = |node| {
+            self.sim.disk(node).record().is_some_and(|it| it.installed.view.number >= view.number)
+        };
+
+        let members = || view.members.iter().map(|member| member.id);
+        let is_mixed = members().any(is_old) && !members().all(is_old);
+        is_mixed && members().all(|node| is_old(node) || !knows_view(node))
+    }
+
+    /// A member cannot install a view without the last messages of the previous one, whose quorum may be lost (V6).
+    fn is_stranded(&self, who: Instance, view: &View) -> bool {
+        let Some(record) = self.sim.disk(who.node).record().filter(|it| !it.is_blank()) else {
+            return false;
+        };
+
+        let own = &record.installed.view;
+        let standstill = self.goals.standstill(own, self.scenario, |who| self.fate(who));
+        own.number + 1 == view.number && standstill == Some(Excuse::MajorityLost)
+    }
+
+    /// Members with logs wait for the messages of an accepted cut as long as a member is absent (V3.3).
+    fn is_cut_forgotten(&self, view: &View) -> bool {
+        let with =
+            |fate| view.members.iter().map(Instance::of).filter(move |who| self.fate(*who) == fate);
+        let has_log = |who: &Instance| self.scenario.has_log(who.node);
+        let has_accepted = |who: &Instance| {
+            self.sim.disk(who.node).record().is_some_and(|record| record.accepted.is_some())
+        };
+
+        with(Fate::Absent).count() > 0
+            && with(Fate::Restarted).any(|who| has_log(&who))
+            && with(Fate::Restarted).any(|who| !has_log(&who) && has_accepted(&who))
     }
 
     fn unmet_in_group(&self) -> Vec<Unmet> {

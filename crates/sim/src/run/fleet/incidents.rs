@@ -11,7 +11,7 @@ use crate::{
     goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
     network::Rule,
     run::{Failure, Run},
-    scenario::{HoldAction, HoldTask, Incident, Machine, Protocols, Usage},
+    scenario::{HoldAction, HoldTask, Incident, Intervention, Machine, Protocols, Usage},
     system::SystemUnderTest,
     work::{Plan, Task},
 };
@@ -31,6 +31,8 @@ const TICK: Duration = Duration::from_millis(250);
 const STEADY: Duration = Duration::from_secs(37);
 /// The time within which a dead member is replaced.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(15);
+/// After this time, a member has given up a change of the size by the slowest clock.
+const RESIZE_TIME: Duration = Duration::from_secs(15);
 
 pub(super) type Outcome = Result<(), Failure>;
 
@@ -40,6 +42,14 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let mut machines: Vec<NodeId> = self.scenario.ids().take(fleet.machines).collect();
         let dice = &mut Dice::new(self.scenario.seed ^ INCIDENTS);
         self.has_incidents = true;
+
+        // A request from the period of faults could still undo that of an incident (R2).
+        let resizes =
+            fleet.interventions.iter().filter(|(_, it)| matches!(it, Intervention::Resize(_)));
+        if let Some(last) = resizes.map(|(at, _)| *at).max() {
+            self.pass((last + RESIZE_TIME).since(self.sim.now()))?;
+            self.reach_goals(|_| None)?;
+        }
 
         let mut size = None;
         for incident in &fleet.incidents {
