@@ -319,7 +319,7 @@ fn long_texts_are_readable(page: &Page, group: &Group) {
 
     if has_terminal() {
         let mut top = Terminal::open(&group.dir, &format!("top --agent {}", group.address(0)));
-        for text in ["ip-10-9-0-1 at ", "migrate  ip-10-9-0-17 ", "ip-10-9-0-21  down"] {
+        for text in ["ip-10-9-0-1 at ", "migrate  ip-10-9-0-17 ", "ip-10-9-0-21 down"] {
             top.wait_text(text);
         }
         top.press("q");
