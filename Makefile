@@ -83,17 +83,16 @@ ci: test                             ## all checks of CI
 ci: export SWEEP = 1000..3000
 # Cargo locks the directory of a profile, so steps that run side by side have different ones.
 ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) deny+lint-python+lint-browser \
-  build-tests+platforms doc+instructions before+lecture-if-possible
+  build-tests+lecture-if-possible doc before
 ci ci-full: WAITING += demo fleet
-ci ci-full: COMPUTING += sim
+ci ci-full: COMPUTING += sim platforms instructions
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
 ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
 ci-full: BEFORE = $(RELEASES)
-ci-full: FIRST += check-arm64
 ci-full: WAITING += test-older test-many-members
-ci-full: COMPUTING += model
+ci-full: COMPUTING += check-arm64 model
 ci-full: export AGENT_SEEDS = 0..100
 ci-full: export SWEEP = 0..100000
 
