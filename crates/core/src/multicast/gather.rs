@@ -160,6 +160,12 @@ impl Gathering {
         now.since(self.answered) > repeat * (SILENT_ROUNDS_MAX * self.holders.len()) as u32
     }
 
+    /// Whether a member that is behind should stop waiting for the messages from before the view. After a loss it skips
+    /// them anyway, and the restarted members that have caused the loss may have been their only source (V5).
+    pub(super) fn gives_up_catch_up(&self) -> bool {
+        self.cut.lost && self.failures > SILENT_ROUNDS_MAX
+    }
+
     /// Leaves out the missing messages if no holder supplies them. Only a member without memory may
     /// do this, because it delivers none of the cut (V6).
     pub(super) fn skip_unavailable(&mut self, is_silent: bool) {

@@ -293,7 +293,7 @@ impl Membership {
         }
 
         let is_catching_up = self.role.is_behind && !self.role.is_restored();
-        if is_catching_up || !self.order.is_synced() {
+        if (is_catching_up && !gathering.gives_up_catch_up()) || !self.order.is_synced() {
             return;
         }
 

@@ -68,6 +68,27 @@ fn restarted_newcomer_has_forgotten_nothing() {
     assert!(survives_crash_of_newcomer(3));
 }
 
+/// p1 has rejoined, and p2 restarts before p1 has caught up. Nobody has the earlier messages any more (V5).
+#[test]
+fn loss_does_not_wait_for_a_catch_up() {
+    for seed in 0..10 {
+        let mut group = group(2, seed);
+        group.cut.insert((1, 0));
+        group.send(1, 1);
+        group.kill(0);
+        group.cut.clear();
+        group.run(3000 * MS);
+        group.restart(config(0, 2, 100, false));
+        group.run_until(|group| group.view_number(0) > Some(1));
+        assert_eq!(group.delivered(0), []);
+
+        group.kill(1);
+        group.restart(config(1, 2, 101, false));
+        group.run(20_000 * MS);
+        assert!(works(&mut group, 0), "seed {seed}");
+    }
+}
+
 /// A laptop that runs both members sleeps and wakes.
 #[test]
 fn suspended_group_keeps_its_view() {
