@@ -96,6 +96,8 @@ excuses! {
         HistoryAfterRestore,
         /// The same after `force` in a partition, if the other side had already used the new views or positions.
         HistoryAfterOverlap,
+        /// Known fault: a node of the former group has caught up from one that `force` has created. That ends those invariants, too.
+        CatchUpAcrossBranches,
         /// Gossip had so little room that rumors did not have to reach all nodes.
         DroppedRumors,
         /// The next pointers form no ring, or no node starts the group, so it did not have to work.

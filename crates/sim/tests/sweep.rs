@@ -53,6 +53,7 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::HoldsInSplit => 15,
         Excuse::HistoryAfterRestore => 32,
         Excuse::HistoryAfterOverlap => 3,
+        Excuse::CatchUpAcrossBranches => 1,
         Excuse::DroppedRumors => 70,
         Excuse::NoBootstrap => 20,
         Excuse::LastDiskLoss => 16,

@@ -7,7 +7,9 @@ use super::{Instance, Invariants, Violation};
 use crate::{excuse::Excuse, sim::Step, system::SystemUnderTest};
 use roundelay_core::{
     id::NodeId,
+    multicast::Event,
     protocol::Effect,
+    stack,
     view::{Record, Recovery},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +28,8 @@ pub(crate) struct Branches {
 
 struct Forced {
     recovery: Recovery,
+    /// The last position before its first view.
+    position: u64,
     /// The members of the first view that are still in the view before it.
     followers: BTreeSet<NodeId>,
     invariants: Invariants,
@@ -70,7 +74,12 @@ impl Branches {
 
         // An instance without a group may join any branch.
         let group = self.groups.get(&who).copied();
-        for Forced { recovery, followers, invariants } in &mut self.forced {
+        if self.takes_from_later_branch(who, group, step) {
+            self.excuse = Some(Excuse::CatchUpAcrossBranches);
+            return self.check(who, step);
+        }
+
+        for Forced { recovery, followers, invariants, .. } in &mut self.forced {
             let follows = group == Some(recovery.former) && followers.contains(&who.node);
             invariants.facts.is_elsewhere =
                 group.is_some_and(|id| id != recovery.cluster) && !follows;
@@ -79,6 +88,25 @@ impl Branches {
 
         self.first.facts.is_elsewhere = group.is_some_and(|id| self.find(id).is_some());
         self.first.check(who, step)
+    }
+
+    /// Whether a node of a group that has lost its majority delivers a message of the group that has replaced it.
+    fn takes_from_later_branch<P: SystemUnderTest>(
+        &self,
+        who: Instance,
+        group: Option<u64>,
+        step: &Step<'_, P>,
+    ) -> bool {
+        let is_later = |position: u64| {
+            self.forced.iter().any(|forced| {
+                let stays =
+                    group == Some(forced.recovery.former) && !forced.followers.contains(&who.node);
+                stays && position > forced.position
+            })
+        };
+
+        let is_foreign = |event: &stack::Event| matches!(event, stack::Event::Order(Event::Delivered(it)) if is_later(it.position));
+        !self.may_split && step.events().any(is_foreign)
     }
 
     fn on_save(&mut self, node: NodeId, record: &Record) {
@@ -99,7 +127,8 @@ impl Branches {
             {
                 self.excuse.get_or_insert(Excuse::HistoryAfterOverlap);
             }
-            self.forced.push(Forced { recovery, followers, invariants });
+            let position = record.installed.order.position;
+            self.forced.push(Forced { recovery, position, followers, invariants });
         }
 
         for forced in self.forced.iter_mut().filter(|it| it.recovery.after != view.number) {
