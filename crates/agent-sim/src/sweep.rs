@@ -146,11 +146,12 @@ impl Summary {
             println!("{what:32} {count:7}");
         }
 
-        println!("\n{:32} {:>7} {:>7}  first seeds", "excuse", "runs", "budget");
+        println!("\n{:40} {:>7} {:>7}  first seeds", "excuse", "runs", "budget");
         for (excuse, seeds) in &self.excused {
-            let name = format!("{excuse:?}");
+            let kind = if excuse.is_known_fault() { " (known fault)" } else { "" };
+            let name = format!("{excuse:?}{kind}");
             let first: Vec<_> = seeds.iter().take(5).collect();
-            println!("{name:32} {:7} {:7}  {first:?}", seeds.len(), self.budget(*excuse));
+            println!("{name:40} {:7} {:7}  {first:?}", seeds.len(), self.budget(*excuse));
         }
 
         let Self { runs, simulated, failed, .. } = self;

@@ -1,6 +1,8 @@
 //! The reasons why a failed check does not fail its run.
 
 /// A limit that the manual states, or a known fault. It counts only if a check has failed because of it.
+///
+/// The known faults come last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
@@ -51,6 +53,10 @@ pub(crate) enum Excuse {
 }
 
 impl Excuse {
+    pub(crate) fn is_known_fault(self) -> bool {
+        self >= Self::StopAnnouncesLoss
+    }
+
     /// The share of the runs of a sweep that may need this excuse, in percent.
     pub(crate) fn budget(self) -> usize {
         match self {

@@ -98,7 +98,9 @@ fn sweep_prints_totals() {
     let Ended { stdout, stderr, .. } =
         sim("sweep --seeds 5..25 --protocol gossip --nodes 4").prints(0, "");
     assert!(
-        stdout.starts_with("20 seeds, 5..25: all checked guarantees held\n  hash "),
+        stdout.starts_with(
+            "20 seeds, 5..25: some checks were waived; the other guarantees held\n  hash "
+        ),
         "{stdout}"
     );
     for word in ["seeds/s", "per second of CPU time", "\n  waived ", "dropped rumors"] {

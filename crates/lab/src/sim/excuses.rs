@@ -14,7 +14,7 @@ pub(super) fn verdict(excuses: &Excuses) -> String {
 
     match count(Kind::Standstill) {
         0 if count(Kind::Waived) == 0 => "all guarantees held".into(),
-        0 => "all checked guarantees held".into(),
+        0 => "some checks were waived; the other guarantees held".into(),
         1 => "no violation, but one group waits for ever".into(),
         groups => format!("no violation, but {} groups wait for ever", grouped(groups)),
     }
@@ -43,7 +43,7 @@ mod tests {
         assert_eq!(verdict(&excuses), "all guarantees held");
 
         excuses.note(Excuse::DroppedRumors);
-        assert_eq!(verdict(&excuses), "all checked guarantees held");
+        assert_eq!(verdict(&excuses), "some checks were waived; the other guarantees held");
 
         excuses.note(Excuse::MajorityLost);
         assert_eq!(verdict(&excuses), "no violation, but one group waits for ever");
