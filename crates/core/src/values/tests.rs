@@ -152,20 +152,24 @@ fn silent_peer_blocks_no_other() {
     assert_eq!(group.machines[&0].table().topics(), 1);
 }
 
+/// Returns a node with three values. A neighbour has informed it, and is gone.
+fn informed() -> Driver<Values> {
+    let mut node = loaded(small_values(3));
+    let summary = Summary::new(instance_id(9), 0, 0, true);
+
+    node.link_up([9]);
+    receive(&mut node, 9, Message::Summary { summary, answer: false });
+    node.handle(Input::LinkDown(name(9).id()));
+    node
+}
+
 #[test]
 fn only_an_informed_neighbour_informs() {
     let mut group = group(vec![Vec::new(), Vec::new()], Faults::NONE);
     group.run(Duration::from_secs(5));
     assert!(!group.machines[&0].is_informed() && !group.machines[&1].is_informed());
 
-    let mut informed = loaded(small_values(3));
-    let summary = Summary::new(instance_id(9), 0, 0, true);
-    informed.link_up([9]);
-    let message = Message::Summary { summary, answer: false };
-    informed.handle(Input::Message { from: name(9).id(), message });
-    informed.handle(Input::LinkDown(name(9).id()));
-
-    group.start_instance(2, informed.machine, None);
+    group.start_instance(2, informed().machine, None);
     for node in [0, 1] {
         group.run_until(|group| group.machines[&node].is_informed());
         assert_eq!(group.machines[&node].table().topics(), 3);
@@ -174,13 +178,7 @@ fn only_an_informed_neighbour_informs() {
 
 #[test]
 fn stale_neighbour_informs_but_is_no_source() {
-    let mut informed = loaded(small_values(3));
-    let summary = Summary::new(instance_id(9), 0, 0, true);
-    informed.link_up([9]);
-    let message = Message::Summary { summary, answer: false };
-    informed.handle(Input::Message { from: name(9).id(), message });
-    informed.handle(Input::LinkDown(name(9).id()));
-
+    let mut informed = informed();
     let mut group = group(vec![Vec::new()], Faults::NONE);
     informed.command(Command::Stale(true));
     group.start_instance(1, informed.machine, None);

@@ -105,7 +105,10 @@ impl Branches {
             })
         };
 
-        let is_foreign = |event: &stack::Event| matches!(event, stack::Event::Order(Event::Delivered(it)) if is_later(it.position));
+        let is_foreign = |event: &stack::Event| match event {
+            stack::Event::Order(Event::Delivered(delivery)) => is_later(delivery.position),
+            _ => false,
+        };
         !self.may_split && step.events().any(is_foreign)
     }
 

@@ -23,7 +23,7 @@ pub(super) struct Durability {
     logged: BTreeSet<NodeId>,
     /// Whether a member has restarted without its disk, or `force` has given one up.
     has_lost_disk: bool,
-    /// Whether a view has begun with a loss since then.
+    /// Whether the check has allowed a view to begin with a loss, because a disk was lost.
     pub(super) has_tolerated_loss: bool,
     logs: BTreeMap<Instance, Log>,
 }

@@ -85,8 +85,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Ok(())
     }
 
+    fn has_size(&self, size: usize) -> bool {
+        self.newest_plan().is_some_and(|plan| plan.size == Some(size))
+    }
+
     fn check_size(&mut self, size: usize) -> Outcome {
-        let is_kept = self.newest_plan().is_some_and(|plan| plan.size == Some(size));
+        let is_kept = self.has_size(size);
         if !is_kept && self.may_forget_size() {
             return self.skip(Excuse::SizeBesideOldMember);
         }
@@ -100,11 +104,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// Changes the size while the members have work, and the network is unreliable.
     fn resize_under_load(&mut self, size: usize, dice: &mut Dice) -> Outcome {
-        let has_size = |run: &Self| run.newest_plan().is_some_and(|plan| plan.size == Some(size));
         if self.newest_plan().is_none() {
             return self.skip(Excuse::Resize);
         }
-        if has_size(self) {
+        if self.has_size(size) {
             return Ok(());
         }
 
@@ -118,7 +121,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         // The first request may have ended with the view of its member.
         self.await_working_group()?;
         self.resize(size);
-        self.expect(RESIZED, "the group does not take its new size", has_size)
+        self.expect(RESIZED, "the group does not take its new size", |run| run.has_size(size))
     }
 
     /// A steady observer must get the place of a dead member, and the view must then stay as it is.
