@@ -20,8 +20,8 @@ pub(crate) mod subscribers;
 mod summary;
 
 pub use causes::sort_by_urgency;
-pub use checks::Facts;
 pub use doctor::{Doctor, diagnose};
+pub use evidence::Facts;
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub(crate) use locks::ignored_lease;
 pub(crate) use summary::way_in;

@@ -3,7 +3,7 @@
 
 use super::{
     evidence::Evidence,
-    finding::{Check, finding, is_problem},
+    finding::{Check, finding, is_problem, without_remedy},
     majority::CHECK_THIS_MACHINE,
     probe::Failure,
 };
@@ -142,11 +142,6 @@ impl<'a> Causes<'a> {
             (self.lacks_majority && !is_running && is_related).then_some(&evidence.status.node)
         }
     }
-}
-
-/// The first sentence of a finding is its observation.
-pub(super) fn without_remedy(text: &str) -> &str {
-    text.split_once(". ").map_or(text, |(observation, _)| observation)
 }
 
 fn refer(finding: &mut Finding, observation: &str, cause: &str) {

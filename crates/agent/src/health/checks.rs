@@ -4,8 +4,8 @@ use super::{
     causes::Causes,
     certificate::certificate,
     data,
-    evidence::{Evidence, Probes},
-    finding::{Check, Verdict, finding},
+    evidence::{Evidence, Facts, Probes},
+    finding::{Check, LINES_MAX, Verdict, finding},
     fleet, jobs, locks, nodes,
     probe::Probe,
 };
@@ -14,8 +14,6 @@ use roundelay_client::api::v1::{self, Finding, Severity};
 use roundelay_program::output::{grouped, holds_problem};
 use std::time::Duration;
 
-/// The most lines about healthy nodes, and the most about problems of one kind, without `--all`.
-pub(super) const LINES_MAX: usize = 7;
 /// With a larger difference between clocks, logs are hard to compare, and certificates may become
 /// invalid.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
@@ -23,38 +21,6 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 const SYNC_MAX: Duration = Duration::from_secs(1);
 /// With less free space, the data directory may soon be full.
 const FREE_BYTES_MIN: u64 = 64 << 20;
-
-/// The answers of one agent, from which the checks start.
-#[derive(Debug)]
-pub struct Facts {
-    pub status: v1::StatusResponse,
-    pub list: v1::MembersResponse,
-    pub examined: v1::ExamineResponse,
-    /// The jobs, or the reason why they are unknown.
-    pub jobs: Result<Vec<v1::JobInfo>, String>,
-    /// The locks that are stuck, each with the reason.
-    pub stuck: Vec<(String, String)>,
-    /// The subscribers of this machine that are not well, each with the reason.
-    pub subscribers: Vec<(String, String)>,
-}
-
-impl Facts {
-    /// The facts of an agent without stuck locks, jobs and subscribers.
-    pub fn new(
-        status: v1::StatusResponse,
-        list: v1::MembersResponse,
-        examined: v1::ExamineResponse,
-    ) -> Self {
-        Self {
-            status,
-            list,
-            examined,
-            jobs: Ok(Vec::new()),
-            stuck: Vec::new(),
-            subscribers: Vec::new(),
-        }
-    }
-}
 
 /// Runs all checks. A brief result fits a screen, whatever the number of agents.
 pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<Finding> {

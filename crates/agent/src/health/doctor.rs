@@ -1,10 +1,7 @@
 //! Runs the checks, and keeps their findings for callers that ask again and again.
 
 use super::{
-    checks::{Facts, check_all},
-    finding::Check,
-    metric::Counts,
-    nodes::probe_all,
+    checks::check_all, evidence::Facts, finding::Check, metric::Counts, nodes::probe_all,
     summary::summarize,
 };
 use roundelay_client::{

@@ -7,6 +7,38 @@ use super::{
 use roundelay_client::api::v1::{self, member::State};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The answers of one agent, from which the checks start.
+#[derive(Debug)]
+pub struct Facts {
+    pub status: v1::StatusResponse,
+    pub list: v1::MembersResponse,
+    pub examined: v1::ExamineResponse,
+    /// The jobs, or the reason why they are unknown.
+    pub jobs: Result<Vec<v1::JobInfo>, String>,
+    /// The locks that are stuck, each with the reason.
+    pub stuck: Vec<(String, String)>,
+    /// The subscribers of this machine that are not well, each with the reason.
+    pub subscribers: Vec<(String, String)>,
+}
+
+impl Facts {
+    /// The facts of an agent without stuck locks, jobs and subscribers.
+    pub fn new(
+        status: v1::StatusResponse,
+        list: v1::MembersResponse,
+        examined: v1::ExamineResponse,
+    ) -> Self {
+        Self {
+            status,
+            list,
+            examined,
+            jobs: Ok(Vec::new()),
+            stuck: Vec::new(),
+            subscribers: Vec::new(),
+        }
+    }
+}
+
 /// The results of the probes, by name.
 pub(super) type Probes = BTreeMap<String, Result<Probe, Failure>>;
 

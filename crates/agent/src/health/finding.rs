@@ -3,6 +3,9 @@
 use roundelay_client::api::v1::{Finding, Severity};
 use roundelay_program::output::{first_names, without_codes};
 
+/// The most lines about healthy nodes, and the most about problems of one kind, without `--all`.
+pub(super) const LINES_MAX: usize = 7;
+
 /// A description of the healthy state, or of the problem and its remedy.
 pub(super) type Verdict = Result<String, String>;
 
@@ -134,4 +137,9 @@ pub(super) fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
 
 pub(super) fn is_problem(finding: &Finding) -> bool {
     finding.severity() == Severity::Problem
+}
+
+/// The first sentence of a finding is its observation.
+pub(super) fn without_remedy(text: &str) -> &str {
+    text.split_once(". ").map_or(text, |(observation, _)| observation)
 }

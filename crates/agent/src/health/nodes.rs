@@ -1,9 +1,8 @@
 //! Checks whether the agent and the other nodes can reach each other.
 
 use super::{
-    checks::{Facts, LINES_MAX},
-    evidence::{Evidence, Probes},
-    finding::{Check, finding, is_problem},
+    evidence::{Evidence, Facts, Probes},
+    finding::{Check, LINES_MAX, finding, is_problem},
     probe::{Failure, Probe, probe},
 };
 use futures_util::future::join_all;

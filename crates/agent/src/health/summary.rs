@@ -1,9 +1,6 @@
 //! Reads the state of the group from the status of an agent, without probes.
 
-use super::{
-    causes::without_remedy,
-    finding::{Check, is_problem},
-};
+use super::finding::{Check, is_problem, without_remedy};
 use roundelay_client::api::{
     readiness::Subject,
     v1::{Finding, Reason, Severity, StatusResponse},

@@ -3,7 +3,9 @@
 mod copies;
 mod stored;
 
-pub(crate) use stored::{AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp};
+pub(crate) use stored::{
+    AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp, with_version,
+};
 
 use super::repetition::follows;
 use crate::{group::GroupState, ticks};

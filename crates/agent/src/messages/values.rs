@@ -1,14 +1,12 @@
 //! Answers questions about the retained values.
 
-use super::{Messages, rumor_log::RumorLog};
-use roundelay::{
-    Topic,
-    core::values::Table,
-    values::{Value, Version},
+use super::{
+    Messages,
+    rumor_log::{RumorLog, with_version},
 };
+use roundelay::{Topic, core::values::Table, values::Value};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
-    cursor::version_bytes,
     invalid, topic,
     v1::{self, listen_request::Topics},
 };
@@ -90,8 +88,4 @@ pub(super) fn to_rumor(value: &Value) -> v1::Rumor {
         ..<_>::default()
     };
     with_version(rumor, value.version, value.payload.is_none())
-}
-
-pub(super) fn with_version(rumor: v1::Rumor, version: Version, removed: bool) -> v1::Rumor {
-    v1::Rumor { version: version_bytes(version.to_number()), removed, ..rumor }
 }

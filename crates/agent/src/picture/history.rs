@@ -3,11 +3,12 @@
 //! A grant lasts from the time that its holder reports until the last reading that lists it. So the history never claims
 //! more than the agent has seen, and grants that exclude each other never overlap.
 
-use super::locks::CLIENTS_MAX;
 use roundelay_client::api::v1;
 use serde::Serialize;
 use std::{collections::BTreeMap, ops::Range};
 
+/// The most holders of a lock on the page, and the most waiters.
+pub(super) const CLIENTS_MAX: usize = 100;
 /// The page draws this time span.
 const WINDOW_MS: u64 = 30_000;
 /// A lock keeps this many ended grants beyond that time.

@@ -2,7 +2,7 @@
 
 use super::{
     health::Level,
-    history::{Grant, History},
+    history::{CLIENTS_MAX, Grant, History},
     labels::Labels,
 };
 use crate::health::{embargo, lease_wait};
@@ -11,9 +11,8 @@ use roundelay_program::output::{HolderLine, first_names, join_with_and};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The most locks on the page, and the most holders and waiters of each.
+/// The most locks on the page.
 const LOCKS_MAX: usize = 200;
-pub(super) const CLIENTS_MAX: usize = 100;
 /// A sentence lists this many machines.
 const NAMED_MAX: usize = 8;
 

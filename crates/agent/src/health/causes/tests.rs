@@ -1,9 +1,5 @@
 use super::*;
-use crate::health::{
-    checks::{Facts, check_all},
-    probe::Probe,
-    summary::summarize,
-};
+use crate::health::{checks::check_all, evidence::Facts, probe::Probe, summary::summarize};
 use v1::member::State;
 
 /// The facts of the agent a. Each letter names a node.

@@ -1,12 +1,11 @@
 //! The content of the rumor log, and its limits.
 
 use super::copies::{Copies, Place};
-use crate::messages::values::with_version;
 use bytes::Bytes;
 use rangemap::RangeSet;
 use roundelay::{
     InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Stamp, Topic, core::values::Table,
-    host::clock::wall_ms,
+    host::clock::wall_ms, values::Version,
 };
 use roundelay_client::{
     api::{
@@ -360,4 +359,8 @@ pub(crate) fn with_stamp(rumor: v1::Rumor, stamp: &Stamp) -> v1::Rumor {
         Some(version) => with_version(rumor, version, stamp.is_removal),
         None => rumor,
     }
+}
+
+pub(crate) fn with_version(rumor: v1::Rumor, version: Version, removed: bool) -> v1::Rumor {
+    v1::Rumor { version: cursor::version_bytes(version.to_number()), removed, ..rumor }
 }

@@ -7,8 +7,8 @@
 
 use super::{STEP_ENTRIES, Subscription, is_wanted};
 use crate::messages::{
-    rumor_log::{Entry, Stored},
-    values::{to_rumor, with_version},
+    rumor_log::{Entry, Stored, with_version},
+    values::to_rumor,
 };
 use bytes::Bytes;
 use roundelay::{Topic, core::id::hash64, values::Version};
