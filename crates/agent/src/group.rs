@@ -11,7 +11,7 @@ pub(crate) mod route;
 mod second_group;
 pub(crate) mod stray;
 
-use crate::{events::EventLog, messages::message_log::MessageLog, options::Options};
+use crate::{event_log::EventLog, messages::message_log::MessageLog, options::Options};
 use anyhow::Context as _;
 use observer::Upstream;
 use roundelay::{

@@ -13,11 +13,12 @@
 //! | `http` | probes, metrics and the [`dashboard`] |
 //! | `picture` | the state of the group as the dashboard shows it |
 //! | [`health`] | the findings of `roundelay doctor`, and their summary |
-//! | `events` | the recent events, for the dashboard and the log |
+//! | `events` | watches the node for events |
 //! | `status` | the state of the agent, for clients, probes and the checks |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
 //! | `messages` | publishes and sends for clients, and keeps what has arrived |
 //! | `group` | the quorum, agents in the wrong group, and observers |
+//! | `event_log` | the recent events, for the dashboard and the log |
 //! | `systemd` | notifies the service manager |
 //!
 //! The gRPC API itself is defined in the crate `roundelay-client`.
@@ -26,6 +27,7 @@
 
 mod admission;
 pub mod args;
+mod event_log;
 mod events;
 mod group;
 pub mod health;

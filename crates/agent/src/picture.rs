@@ -3,7 +3,7 @@
 //! Each part comes from the calls that the commands use, so both tell the same. The parts are read independently, and
 //! only while a page is open. A silent member therefore delays only the parts that need its answer.
 
-pub(crate) mod health;
+mod health;
 mod history;
 mod jobs;
 pub(crate) mod labels;
@@ -12,12 +12,13 @@ mod machines;
 mod messages;
 pub(crate) mod parts;
 
-use crate::events::EventLog;
-use crate::messages::{Messages, message_log::MessageLog, rumor_log::Now};
+use crate::event_log::EventLog;
+use crate::messages::{Messages, message_log::MessageLog};
 use futures_util::future::try_join_all;
 use history::History;
 use labels::Labels;
 use parts::{Name, Parts, Reading};
+use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::{self, agent_server::Agent};
 use roundelay_client::api::{readiness::Subject, versions};
 use std::{sync::Arc, time::Duration};
@@ -118,9 +119,9 @@ impl<A: Agent> Picture<A> {
 
     async fn locks(&self) -> Result<Reading, Status> {
         let mut history = self.history.lock().await;
-        let asked_ms = Now::read().wall_ms;
+        let asked_ms = wall_ms();
         let answer = self.agent.locks(Request::new(v1::LocksRequest::default())).await;
-        let during = asked_ms..Now::read().wall_ms;
+        let during = asked_ms..wall_ms();
 
         let mut answer = answer.inspect_err(|_| history.interrupt())?.into_inner();
         let status = self.status().await?;

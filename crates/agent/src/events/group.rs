@@ -1,6 +1,6 @@
 //! Records the changes of views, links and machines.
 
-use super::{EventLog, Kind, Level};
+use crate::event_log::{EventLog, Kind, Level};
 use roundelay::{Event, MemberState, Node, NodeId, PeerState, core::tokenring};
 use roundelay_program::output::first_names;
 

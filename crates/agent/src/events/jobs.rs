@@ -1,26 +1,19 @@
 //! Records failed runs. A member finds them in its table of jobs, and an observer knows those of its own clients.
 
-use super::{EventLog, Kind, Now};
-use crate::ticks;
+use crate::{event_log::EventLog, ticks};
 use roundelay::{
     LockName, Node,
+    host::clock::wall_ms,
     jobs::{Job, Run},
 };
 use std::{collections::BTreeMap, sync::Arc};
-
-impl EventLog {
-    pub(crate) fn job_failed(&self, job: &str, machine: &str, fence: u64, exit_code: u32) {
-        let text = format!("{machine} ran the job {job}, which failed with exit code {exit_code}");
-        self.add_once(Kind::Job, job, fence, text);
-    }
-}
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
     let mut ticks = ticks::each_second();
 
     loop {
         node.wait_role(false).await;
-        let since_ms = Now::read().wall_ms;
+        let since_ms = wall_ms();
         let mut known = BTreeMap::<LockName, Arc<Job>>::new();
 
         while !node.observes() {

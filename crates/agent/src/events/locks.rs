@@ -1,11 +1,7 @@
 //! Records lost and broken locks. The agents of the holder and of the person who breaks a lock report it. Every member
 //! also watches the holds, because a dead machine reports nothing.
 
-use super::{EventLog, Kind};
-use crate::{
-    locks::{holds::lacks_renewals, renewer::broken_by},
-    ticks,
-};
+use crate::{event_log::EventLog, locks::holds::lacks_renewals, ticks};
 use roundelay::{
     Node,
     holds::{Listed, State},
@@ -20,17 +16,6 @@ const HORIZON: Duration = Duration::from_secs(2);
 const PAUSE_PER_HOLD: Duration = Duration::from_micros(200);
 /// The table does not say why a hold has ended. One that lasts until this close to its expiry was not released in time.
 const LAST_MOMENT: Duration = Duration::from_millis(200);
-
-impl EventLog {
-    pub(crate) fn lock_lost(&self, lock: &str, machine: &str, fence: u64, reason: &str) {
-        let text = format!("{machine} lost the lock {lock} (fencing token {fence}): {reason}");
-        self.add_once(Kind::Lock, lock, fence, text);
-    }
-
-    pub(crate) fn lock_broken(&self, lock: &str, machine: &str, fence: u64, by: &str) {
-        self.lock_lost(lock, machine, fence, &broken_by(by).to_string());
-    }
-}
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
     let mut ticks = ticks::each_second();

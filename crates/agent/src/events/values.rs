@@ -1,7 +1,7 @@
 //! Records who has changed a value. The content stays out of the log, because it may be a secret.
 
-use super::{EventLog, Kind, Level, Now};
-use roundelay::{Node, values::Value};
+use crate::event_log::{EventLog, Kind, Level};
+use roundelay::{Node, host::clock::wall_ms, values::Value};
 use roundelay_program::output::counted;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -11,7 +11,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
     let mut changes = node.value_changes();
-    let started_ms = Now::read().wall_ms;
+    let started_ms = wall_ms();
     let mut has_caught_up = false;
 
     loop {

@@ -3,9 +3,9 @@
 use crate::messages::{
     Messages,
     message_log::MessageLog,
-    rumor_log::Now,
     subscribers::{Lag, Subscriber},
 };
+use roundelay::host::clock::wall_ms;
 use roundelay_program::output::{counted, lasting};
 
 /// A subscriber is behind if a message has waited for it this long.
@@ -23,8 +23,7 @@ pub(crate) enum State {
 
 impl State {
     pub(crate) fn of(subscriber: &Subscriber, lag: &Lag) -> Self {
-        let waited_ms =
-            lag.since_ms.map_or(0, |since_ms| Now::read().wall_ms.saturating_sub(since_ms));
+        let waited_ms = lag.since_ms.map_or(0, |since_ms| wall_ms().saturating_sub(since_ms));
 
         if subscriber.skipped > 0 {
             Self::Skipping

@@ -1,6 +1,9 @@
 //! The summary and the findings, the most urgent first.
 
-use crate::health::{embargo, sort_by_urgency};
+use crate::{
+    event_log::Level,
+    health::{embargo, sort_by_urgency},
+};
 use roundelay_client::api::v1::{self, Severity};
 use serde::Serialize;
 
@@ -20,16 +23,6 @@ pub(super) struct Finding {
     subject: String,
     level: Level,
     text: String,
-}
-
-/// Selects the color of a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Level {
-    Plain,
-    Good,
-    Wait,
-    Bad,
 }
 
 pub(super) fn describe(diagnosis: v1::Diagnosis, status: &v1::StatusResponse) -> Health {

@@ -1,7 +1,8 @@
 //! The jobs with their histories and next runs, those with a problem first.
 
-use super::health::{Finding, Level};
-use crate::{health::jobs::findings_of, messages::rumor_log::Now};
+use super::health::Finding;
+use crate::{event_log::Level, health::jobs::findings_of};
+use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1;
 use roundelay_program::output::{exactly, run_result};
 use serde::Serialize;
@@ -89,9 +90,7 @@ fn state(job: &v1::JobInfo) -> (&'static str, Level) {
     match &job.last {
         _ if job.paused_ms.is_some() => ("paused", level),
         _ if has_failed => ("failed", level),
-        _ if job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < Now::read().wall_ms) => {
-            ("overdue", level)
-        }
+        _ if job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < wall_ms()) => ("overdue", level),
         _ if !job.findings.is_empty() => ("needs attention", level),
         _ if job.running => ("running", Level::Good),
         Some(_) => ("succeeded", Level::Good),

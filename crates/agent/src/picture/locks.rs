@@ -1,11 +1,13 @@
 //! The locks with all their holders and waiters, those in use first.
 
 use super::{
-    health::Level,
     history::{CLIENTS_MAX, Grant, History},
     labels::Labels,
 };
-use crate::health::{embargo, lease_wait};
+use crate::{
+    event_log::Level,
+    health::{embargo, lease_wait},
+};
 use roundelay_client::api::v1;
 use roundelay_program::output::{HolderLine, first_names, join_with_and};
 use serde::Serialize;

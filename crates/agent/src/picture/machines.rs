@@ -1,6 +1,7 @@
 //! The machines with their roles and states: the members first, then the others that need attention.
 
-use super::{health::Level, labels::Labels};
+use super::labels::Labels;
+use crate::event_log::Level;
 use roundelay_client::api::v1::{self, Promotion, member::State};
 use roundelay_program::output::counted;
 use serde::Serialize;

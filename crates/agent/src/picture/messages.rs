@@ -1,13 +1,16 @@
 //! The topics with recent messages, the current values, and the subscribers with their lag.
 
-use super::health::Level;
-use crate::health::subscribers::State;
-use crate::http::dashboard::update::preview;
-use crate::messages::{
-    message_log::MessageLog,
-    rumor_log::{Now, Stored},
-    subscribers::{Lag, Place, Subscriber},
+use crate::{
+    event_log::Level,
+    health::subscribers::State,
+    http::dashboard::update::preview,
+    messages::{
+        message_log::MessageLog,
+        rumor_log::Stored,
+        subscribers::{Lag, Place, Subscriber},
+    },
 };
+use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::listen_request::Topics;
 use roundelay_program::output::first_names;
 use serde::Serialize;
@@ -124,7 +127,7 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
         }
     };
     let silent_ms = subscriber.reported.elapsed().as_millis() as u64;
-    let now_ms = Now::read().wall_ms;
+    let now_ms = wall_ms();
     let (state, level) = match State::of(subscriber, lag) {
         State::Running => ("running", Level::Good),
         State::Stopped => ("stopped", Level::Wait),
