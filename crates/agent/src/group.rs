@@ -3,15 +3,13 @@
 mod clock;
 mod gate;
 mod hand_over;
-pub(crate) mod list;
-pub(crate) mod membership;
 pub(crate) mod observer;
 pub(crate) mod recovery;
 pub(crate) mod route;
 mod second_group;
 pub(crate) mod stray;
 
-use crate::{event_log::EventLog, messages::message_log::MessageLog, options::Options};
+use crate::{event_log::EventLog, message_log::MessageLog, options::Options};
 use anyhow::Context as _;
 use observer::Upstream;
 use roundelay::{

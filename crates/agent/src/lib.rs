@@ -3,21 +3,25 @@
 //! [`run`] is `roundelay agent`. A program that starts its own node can serve the same clients with
 //! an [`AgentState`].
 //!
+//! Apart from the flags, no module imports one that this table lists above it.
+//!
 //! | module | contents |
 //! | --- | --- |
 //! | [`args`] | the flags |
 //! | `lifecycle` | starts the node, runs the event loop, and leaves the group or restarts |
 //! | `state` | builds the parts below, and gives each one the others that it uses |
 //! | `server` | the listeners, the connections and the gRPC service |
-//! | `admission` | the rights of a connection |
 //! | `http` | probes, metrics and the [`dashboard`] |
+//! | `admission` | the rights of a connection |
 //! | `picture` | the state of the group as the dashboard shows it |
-//! | [`health`] | the findings of `roundelay doctor`, and their summary |
 //! | `events` | watches the node for events |
 //! | `status` | the state of the agent, for clients, probes and the checks |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
-//! | `messages` | publishes and sends for clients, and keeps what has arrived |
+//! | [`health`] | the findings of `roundelay doctor`, and their summary |
+//! | `messages` | publishes and sends for clients, and serves their subscriptions |
 //! | `group` | the quorum, agents in the wrong group, and observers |
+//! | `message_log` | the last ordered messages, from the node or from a member |
+//! | `join_list` | the machines that `--join` lists now |
 //! | `event_log` | the recent events, for the dashboard and the log |
 //! | `systemd` | notifies the service manager |
 //!
@@ -32,11 +36,14 @@ mod events;
 mod group;
 pub mod health;
 mod http;
+mod join_list;
 mod lifecycle;
 mod locks;
+mod message_log;
 mod messages;
 mod options;
 mod os;
+mod payloads;
 mod picture;
 mod server;
 mod state;

@@ -12,7 +12,8 @@ pub(crate) mod reload;
 
 use crate::{
     args::Agent,
-    group::{GroupState, list::JoinList},
+    group::GroupState,
+    join_list::JoinList,
     server::{self, entrance::Entrance},
     state::AgentState,
     systemd,

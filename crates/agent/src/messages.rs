@@ -4,8 +4,6 @@ mod batch;
 mod confirmations;
 mod earlier_ids;
 mod exchange;
-pub(crate) mod message_log;
-mod payloads;
 pub(crate) mod publishing;
 pub(crate) mod repetition;
 pub(crate) mod rumor_log;
@@ -15,12 +13,10 @@ pub(crate) mod subscribers;
 pub(crate) mod subscription;
 pub(crate) mod values;
 
-use crate::group::GroupState;
+use crate::{group::GroupState, message_log::MessageLog, payloads::Payloads};
 use bytes::Bytes;
 use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
-use message_log::MessageLog;
-use payloads::Payloads;
 use roundelay::{
     MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
 };

@@ -1,6 +1,6 @@
 //! The settings that the parts of an agent share.
 
-use crate::group::list::JoinList;
+use crate::join_list::JoinList;
 use roundelay_program::{args::Security, files::Peer};
 use std::{collections::BTreeMap, path::PathBuf};
 

@@ -9,11 +9,10 @@ mod jobs;
 pub(crate) mod labels;
 mod locks;
 mod machines;
-mod messages;
+pub(crate) mod messages;
 pub(crate) mod parts;
 
-use crate::event_log::EventLog;
-use crate::messages::{Messages, message_log::MessageLog};
+use crate::{event_log::EventLog, message_log::MessageLog, messages::Messages};
 use futures_util::future::try_join_all;
 use history::History;
 use labels::Labels;

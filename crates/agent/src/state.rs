@@ -9,10 +9,8 @@ use crate::{
         acquire::Acquirer, drain::Drain, grants::Grants, hold_file::HoldFile, holds::MemberHolds,
         orphans::Orphans, sessions::LockSessions, table::LockTable,
     },
-    messages::{
-        Messages,
-        message_log::{GroupOfLog, Labeled, MessageLog},
-    },
+    message_log::{GroupOfLog, Labeled, MessageLog},
+    messages::Messages,
     options::Options,
     os::Boot,
     picture::{Picture, parts::Parts},
@@ -186,6 +184,7 @@ impl AgentState {
 
     fn front_end(&self, admission: Arc<Admission>, picture: Arc<Parts>) -> FrontEnd {
         let Calls { node, grants, table, drain, log, messages, status, left, .. } = &*self.calls;
+        let service = self.own_service();
         let metrics = Metrics {
             node: node.clone(),
             status: status.clone(),
@@ -195,7 +194,7 @@ impl AgentState {
             log: log.clone(),
             feed: self.feed.clone(),
             admission,
-            service: self.own_service(),
+            facts: Box::new(move || service.clone().facts_for_metrics().boxed()),
             doctor: <_>::default(),
             data_dir: self.options.data_dir.clone(),
         };

@@ -7,7 +7,8 @@ pub(crate) mod roster;
 use crate::{
     group::GroupState,
     locks::{drain::Drain, holds::MemberHolds},
-    messages::{message_log::MessageLog, repetition::member_without_ids},
+    message_log::MessageLog,
+    messages::repetition::member_without_ids,
 };
 use roster::Roster;
 use roundelay::{Node, NodeId, PeerState, Time, core::node};

@@ -7,7 +7,7 @@
 mod choice;
 mod follower;
 
-use crate::messages::message_log::MessageLog;
+use crate::message_log::MessageLog;
 use choice::Candidates;
 use roundelay::{Name, Node};
 use roundelay_agent_core::readiness::Readiness;

@@ -1,7 +1,6 @@
 //! Looks for a second group among the machines that `--join` lists. Both groups would grant the same locks.
 
-use super::list::JoinList;
-use crate::ticks;
+use crate::{join_list::JoinList, ticks};
 use futures_util::future::join_all;
 use roundelay::{Node, Standing};
 use roundelay_client::{

@@ -1,8 +1,8 @@
 //! Stops an agent that was told to join a group, but has one of its own (V13). `roundelay join`
 //! makes it give that up.
 
-use super::{list::JoinList, second_group::SecondGroup};
-use crate::systemd;
+use super::second_group::SecondGroup;
+use crate::{join_list::JoinList, systemd};
 use roundelay::{Node, Standing, core::stray::Contact};
 use roundelay_client::api::{refused, v1};
 use roundelay_program::output::{OtherGroup, Output};

@@ -1,9 +1,11 @@
 //! Judges the named subscribers of this machine, for `doctor` and the dashboard.
 
-use crate::messages::{
-    Messages,
+use crate::{
     message_log::MessageLog,
-    subscribers::{Lag, Subscriber},
+    messages::{
+        Messages,
+        subscribers::{Lag, Subscriber},
+    },
 };
 use roundelay::host::clock::wall_ms;
 use roundelay_program::output::{counted, lasting};

@@ -7,7 +7,7 @@ use super::dashboard::update::{
     Delivered, Happened, LOCKS_MAX, Roles, Rumor, State, Story, Update, text,
 };
 use crate::{
-    messages::message_log::{Cursor, MessageLog},
+    message_log::{Cursor, MessageLog},
     options::Options,
     status::StatusSource,
 };

@@ -4,12 +4,12 @@
 use super::feed::Source;
 use crate::{
     admission::Admission,
-    health::Doctor,
+    health::{Doctor, Facts},
     locks::{drain::Drain, grants::Grants, jobs, table::LockTable},
-    messages::message_log::MessageLog,
-    server::service::Service,
+    message_log::MessageLog,
     status::{StatusSource, examine::free_bytes},
 };
+use futures_util::{FutureExt as _, future::BoxFuture};
 use prometheus_client::{
     encoding::text::encode,
     metrics::{
@@ -44,7 +44,8 @@ pub(crate) struct Metrics {
     pub(crate) feed: Arc<Source>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) data_dir: Option<PathBuf>,
-    pub(crate) service: Service,
+    /// Reads the facts that `doctor` checks.
+    pub(crate) facts: Box<dyn Fn() -> BoxFuture<'static, Facts> + Send + Sync>,
     pub(crate) doctor: Doctor,
 }
 
@@ -82,16 +83,9 @@ impl Metrics {
         encoded(registry)
     }
 
-    /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
     async fn findings(&self, registry: &mut Registry) {
-        let service = self.service.clone();
-        let is_member = self.node.view().is_some();
-        let facts = Box::pin(async move {
-            Some(if is_member { service.facts().await } else { service.local_facts().await })
-        });
-
         let status = self.status.known_here().await;
-        self.doctor.recent(&status, facts).await;
+        self.doctor.recent(&status, (self.facts)().map(Some)).await;
         if let Some((counts, age)) = self.doctor.counts() {
             if !status.quorum {
                 counts.note_no_majority();

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     args::{Agent, DNS_PREFIX, is_file},
-    group::list::JoinList,
+    join_list::JoinList,
     messages::rumor_log,
     options::Options,
     server::entrance::Entrance,

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     args::Agent,
-    group::list::resolve,
+    join_list::resolve,
     server::{
         entrance::{Entrance, forward_http},
         router::Stage,

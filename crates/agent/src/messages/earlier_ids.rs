@@ -3,12 +3,10 @@
 //! An agent saves the ids that it knows when it stops. Members stop at different times, so each asks the others for theirs.
 //! These ids only keep a repetition from being sent. They never hide a message, because members may know different ones.
 
-use super::{
-    POLL,
-    message_log::{ID_WINDOW, MessageLog},
-};
+use super::POLL;
 use crate::{
     group::{GroupState, route::GROUP_TIMEOUT},
+    message_log::{ID_WINDOW, MessageLog},
     ticks,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};

@@ -55,10 +55,6 @@ impl ExpiryCheck {
     }
 }
 
-pub(super) fn follows(later: MessageId, id: MessageId) -> bool {
-    later.series == id.series && later.number > id.number
-}
-
 /// Converts the id of a call. The same series on another `topic` is another one.
 pub(super) fn to_id(id: &v1::MessageId, topic: &str) -> Result<MessageId, Status> {
     let name = series_name(&id.series).map_err(invalid)?;

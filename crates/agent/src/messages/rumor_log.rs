@@ -7,8 +7,7 @@ pub(crate) use stored::{
     AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp, with_version,
 };
 
-use super::repetition::follows;
-use crate::{group::GroupState, ticks};
+use crate::{group::GroupState, message_log::follows, ticks};
 use futures_util::FutureExt as _;
 use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
 use roundelay_agent_core::readiness::Need;

@@ -1,9 +1,7 @@
 //! The named subscribers of this machine, and how far each has got.
 
-use super::{
-    message_log::MessageLog,
-    rumor_log::{AGE_MAX, Entry, Now, Stored},
-};
+use super::rumor_log::{AGE_MAX, Entry, Now, Stored};
+use crate::message_log::MessageLog;
 use roundelay_client::api::{
     cursor::Cursor,
     invalid, topic,

@@ -3,16 +3,15 @@
 use crate::{
     event_log::Level,
     health::subscribers::State,
-    http::dashboard::update::preview,
+    message_log::MessageLog,
     messages::{
-        message_log::MessageLog,
         rumor_log::Stored,
         subscribers::{Lag, Place, Subscriber},
     },
 };
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::listen_request::Topics;
-use roundelay_program::output::first_names;
+use roundelay_program::output::{counted, first_names};
 use serde::Serialize;
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
@@ -149,4 +148,37 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
 
 fn beginning(payload: &[u8]) -> String {
     preview(payload, TEXT_BYTES_MAX)
+}
+
+/// At most `limit` bytes of a text, or the size of a payload that is not text.
+pub(crate) fn preview(payload: &[u8], limit: usize) -> String {
+    let size = || counted(payload.len(), "byte");
+    let is_cut = payload.len() > limit;
+    let beginning = &payload[..payload.len().min(limit)];
+
+    let text = match str::from_utf8(beginning) {
+        // The cut may divide a character.
+        Err(error) if is_cut && error.error_len().is_none() => {
+            str::from_utf8(&beginning[..error.valid_up_to()])
+        }
+        text => text,
+    };
+    match text.ok().filter(|text| !text.contains('\0')) {
+        Some(text) if is_cut => format!("{text}… ({})", size()),
+        Some(text) => text.into(),
+        None => format!("(binary, {})", size()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preview_shows_only_text() {
+        assert_eq!(preview("größe".as_bytes(), 7), "größe");
+        assert_eq!(preview("größe".as_bytes(), 3), "gr… (7 bytes)");
+        assert_eq!(preview(b"gr\xc3", 3), "(binary, 3 bytes)");
+        assert_eq!(preview(b"\0", 3), "(binary, 1 byte)");
+    }
 }

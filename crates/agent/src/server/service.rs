@@ -1,10 +1,11 @@
 //! The gRPC service. Each method passes its call to the responsible part of the agent.
 
 mod facts;
+mod membership;
 
 use crate::{
     group::{
-        GroupState, membership,
+        GroupState,
         observer::ANSWER_TIMEOUT,
         recovery,
         route::{GROUP_TIMEOUT, Policy, Route, require_upgrade},
@@ -21,7 +22,8 @@ use crate::{
         stuck,
         table::LockTable,
     },
-    messages::{Messages, message_log::MessageLog, rumor_log::Retention, streaming, subscription},
+    message_log::MessageLog,
+    messages::{Messages, rumor_log::Retention, streaming, subscription},
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{

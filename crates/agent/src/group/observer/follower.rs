@@ -4,7 +4,7 @@
 //! its own handle of the old connection, so a move does not end it.
 
 use super::{ANSWER_TIMEOUT, Upstream, UpstreamMember, choice::Candidates};
-use crate::{group::status_at, messages::message_log::GroupOfLog, systemd};
+use crate::{group::status_at, message_log::GroupOfLog, systemd};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::{Name, Standing, core::gossip::Member, roles::Plan};
 use roundelay_client::{

@@ -1,14 +1,17 @@
 //! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
 //! the precision of JavaScript are strings.
 
-use crate::{group::missing_nodes, locks::table::waits_for_lease, status::StatusSource};
+use crate::{
+    group::missing_nodes, locks::table::waits_for_lease, picture::messages::preview,
+    status::StatusSource,
+};
 use bytes::Bytes;
 use roundelay::{
     NodeId, View,
     core::{multicast, node::Status, tokenring},
     holds::Hold,
 };
-use roundelay_program::output::{PeerState, counted};
+use roundelay_program::output::PeerState;
 use serde::{Deserialize, Serialize};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -342,37 +345,4 @@ impl Happened {
 /// The beginning of a payload as text.
 pub fn text(payload: &Bytes) -> String {
     preview(payload, TEXT_BYTES_MAX)
-}
-
-/// At most `limit` bytes of a text, or the size of a payload that is not text.
-pub(crate) fn preview(payload: &[u8], limit: usize) -> String {
-    let size = || counted(payload.len(), "byte");
-    let is_cut = payload.len() > limit;
-    let beginning = &payload[..payload.len().min(limit)];
-
-    let text = match str::from_utf8(beginning) {
-        // The cut may divide a character.
-        Err(error) if is_cut && error.error_len().is_none() => {
-            str::from_utf8(&beginning[..error.valid_up_to()])
-        }
-        text => text,
-    };
-    match text.ok().filter(|text| !text.contains('\0')) {
-        Some(text) if is_cut => format!("{text}… ({})", size()),
-        Some(text) => text.into(),
-        None => format!("(binary, {})", size()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn preview_shows_only_text() {
-        assert_eq!(preview("größe".as_bytes(), 7), "größe");
-        assert_eq!(preview("größe".as_bytes(), 3), "gr… (7 bytes)");
-        assert_eq!(preview(b"gr\xc3", 3), "(binary, 3 bytes)");
-        assert_eq!(preview(b"\0", 3), "(binary, 1 byte)");
-    }
 }

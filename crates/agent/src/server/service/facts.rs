@@ -16,7 +16,7 @@ const NO_MAJORITY: &str =
 
 impl Service {
     /// Reads the facts about this machine and its group.
-    pub(crate) async fn facts(self) -> Facts {
+    pub(super) async fn facts(self) -> Facts {
         let mut facts = self.local_facts().await;
         let status = &facts.status;
 
@@ -40,8 +40,14 @@ impl Service {
         facts
     }
 
+    /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
+    pub(crate) async fn facts_for_metrics(self) -> Facts {
+        let is_member = self.calls.node.view().is_some();
+        if is_member { self.facts().await } else { self.local_facts().await }
+    }
+
     /// Reads only the facts about this machine, whose cost does not grow with the fleet.
-    pub(crate) async fn local_facts(&self) -> Facts {
+    async fn local_facts(&self) -> Facts {
         let calls = &self.calls;
         let examined = calls.examiner.examine_machine().await;
         let stuck = calls.sessions.stuck_here().await.into_iter().collect();

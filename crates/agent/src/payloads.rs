@@ -11,16 +11,16 @@ const LARGE_BYTES: usize = roundelay::RUMOR_BYTES_MAX / 2;
 
 /// Copies payloads that are dropped in about the order of their arrival.
 #[derive(Default)]
-pub(super) struct Payloads {
+pub(crate) struct Payloads {
     block: Mutex<BytesMut>,
 }
 
 impl Payloads {
-    pub(super) fn detach(&self, payload: &Bytes) -> Bytes {
+    pub(crate) fn detach(&self, payload: &Bytes) -> Bytes {
         copy(payload, &mut self.block())
     }
 
-    pub(super) fn detach_all(&self, payloads: &[Bytes]) -> Vec<Bytes> {
+    pub(crate) fn detach_all(&self, payloads: &[Bytes]) -> Vec<Bytes> {
         let mut block = self.block();
         payloads.iter().map(|payload| copy(payload, &mut block)).collect()
     }

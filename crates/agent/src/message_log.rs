@@ -5,11 +5,11 @@
 
 mod ids;
 
-use super::{payloads::Payloads, repetition::follows};
+use crate::payloads::Payloads;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use ids::Ids;
-pub(super) use ids::WINDOW as ID_WINDOW;
+pub(crate) use ids::WINDOW as ID_WINDOW;
 use roundelay::{
     Delivered, Delivery, MessageId, Name, Node,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
@@ -273,7 +273,7 @@ impl MessageLog {
 
     /// Counts the messages from this position on among the last `limit` entries, and returns whether there may be more.
     /// Positions jump after a loss, so their difference is no count.
-    pub(super) fn count_from(&self, position: u64, limit: usize) -> (u64, bool) {
+    pub(crate) fn count_from(&self, position: u64, limit: usize) -> (u64, bool) {
         let mut first = self.reached() + 1;
         let mut count = 0;
 
@@ -287,23 +287,23 @@ impl MessageLog {
     }
 
     /// Whether the node has delivered the messages up to this position, and those from before its view.
-    pub(super) fn has_ids_up_to(&self, position: u64) -> bool {
+    pub(crate) fn has_ids_up_to(&self, position: u64) -> bool {
         let ids = &self.stored().ids;
         ids.last >= position.max(ids.view_position)
     }
 
     /// Whether the log knows the id of each message after this position.
-    pub(super) fn has_ids_after(&self, position: u64) -> bool {
+    pub(crate) fn has_ids_after(&self, position: u64) -> bool {
         self.stored().ids.is_complete_after(position)
     }
 
     /// Whether the node has missed messages whose ids would still count.
-    pub(super) fn lacks_ids(&self) -> bool {
+    pub(crate) fn lacks_ids(&self) -> bool {
         self.stored().ids.has_gap()
     }
 
     /// The ids that count, as far as the log still has their messages.
-    pub(super) fn ids(&self) -> Vec<v1::SentId> {
+    pub(crate) fn ids(&self) -> Vec<v1::SentId> {
         let ids: Vec<MessageId> = self.stored().ids.all().collect();
         let describe = |id: MessageId| {
             let (position, payload) = self.find(id)?;
@@ -318,13 +318,13 @@ impl MessageLog {
     }
 
     /// Whether the log lacks this id, but has a later one of its series.
-    pub(super) fn has_forgotten(&self, id: MessageId) -> bool {
+    pub(crate) fn has_forgotten(&self, id: MessageId) -> bool {
         let ids = &self.stored().ids;
         ids.position_of(id).is_none() && ids.all().any(|it| follows(it, id))
     }
 
     /// The position of the message with this id, and its payload unless that has left the log.
-    pub(super) fn find(&self, id: MessageId) -> Option<(u64, Option<Bytes>)> {
+    pub(crate) fn find(&self, id: MessageId) -> Option<(u64, Option<Bytes>)> {
         let stored = self.stored();
         let position = stored.ids.position_of(id)?;
 
@@ -333,7 +333,7 @@ impl MessageLog {
     }
 
     /// Waits until the log has this position, or is closed.
-    pub(super) async fn wait_for(&self, position: u64) {
+    pub(crate) async fn wait_for(&self, position: u64) {
         let mut end = self.end.subscribe();
         drop(end.wait_for(|end| end.is_closed || end.last >= position).await);
     }
@@ -548,6 +548,11 @@ impl Stored {
 
 fn missed(from: u64, to: u64) -> Kind {
     Kind::Missed(v1::Missed { from, to, repeats: 0 })
+}
+
+/// Whether `later` comes after `id` in the same series.
+pub(crate) fn follows(later: MessageId, id: MessageId) -> bool {
+    later.series == id.series && later.number > id.number
 }
 
 #[cfg(test)]

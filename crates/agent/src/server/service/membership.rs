@@ -6,7 +6,7 @@ use roundelay_client::api::{invalid, refused, unavailable, unknown, v1};
 use tonic::{Code, Status};
 
 /// Sets the size of the group, at a member.
-pub(crate) async fn resize(node: &Node, size: u32) -> Result<v1::ResizeResponse, Status> {
+pub(super) async fn resize(node: &Node, size: u32) -> Result<v1::ResizeResponse, Status> {
     match node.resize(size as usize).await {
         Ok(()) => Ok(v1::ResizeResponse {}),
         Err(error @ ResizeError::Size(_)) => Err(invalid(error)),
@@ -22,7 +22,7 @@ pub(crate) async fn resize(node: &Node, size: u32) -> Result<v1::ResizeResponse,
 }
 
 /// Forgets all dead nodes that the group does not need.
-pub(crate) async fn forget_dead(
+pub(super) async fn forget_dead(
     node: &Node,
     roster: &Roster,
 ) -> Result<v1::ForgetDeadResponse, Status> {
