@@ -5,15 +5,16 @@ use crate::{
     connection::{Agent, NoAgent},
     link::{Link, RESTART_MAX},
 };
+use roundelay::backoff::Backoff;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// The interval between calls that watch for changes.
 pub const POLL: Duration = Duration::from_millis(250);
-/// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
-/// that thousands of waiting clients cause little load.
+/// The first pause between checks of the agent during a long call.
 pub const CHECK_DELAY: Duration = Duration::from_secs(2);
-pub const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
+/// The pauses grow, so that thousands of waiting clients cause little load.
+pub const CHECK_BACKOFF: Backoff = Backoff::new(CHECK_DELAY, Duration::from_mins(1));
 
 /// The time limit of the caller has expired.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -76,11 +77,10 @@ pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Resul
 
 async fn until_silent(agent: &Agent) {
     let mut calls = agent.calls.clone();
-    let mut pause = CHECK_DELAY;
+    let mut backoff = CHECK_BACKOFF;
 
     loop {
-        sleep(pause).await;
-        pause = (2 * pause).min(CHECK_DELAY_MAX);
+        backoff.wait().await;
 
         // If the connection has failed, the call itself reports that.
         let check = calls.status(v1::StatusRequest::default());

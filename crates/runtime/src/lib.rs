@@ -58,6 +58,8 @@
 pub use roundelay_core as core;
 
 mod backlog;
+#[doc(hidden)]
+pub mod backoff;
 mod batch;
 mod bounded_queue;
 mod builder;

@@ -5,18 +5,16 @@
 //! beside a running group cannot create a second one. All other machines only join.
 
 use crate::{status::StatusSource, systemd};
-use roundelay::{MemberState, Name, core::gossip::Member, roles::SIZE_DEFAULT};
+use roundelay::{MemberState, Name, backoff::Backoff, core::gossip::Member, roles::SIZE_DEFAULT};
 use roundelay_client::address::Address;
 use roundelay_program::output::Output;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::time::sleep;
 
 /// The number of machines that create the group of a fleet.
 pub(super) const FOUNDERS: usize = SIZE_DEFAULT;
 
-/// The first pause between two reports of missing machines. It doubles up to the maximum.
-const REPORT_PAUSE: Duration = Duration::from_secs(2);
-const REPORT_PAUSE_MAX: Duration = Duration::from_secs(16);
+/// The pauses between reports of missing machines.
+const REPORT_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(16));
 const NAMES_SHOWN: usize = 3;
 
 /// The machines of a fleet, in the same order everywhere.
@@ -54,11 +52,11 @@ impl Fleet {
     /// Says which machines the agent waits for, until it knows of a group.
     pub(super) async fn report_wait(self, status: Arc<StatusSource>, output: Output) {
         let node = &status.node;
-        let mut pause = REPORT_PAUSE;
+        let mut backoff = REPORT_BACKOFF;
         let mut shown = String::new();
 
         loop {
-            sleep(pause).await;
+            backoff.wait().await;
             // A group with members of an earlier version has no plan.
             if node.plan().is_some() || node.view().is_some() || status.is_ready().await.is_ok() {
                 return;
@@ -70,7 +68,6 @@ impl Fleet {
                 output.line(&text).await;
                 shown = text;
             }
-            pause = REPORT_PAUSE_MAX.min(2 * pause);
         }
     }
 

@@ -13,6 +13,7 @@ use super::{
     socket,
 };
 use crate::{
+    backoff::Backoff,
     host::{
         net::{TcpStream, lookup_host},
         random,
@@ -35,9 +36,9 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// The first and the longest pause between two attempts.
-pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(50);
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pauses between attempts.
+pub(super) const DIAL_BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 /// After a link that lasted this long, the next attempt starts with the shortest pause.
 const STABLE_LINK: Duration = Duration::from_secs(1);
 /// How long a connection may take to close.
@@ -359,7 +360,7 @@ impl Dialer {
             },
         };
 
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = DIAL_BACKOFF;
         loop {
             let dialed = Instant::now();
             // The channel closes when the handle is dropped.
@@ -373,7 +374,7 @@ impl Dialer {
                     let since = Instant::now();
                     self.hold(link, since - dialed, &mut stopped).await;
                     if since.elapsed() >= STABLE_LINK {
-                        pause = PAUSE_FIRST;
+                        backoff.reset();
                     }
                 }
                 Err(reason) => {
@@ -389,7 +390,7 @@ impl Dialer {
             }
 
             tokio::select! {
-                () = sleep(jittered(pause)) => pause = (pause * 2).min(PAUSE_MAX),
+                () = sleep(jittered(backoff.pause())) => backoff.grow(),
                 () = self.shared.dial_now.notified() => {}
                 _ = stopped.changed() => break,
             }

@@ -3,18 +3,17 @@
 use super::{
     LinkEvent,
     channel::Channel,
-    dialer::{Connector, DialError, Link, PAUSE_FIRST, PAUSE_MAX},
+    dialer::{Connector, DIAL_BACKOFF, DialError, Link},
     framing::Reader,
 };
-use crate::{host::random, wire::Welcome};
+use crate::{backoff::Backoff, host::random, wire::Welcome};
 use roundelay_core::roles::SIZE_DEFAULT;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
 /// How long to wait for a contact to lead this node to a group, before the next address is tried.
-const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
-/// With a long list of addresses, that time doubles up to this one.
-const CONTACT_TIMEOUT_MAX: Duration = Duration::from_secs(16);
+/// The time grows only with a long list of addresses.
+const CONTACT_TIMEOUT: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(16));
 /// A list of up to this many addresses is tried in order, and each failure is logged.
 const SHORT_LIST: usize = 8;
 /// About this many nodes of a network without a group dial further addresses at a time. One success connects all of them.
@@ -52,7 +51,7 @@ impl Connector {
 
     async fn search(&self, mut addresses: Vec<String>) {
         let is_long = addresses.len() > SHORT_LIST && self.me.admission.needs_group();
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = DIAL_BACKOFF;
         let mut patience = CONTACT_TIMEOUT;
         let mut reported = BTreeSet::new();
 
@@ -73,18 +72,17 @@ impl Connector {
                     Attempt::Found => {}
                 }
 
-                if order.len() == 1 || !self.stays_without_group(patience).await {
+                if order.len() == 1 || !self.stays_without_group(patience.pause()).await {
                     return;
                 }
                 if is_long {
                     // Hundreds of nodes may be waiting for the same group.
-                    patience = (patience * 2).min(CONTACT_TIMEOUT_MAX);
+                    patience.grow();
                     break;
                 }
             }
 
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff.wait().await;
         }
     }
 

@@ -6,7 +6,7 @@
 use super::{ANSWER_TIMEOUT, Upstream, UpstreamMember, choice::Candidates};
 use crate::{group::status_at, message_log::GroupOfLog, systemd};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use roundelay::{Name, Standing, core::gossip::Member, roles::Plan};
+use roundelay::{Name, Standing, backoff::Backoff, core::gossip::Member, roles::Plan};
 use roundelay_client::{
     api::v1::{self, delivery::Kind},
     boot,
@@ -25,8 +25,8 @@ use tonic::Streaming;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The same beside members of an earlier version, which send no plans.
 const CHECK_INTERVAL_WITHOUT_PLAN: Duration = Duration::from_secs(1);
-/// The first pause between two searches. It doubles until the members change.
-const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(100);
+/// The pauses between searches. They grow until the members change.
+const SEARCH_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(20));
 /// The longest pause of an observer without a member, in a small fleet.
 const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// In a large fleet, that pause is this many times its spread. The calls of all observers would starve the few nodes that
@@ -34,8 +34,6 @@ const URGENT_PAUSE_MAX: Duration = Duration::from_millis(500);
 const URGENT_PAUSE_SPREADS: u32 = 10;
 /// The limit of that pause in any fleet, because a link that is repaired brings no new plan.
 const URGENT_PAUSE_LIMIT: Duration = Duration::from_secs(10);
-/// The longest pause of an observer that has a member.
-const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// The delay before a move is shorter by this factor if the current member has no majority.
 const URGENCY: u32 = 10;
 /// The observer reports that it has no member after this time.
@@ -196,14 +194,14 @@ impl Upstream {
     /// Connects to the best member that answers. The one that has `failed` comes last, because it may be suspended.
     async fn find_any(&self, failed: Option<&Name>, output: &Output) -> Session {
         let mut report_at = Some(Instant::now() + REPORT_DELAY);
-        let mut pause = SEARCH_PAUSE_MIN;
+        let mut backoff = SEARCH_BACKOFF;
 
         loop {
             let plan = self.node.plan();
             let candidates = Candidates::of(&self.node).await;
             let spreads = URGENT_PAUSE_SPREADS * candidates.spread;
             // The own delay keeps the observers from calling in step.
-            let pause_max = spreads.clamp(URGENT_PAUSE_MAX, URGENT_PAUSE_LIMIT) + candidates.delay;
+            backoff.set_max(spreads.clamp(URGENT_PAUSE_MAX, URGENT_PAUSE_LIMIT) + candidates.delay);
             let mut members = candidates.into_all();
             members.sort_by_key(|member| Some(&member.name) == failed);
 
@@ -215,19 +213,17 @@ impl Upstream {
                 output.line(NO_MEMBER).await;
             }
 
-            let has_news = timeout(pause, self.news(plan.as_deref())).await.is_ok();
-            pause = if has_news { SEARCH_PAUSE_MIN } else { pause_max.min(2 * pause) };
+            self.pause_search(&mut backoff, plan.as_deref()).await;
         }
     }
 
     /// Connects to a member that ranks before the current one, or to any with a majority if the current one has none.
     async fn find_better(&self, current: &Name) -> Session {
-        let mut pause = SEARCH_PAUSE_MIN;
+        let mut backoff = SEARCH_BACKOFF;
         let mut plan = self.node.plan();
 
         loop {
-            let has_news = timeout(pause, self.news(plan.as_deref())).await.is_ok();
-            pause = if has_news { SEARCH_PAUSE_MIN } else { SEARCH_PAUSE_MAX.min(2 * pause) };
+            self.pause_search(&mut backoff, plan.as_deref()).await;
 
             plan = self.node.plan();
             let candidates = Candidates::of(&self.node).await;
@@ -250,12 +246,20 @@ impl Upstream {
 
             // All observers of a fleet would call the same member at once. News outdates the choice.
             if timeout(delay, self.news(plan.as_deref())).await.is_ok() {
-                pause = SEARCH_PAUSE_MIN;
+                backoff.reset();
                 continue;
             }
             if let Some(session) = self.open_first(better, true).await {
                 return session;
             }
+        }
+    }
+
+    /// Waits until the next search is due.
+    async fn pause_search(&self, backoff: &mut Backoff, known: Option<&Plan>) {
+        match timeout(backoff.pause(), self.news(known)).await {
+            Ok(()) => backoff.reset(),
+            Err(_) => backoff.grow(),
         }
     }
 

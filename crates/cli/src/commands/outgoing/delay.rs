@@ -3,14 +3,13 @@
 use roundelay_agent::health::obstacle;
 use roundelay_client::{
     api::{readiness::Subject, v1, versions::doubt},
-    calls::{CHECK_DELAY, CHECK_DELAY_MAX, members, status},
+    calls::{CHECK_BACKOFF, CHECK_DELAY, members, status},
     connection::Agent,
     link::runs_under_lock,
     writer::{Channel, Retention},
 };
 use roundelay_program::output::Output;
 use std::{cell::Cell, convert::Infallible};
-use tokio::time::sleep;
 
 const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
                      `roundelay doctor` shows which agents are missing";
@@ -59,16 +58,17 @@ impl Delay {
 
     /// Prints why the message waits, and again whenever the reason changes.
     pub(super) async fn explain(&self, agent: &Agent, output: &Output) -> Infallible {
-        let mut pause = CHECK_DELAY;
+        let mut backoff = CHECK_BACKOFF;
         loop {
-            sleep(pause).await;
+            let is_long = backoff.pause() > CHECK_DELAY;
+            backoff.wait().await;
+
             // The call itself reports an agent that does not respond.
-            if let Ok(Some(reason)) = self.reason(agent, pause > CHECK_DELAY).await
+            if let Ok(Some(reason)) = self.reason(agent, is_long).await
                 && self.explained.replace(reason.clone()) != reason
             {
                 output.stderr_line(format!("the message is waiting: {reason}")).await;
             }
-            pause = (2 * pause).min(CHECK_DELAY_MAX);
         }
     }
 
