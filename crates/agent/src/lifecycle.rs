@@ -1,14 +1,16 @@
 //! `roundelay agent`: a node of a group that serves the programs of its machine.
 
-mod bootstrap_plan;
+mod decision;
 mod departure;
 mod dns_bootstrap;
 mod fleet;
 pub mod hosted;
 mod identity;
 mod lease;
+mod listing;
 mod rejoin;
 pub(crate) mod reload;
+mod startup;
 
 use crate::{
     args::Agent,
@@ -18,7 +20,6 @@ use crate::{
     state::AgentState,
     systemd,
 };
-use bootstrap_plan::Plan;
 use departure::{
     end_locks, farewell, flush_rumors, hand_over, postpone_kill, report_stranded_messages, save_ids,
 };
@@ -39,6 +40,7 @@ use roundelay_program::{
     output::{Output, Report},
 };
 use sd_notify::NotifyState;
+use startup::Startup;
 use std::{future::pending, ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
 /// How long all members may run without a group before the agent reports a problem.
@@ -71,14 +73,14 @@ async fn run_until_exit(
 
     let mut entrance = Entrance::open(&args)?;
     let list = JoinList::new(&args.join, identity::own_name(args.name.as_deref())?.as_str());
-    let planned = tokio::select! {
-        planned = Plan::make(&args, &context, &mut entrance) => planned?,
+    let prepared = tokio::select! {
+        prepared = Startup::prepare(&args, &context, &mut entrance) => prepared?,
         // The search by DNS follows its names by itself.
         () = list.changed(), if list.file().is_some() => None,
     };
 
-    let exit = if let Some(plan) = planned {
-        serve(&args, plan, &context, &mut entrance, reload, None).await
+    let exit = if let Some(startup) = prepared {
+        serve(&args, startup, &context, &mut entrance, reload, None).await
     } else {
         entrance.server.close().await;
         Ok(Some(Exit::ListChanged))
@@ -96,34 +98,35 @@ async fn run_until_exit(
 /// Runs the node and serves its clients. Returns the reason if the agent exits by itself.
 async fn serve(
     args: &Agent,
-    mut plan: Plan,
+    mut startup: Startup,
     context: &Context,
     entrance: &mut Entrance,
     reload: Reload,
     started: Option<hosted::Started>,
 ) -> anyhow::Result<Option<Exit>> {
-    let is_new = plan.is_new(args)?;
-    let (node, events, rumors) = plan.start(args, entrance.guests.clone()).await?;
+    let is_new = startup.is_new;
+    let (node, events, rumors) = startup.start(args, entrance.guests.clone()).await?;
     let deliveries = node.deliveries();
 
     entrance.listen_locally(node.listen_addr()).await?;
-    let options = plan.options(args);
+    let options = startup.options(args);
     let list = options.list.clone();
     let state = AgentState::with_rumors(&node, options, &context.shutdown, rumors);
     let state = Arc::new(state);
     let serving = tokio::spawn(Arc::clone(&state).serve_with(entrance.server.clone()));
     tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
 
-    context.ready(&node, &plan.peers, &args.security).await;
+    context.ready(&node, &startup.peers, &args.security).await;
     entrance.announce(&context.output).await;
     drop(started.map(|host| host.send((node.clone(), Arc::clone(&state)))));
     systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
     let status = Arc::clone(&state.calls.status);
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
-    let mut monitor =
-        Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE).in_fleet(&plan.peers);
-    if let Some(fleet) = plan.fleet.take() {
+    let mut monitor = Monitor::new(&node, &startup.peers, &context.output)
+        .with_group(FORCE)
+        .in_fleet(&startup.peers);
+    if let Some(fleet) = startup.awaited_fleet().cloned() {
         monitor.expect_large_fleet();
         tokio::spawn(fleet.report_wait(Arc::clone(&state.calls.status), context.output.clone()));
     }
@@ -143,7 +146,7 @@ async fn serve(
         monitor,
         deliveries,
         state: Arc::clone(&state),
-        is_listed: plan.is_listed,
+        is_listed: startup.is_listed(),
         fence_above: args.fence_above.unwrap_or(0),
         exit: None,
         reload,
@@ -167,7 +170,7 @@ async fn serve(
 
     let Some(dir) = &args.data_dir else { return exit };
     match &exit {
-        Ok(Some(exit)) => exit.clear(dir, &plan.name, context).await?,
+        Ok(Some(exit)) => exit.clear(dir, startup.name(), context).await?,
         Ok(None) if leaves_others && let Some(text) = farewell(&node, args.durable) => {
             context.output.line(text).await;
         }

@@ -8,10 +8,7 @@
 
 mod survey;
 
-use super::{
-    fleet::{FOUNDERS, Fleet},
-    identity::usable_credentials,
-};
+use super::{decision::Machines, fleet::FOUNDERS, identity::usable_credentials};
 use crate::{
     args::Agent,
     join_list::resolve,
@@ -32,9 +29,14 @@ use roundelay_client::{
     address::{Address, Host},
     web,
 };
-use roundelay_program::{Usage, files::Peer, node::Context, output::first_names};
+use roundelay_program::{
+    Usage,
+    files::{Peer, Peers},
+    node::Context,
+    output::first_names,
+};
 use sd_notify::NotifyState;
-use std::{collections::BTreeMap, io, net::SocketAddr, slice, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, slice, sync::Arc, time::Duration};
 use survey::Survey;
 use tokio::{
     sync::watch,
@@ -47,33 +49,18 @@ const FLEET_POLL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The agents that were found.
-#[derive(Default)]
 pub(super) struct Found {
     /// Whether a group exists, which this agent joins or returns to.
     pub(super) group_exists: bool,
-    /// The agents that have answered. In a fleet, these are the other founders, if this agent is one.
-    pub(super) others: Vec<Peer>,
-    pub(super) fleet: Option<Fleet>,
+    pub(super) machines: Machines,
     /// The address under which this agent has found itself.
     pub(super) own_address: Option<Address>,
 }
 
-impl Found {
-    fn of(own: &Peer, answers: impl Iterator<Item = (Name, Address, u64)>) -> Self {
-        let mut found = Self::default();
-        let mut others: BTreeMap<Name, Address> = BTreeMap::new();
-        for (name, address, view) in answers {
-            if name == own.name {
-                found.own_address = Some(address);
-                continue;
-            }
-            found.group_exists |= view > 0;
-            others.entry(name).or_insert(address);
-        }
-
-        found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
-        found
-    }
+/// The answer of a running agent.
+struct Answer {
+    peer: Peer,
+    is_in_group: bool,
 }
 
 /// The agents to wait for.
@@ -125,7 +112,7 @@ impl DnsBootstrap {
             Some(address) => resolve(slice::from_ref(address)).await.0,
             None => Vec::new(),
         };
-        let survey = Survey::new(self, &own.name, listen, advertised, credentials);
+        let survey = Survey::new(self, own, listen, advertised, credentials);
 
         let listener = port.listener()?;
         Ok(tokio::select! {
@@ -177,23 +164,52 @@ impl DnsBootstrap {
         survey: &Survey<'_>,
     ) -> Result<Found, String> {
         let answers = join_all(addresses.iter().copied().map(ask)).await;
-        let has_answered = |socket: &SocketAddr| {
-            answers.iter().flatten().any(|(_, at, _)| *at == address_of(*socket))
+        let answers: Vec<Answer> = answers.into_iter().flatten().collect();
+
+        let mut silent = survey.other_machines(addresses);
+        silent.retain(|socket| answers.iter().all(|it| it.peer.address != address_of(*socket)));
+        self.conclude(own, answers, &silent)
+    }
+
+    /// Turns the answers into the list of machines. Fails with the reason why the agent has to wait.
+    fn conclude(
+        &self,
+        own: &Peer,
+        answers: Vec<Answer>,
+        silent: &[SocketAddr],
+    ) -> Result<Found, String> {
+        let (mut own_answers, others): (Vec<_>, Vec<_>) =
+            answers.into_iter().partition(|answer| answer.peer.name == own.name);
+        let own_address = own_answers.pop().map(|answer| answer.peer.address);
+        if self.needs_own_address && own_address.is_none() {
+            return Err(self.not_listed());
+        }
+
+        let group_exists = self.knows_group || others.iter().any(|answer| answer.is_in_group);
+
+        // All agents need the same list, and one of them may answer at several addresses.
+        let mut running: Vec<Peer> = others.into_iter().map(|answer| answer.peer).collect();
+        running.push(own.clone());
+        running.sort_by(|a, b| a.name.cmp(&b.name));
+        running.dedup_by(|a, b| a.name == b.name);
+
+        let machines = if group_exists {
+            running.retain(|peer| peer != own);
+            Machines::Contacts(running.into_iter().map(|peer| peer.address).collect())
+        } else {
+            self.check_all_run(running.len(), silent)?;
+            Machines::Members(Peers::of(running))
         };
-        let others = survey.other_machines(addresses).into_iter();
-        let silent: Vec<String> =
-            others.filter(|it| !has_answered(it)).map(|it| it.to_string()).collect();
+        Ok(Found { group_exists, machines, own_address })
+    }
 
-        let mut found = Found::of(own, answers.into_iter().flatten());
-        found.group_exists |= self.knows_group;
-
-        let count = found.others.len() + 1;
+    fn check_all_run(&self, count: usize, silent: &[SocketAddr]) -> Result<(), String> {
         let Self { expected, ref list, .. } = *self;
+        let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
         let names = first_names(&silent);
-        if self.needs_own_address && found.own_address.is_none() {
-            Err(self.not_listed())
-        } else if found.group_exists || (count == expected && silent.is_empty()) {
-            Ok(found)
+
+        if count == expected && silent.is_empty() {
+            Ok(())
         } else if count < expected {
             let which =
                 if silent.is_empty() { String::new() } else { format!("; no answer from {names}") };
@@ -221,12 +237,66 @@ pub(super) async fn listen(address: &Address) -> Result<Port, Usage> {
     port.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
 }
 
-/// The name, the address and the view number of the agent at this address, if one answers.
-async fn ask(socket: SocketAddr) -> Option<(Name, Address, u64)> {
+/// Asks the agent at this address for its name.
+async fn ask(socket: SocketAddr) -> Option<Answer> {
     let agent = timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
-    Some((Name::new(&agent.name).ok()?, address_of(socket), agent.view))
+    let peer = Peer { name: Name::new(&agent.name).ok()?, address: address_of(socket) };
+    Some(Answer { peer, is_in_group: agent.view > 0 })
 }
 
 fn address_of(socket: SocketAddr) -> Address {
     Address { host: Host::Ip(socket.ip()), port: socket.port() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The result for agent b of three. Each letter is an answer, and a capital one comes from a group.
+    fn outcome(answers: &str, silent: usize, knows_group: bool) -> String {
+        let socket = SocketAddr::from(([127, 0, 0, 1], 1));
+        let peer = |name: char| Peer {
+            name: Name::new(&name.to_lowercase().to_string()).unwrap(),
+            address: address_of(socket),
+        };
+        let answer = |name| Answer { peer: peer(name), is_in_group: name.is_uppercase() };
+        let dns = DnsBootstrap {
+            names: Vec::new(),
+            list: "DNS".into(),
+            expected: 3,
+            knows_group,
+            needs_own_address: true,
+            is_automatic: true,
+        };
+
+        let answers = answers.chars().map(answer).collect();
+        match dns.conclude(&peer('b'), answers, &vec![socket; silent]) {
+            Ok(Found { group_exists: true, machines: Machines::Contacts(contacts), .. }) => {
+                format!("join through {}", contacts.len())
+            }
+            Ok(Found { group_exists: false, machines: Machines::Members(members), .. }) => {
+                format!("create with {}", members.names())
+            }
+            Ok(_) => panic!("the list contradicts the answers"),
+            Err(reason) => reason,
+        }
+    }
+
+    #[test]
+    fn agent_waits_for_a_group_or_for_all_answers() {
+        for (answers, silent, knows_group, expected) in [
+            ("cba", 0, false, "create with a, b, c"),
+            ("abcabc", 0, false, "create with a, b, c"),
+            ("abC", 0, false, "join through 2"),
+            ("Ab", 1, false, "join through 1"),
+            ("b", 2, true, "join through 0"),
+            ("ab", 1, false, "waiting for more agents: 2 of 3 are running; no answer from"),
+            ("abc", 1, false, "waiting for the agents at 127.0.0.1:1, which may be in a group"),
+            ("abcd", 0, false, "4 agents are running, but 3 are expected"),
+            ("AC", 0, true, "waiting for DNS to list the address of this agent"),
+        ] {
+            let outcome = outcome(answers, silent, knows_group);
+            assert!(outcome.starts_with(expected), "{answers}: {outcome}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Runs an agent inside another program, the demo. It starts, serves and leaves like `roundelay agent`.
 
-use super::{bootstrap_plan::Plan, reload::Reload, serve};
+use super::{reload::Reload, serve, startup::Startup};
 use crate::{args::Agent, server::entrance::Entrance, state::AgentState};
 use clap::{Args as _, Command, FromArgMatches as _};
 use futures_util::future::LocalBoxFuture;
@@ -35,11 +35,12 @@ pub fn run(
 ) -> LocalBoxFuture<'static, anyhow::Result<()>> {
     Box::pin(async move {
         let args = flags(&settings)?;
-        let plan = Plan::hosted(settings)?;
+        let Settings { name, members, routes, record, .. } = settings;
+        let startup = Startup::hosted(&args, &name, members, routes, record)?;
         let reload = Reload::new(|| Ok(BTreeMap::new()), level)?;
         let mut entrance = Entrance::open(&args)?;
 
-        let exit = serve(&args, plan, &context, &mut entrance, reload, Some(started)).await?;
+        let exit = serve(&args, startup, &context, &mut entrance, reload, Some(started)).await?;
         anyhow::ensure!(exit.is_none(), "the agent has given up its group");
         Ok(())
     })

@@ -7,10 +7,13 @@
 use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, address_of, ask};
 use crate::{
     group::status_at,
-    lifecycle::fleet::{FOUNDERS, Fleet, Machine},
+    lifecycle::{
+        decision::Machines,
+        fleet::{FOUNDERS, Fleet, Machine},
+    },
 };
 use futures_util::future::join_all;
-use roundelay::{Credentials, Name, host::net::source_ip};
+use roundelay::{Credentials, host::net::source_ip};
 use roundelay_client::{api::v1, connection::MemberTarget};
 use roundelay_program::files::Peer;
 use std::{cmp::Ordering, net::SocketAddr};
@@ -22,6 +25,7 @@ const SAMPLE: usize = 3;
 /// The search of one agent.
 pub(super) struct Survey<'a> {
     dns: &'a DnsBootstrap,
+    agent: &'a Peer,
     listen: SocketAddr,
     /// The addresses of `--advertise`.
     advertised: Vec<SocketAddr>,
@@ -35,13 +39,13 @@ pub(super) struct Survey<'a> {
 impl<'a> Survey<'a> {
     pub(super) fn new(
         dns: &'a DnsBootstrap,
-        name: &Name,
+        agent: &'a Peer,
         listen: SocketAddr,
         advertised: Vec<SocketAddr>,
         credentials: Option<Credentials>,
     ) -> Self {
-        let turn = usize::from(name.id().raw() as u16);
-        Self { dns, listen, advertised, own: None, credentials, turn }
+        let turn = usize::from(agent.name.id().raw() as u16);
+        Self { dns, agent, listen, advertised, own: None, credentials, turn }
     }
 
     /// Decides with these sorted addresses. Fails with the reason why the agent has to wait.
@@ -54,22 +58,22 @@ impl<'a> Survey<'a> {
 
         let machine = |address: &SocketAddr| Machine { name: None, address: address_of(*address) };
         let fleet = Fleet { machines: addresses.iter().map(machine).collect(), own };
-        let is_founder = fleet.is_founder();
         let own_address = own.map(|own| address_of(addresses[own]));
-        let found = Found { fleet: Some(fleet), own_address, ..Found::default() };
 
-        // Any other agent only joins, whether the group exists or not.
+        // With a complete list, all agents but the founders join, whether the group exists or not.
         let complete = self.check_complete(addresses.len(), own);
-        if complete.is_ok() && !is_founder && !self.dns.knows_group {
-            return Ok(found);
-        }
-        if self.dns.knows_group || self.finds_group(&addresses).await {
-            return Ok(Found { group_exists: true, ..found });
-        }
+        let only_joins = complete.is_ok() && !fleet.is_founder();
+        let group_exists =
+            self.dns.knows_group || (!only_joins && self.finds_group(&addresses).await);
 
-        complete?;
-        let others = addresses[..FOUNDERS].iter().filter(|address| !self.is_own(**address));
-        Ok(Found { others: ask_founders(others.copied().collect()).await?, ..found })
+        let mut founders = Vec::new();
+        if !group_exists && !only_joins {
+            let position = complete?;
+            let others = addresses[..FOUNDERS].iter().filter(|address| !self.is_own(**address));
+            founders = ask_founders(others.copied().collect()).await?;
+            founders.insert(position, self.agent.clone());
+        }
+        Ok(Found { group_exists, machines: Machines::Fleet { fleet, founders }, own_address })
     }
 
     /// Returns one address of each machine but this one.
@@ -79,7 +83,8 @@ impl<'a> Survey<'a> {
         machines
     }
 
-    fn check_complete(&self, count: usize, own: Option<usize>) -> Result<(), String> {
+    /// Returns the position of this agent, if the list has the expected length.
+    fn check_complete(&self, count: usize, own: Option<usize>) -> Result<usize, String> {
         let DnsBootstrap { expected, list, .. } = self.dns;
         match count.cmp(expected) {
             Ordering::Less => {
@@ -89,7 +94,7 @@ impl<'a> Survey<'a> {
                 "{list} lists {count} agents, but --expect is {expected}; waiting for one that is in a group. \
                  Only if there is no group yet, correct --expect"
             )),
-            Ordering::Equal => own.map(drop).ok_or_else(|| self.dns.not_listed()),
+            Ordering::Equal => own.ok_or_else(|| self.dns.not_listed()),
         }
     }
 
@@ -135,7 +140,7 @@ async fn ask_founders(addresses: Vec<SocketAddr>) -> Result<Vec<Peer>, String> {
     let mut silent = Vec::new();
     for (socket, answer) in addresses.into_iter().zip(answers) {
         match answer {
-            Some((name, address, _)) => founders.push(Peer { name, address }),
+            Some(answer) => founders.push(answer.peer),
             None => silent.push(socket.to_string()),
         }
     }

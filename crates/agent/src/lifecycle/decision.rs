@@ -1,0 +1,43 @@
+//! Decides whether an agent creates a group or joins one.
+
+use super::fleet::Fleet;
+use roundelay_client::address::Address;
+use roundelay_program::files::{Peer, Peers};
+
+/// The machines that a starting agent knows of, from its flags, a file or DNS.
+pub(super) enum Machines {
+    /// The addresses of some other agents, or of none.
+    Contacts(Vec<Address>),
+    /// All members of the group, including this agent.
+    Members(Peers),
+    /// All machines of a fleet. Only an agent that creates the group has to know the `founders`.
+    Fleet { fleet: Fleet, founders: Vec<Peer> },
+}
+
+/// How an agent gets into its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// The agent joins a group or returns to its own, and never creates one.
+    Join,
+    /// The agent creates a group at once.
+    CreateAlone,
+    /// The listed members create the group when all of them run (V8).
+    CreateTogether,
+    /// The founders create the group when all machines run, and none of them knows of a group (R9).
+    CreateFleet,
+}
+
+/// A second group would grant the same locks. So an agent creates one only if it knows of none, and
+/// has either no list or a complete one: any machine that a list leaves out could be in a group.
+pub(super) fn decide(machines: &Machines, group_exists: bool, is_observer: bool) -> Decision {
+    if group_exists || is_observer {
+        return Decision::Join;
+    }
+
+    match machines {
+        Machines::Contacts(contacts) if contacts.is_empty() => Decision::CreateAlone,
+        Machines::Members(_) => Decision::CreateTogether,
+        Machines::Fleet { fleet, .. } if fleet.is_founder() => Decision::CreateFleet,
+        Machines::Contacts(_) | Machines::Fleet { .. } => Decision::Join,
+    }
+}

@@ -1,0 +1,215 @@
+//! Configures and starts the node of an agent, from its list of machines and its decision.
+
+use super::{
+    decision::{Decision, Machines, decide},
+    fleet::Fleet,
+    listing::{Listing, can_observe, knows_group, texts},
+    rejoin,
+};
+use crate::{
+    args::{Agent, is_file},
+    join_list::JoinList,
+    messages::rumor_log,
+    options::Options,
+    server::entrance::Entrance,
+};
+use roundelay::{Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger};
+use roundelay_agent_core::readiness::DISCOVERY_TIME;
+use roundelay_program::{
+    Usage,
+    files::{Peer, Peers},
+    node::{Context, launch, with_data_dir, with_record},
+};
+use std::path::PathBuf;
+use tokio::sync::mpsc;
+
+/// An observer asks only this many machines for their group (V13), because all observers do so at the start of a fleet.
+const CHECKED_BY_OBSERVER: usize = 2;
+
+/// Everything that is decided before the node starts.
+pub(super) struct Startup {
+    listing: Listing,
+    decision: Decision,
+    /// This agent, and those that create the group with it.
+    pub(super) peers: Peers,
+    /// Whether this agent has yet to find its first group.
+    pub(super) is_new: bool,
+    /// The `peers` of a hosted agent, with the addresses of the relays that lead to them.
+    routes: Option<Peers>,
+    record: Option<PathBuf>,
+}
+
+impl Startup {
+    /// With `--join dns:NAME`, this waits for the other agents, and returns None if the exit is requested first.
+    pub(super) async fn prepare(
+        args: &Agent,
+        context: &Context,
+        entrance: &mut Entrance,
+    ) -> anyhow::Result<Option<Self>> {
+        let Some(listing) = Listing::read(args, context, entrance).await? else { return Ok(None) };
+
+        let knows_group = !args.observer && knows_group(args, &listing.own.name)?;
+        Ok(Some(Self::new(args, listing, knows_group)))
+    }
+
+    /// Prepares an agent that runs inside another program, and always stays a member.
+    pub(super) fn hosted(
+        args: &Agent,
+        name: &str,
+        members: Peers,
+        routes: Peers,
+        record: Option<PathBuf>,
+    ) -> Result<Self, Usage> {
+        let own = members.named(name)?.clone();
+        let knows_group = knows_group(args, &own.name)?;
+
+        let advertise = Some(own.address.clone());
+        let listing = Listing { advertise, ..Listing::new(own, Machines::Members(members)) };
+        Ok(Self { routes: Some(routes), record, ..Self::new(args, listing, knows_group) })
+    }
+
+    /// Starts the node. It hands the connections of clients over to `guests`.
+    pub(super) async fn start(
+        &mut self,
+        args: &Agent,
+        guests: mpsc::Sender<Guest>,
+    ) -> anyhow::Result<(Node, Events, Rumors)> {
+        let listener = self.listing.listener.take();
+
+        let configure = |mut builder: Builder| {
+            if let Some(listener) = listener {
+                builder = builder.port(listener);
+            }
+            if !args.observer {
+                builder = builder.group(self.group(args)).durable(args.durable);
+            }
+            if let Some(address) = &self.listing.advertise {
+                builder = builder.advertise(address.to_string());
+            }
+            for peer in self.listing.book.iter().filter(|peer| !self.peers.list.contains(peer)) {
+                builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+            }
+
+            // Other agents can fetch a message for as long as the clients of this one can read it.
+            let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
+            let builder = builder.limits(limits).check_join(self.listing.joins.clone());
+            let builder = builder.gossip(Gossip::join(self.contacts())).guests(guests);
+            with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
+        };
+
+        let routes = self.routes.as_ref().unwrap_or(&self.peers);
+        launch(routes, self.name().as_str(), args.listen.as_deref(), &args.security, configure)
+            .await
+    }
+
+    pub(super) fn options(&self, args: &Agent) -> Options {
+        // The founders of a fleet may be gone for good, and nobody should miss them then.
+        let is_shown = |peer: &&Peer| self.is_listed() || peer.name == *self.name();
+        let is_sampled = !self.is_listed() && args.join.iter().any(|target| is_file(target));
+        let checked = if is_sampled { CHECKED_BY_OBSERVER } else { usize::MAX };
+
+        let address = |peer: &Peer| peer.address.to_string();
+        let relays = self.routes.iter().flat_map(|routes| &routes.list).map(address);
+
+        Options {
+            listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
+            joins: self.listing.joins.iter().take(checked).cloned().collect(),
+            list: JoinList::new(&args.join, self.name().as_str()),
+            security: args.security.clone(),
+            data_dir: args.data_dir.clone(),
+            creates_alone: self.decision == Decision::CreateAlone,
+            is_stateless: args.data_dir.is_none(),
+            lease_ms: args.lease.chosen_ms(),
+            relays: self.peers.list.iter().map(address).zip(relays).collect(),
+        }
+    }
+
+    pub(super) fn name(&self) -> &Name {
+        &self.listing.own.name
+    }
+
+    /// Whether a list names all members of the group.
+    pub(super) fn is_listed(&self) -> bool {
+        matches!(self.listing.machines, Machines::Members(_))
+    }
+
+    /// The fleet that this agent waits for, unless it knows of a group.
+    pub(super) fn awaited_fleet(&self) -> Option<&Fleet> {
+        match &self.listing.machines {
+            Machines::Fleet { fleet, .. } if !self.listing.group_exists => Some(fleet),
+            _ => None,
+        }
+    }
+
+    fn new(args: &Agent, mut listing: Listing, knows_group: bool) -> Self {
+        listing.group_exists |= knows_group;
+        let decision = decide(&listing.machines, listing.group_exists, args.observer);
+
+        let peers = match (&listing.machines, decision) {
+            (Machines::Members(members), _) => members.clone(),
+            (Machines::Fleet { founders, .. }, Decision::CreateFleet) => {
+                Peers::of(founders.clone())
+            }
+            _ => Peers::of(vec![listing.own.clone()]),
+        };
+        assert!(peers.list.contains(&listing.own), "an agent creates only a group that it is in");
+
+        let is_new = !args.observer && !knows_group;
+        Self { listing, decision, peers, is_new, routes: None, record: None }
+    }
+
+    /// The addresses to join through. Those that the previous instance has passed on come first.
+    fn contacts(&self) -> Vec<String> {
+        let first = rejoin::addresses().unwrap_or_default();
+        let listed = match (&self.listing.machines, self.decision) {
+            (Machines::Members(_), _) => return first,
+            (Machines::Contacts(contacts), _) => contacts.clone(),
+            (Machines::Fleet { fleet, .. }, Decision::CreateFleet) => {
+                fleet.contacts_of_founder(self.name())
+            }
+            (Machines::Fleet { fleet, .. }, _) => fleet.contacts(self.name()),
+        };
+
+        let mut others = [texts(&listed), texts(&self.listing.dns_names)].concat();
+        others.retain(|contact| !first.contains(contact));
+        [first, others].concat()
+    }
+
+    fn group(&self, args: &Agent) -> Group {
+        let trigger = match self.decision {
+            Decision::CreateAlone | Decision::CreateTogether => Trigger::FirstOfList,
+            // Founders wait for the machines that `expect` names below.
+            Decision::Join | Decision::CreateFleet => Trigger::Command,
+        };
+
+        let reached = self.listing.advertise.as_ref().unwrap_or(&self.listing.own.address);
+        let is_hosted = self.routes.is_some();
+        // Its next instance would create a group, unless the members find it. They look only for former members.
+        let must_be_found =
+            self.decision == Decision::Join && args.join.is_empty() && args.data_dir.is_none();
+
+        let mut group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
+            .trigger(trigger)
+            .open(true)
+            .automatic(can_observe(args, reached) && !must_be_found && !is_hosted)
+            .avoid(rejoin::given_up())
+            .lease(args.lease.time)
+            .fences_above(args.fence_above.unwrap_or(0));
+
+        // Every restart of this agent creates a group. A joiner would keep it alive beside the previous one.
+        if self.decision == Decision::CreateAlone && args.data_dir.is_none() {
+            group = group.delay_joins(DISCOVERY_TIME);
+        }
+        if let Some(zone) = &args.zone {
+            group = group.zone(zone.as_str());
+        }
+        if let Some(fleet) = self.awaited_fleet().filter(|_| self.peers.list.len() > 1) {
+            let names = fleet.machines.iter().filter_map(|machine| machine.name.clone());
+            group = group.expect(fleet.machines.len()).expect_names(names);
+        }
+        group
+    }
+}
+
+#[cfg(test)]
+mod tests;
