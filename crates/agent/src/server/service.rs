@@ -27,7 +27,7 @@ use crate::{
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
-    StreamExt as _,
+    StreamExt as _, TryFutureExt as _,
     stream::{self, BoxStream},
 };
 use roundelay::{ForgetError, Name, Node};
@@ -83,6 +83,21 @@ impl Service {
     async fn granter(&self) -> Result<&MemberHolds, Status> {
         self.calls.group.admit(Need::Write).await?;
         Ok(&self.calls.holds)
+    }
+
+    /// Changes holds or jobs at most once: here, or at the member of an observer.
+    async fn change_at_member<'a, R: Clone, T, Own, Relayed>(
+        &'a self,
+        request: R,
+        own: impl Fn(&'a MemberHolds, R) -> Own,
+        relayed: impl Fn(Client, R) -> Relayed,
+    ) -> Reply<T>
+    where
+        Own: Future<Output = Result<T, Status>>,
+        Relayed: Future<Output = Reply<T>>,
+    {
+        let own = |request| async { own(self.member().await?, request).await };
+        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
     }
 
     /// Renews a hold for the client of an observer. A silent member must not use up its time to live.
@@ -236,14 +251,11 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn release(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
-        let own = |request| async {
-            self.member().await?.release(request).await.map(|()| v1::ReleaseResponse {})
+        let own = |holds, request| {
+            MemberHolds::release(holds, request).map_ok(|()| v1::ReleaseResponse {})
         };
         let relayed = |mut member: Client, request| async move { member.release(request).await };
-        self.route()
-            .call(Policy::Write, request.into_inner(), own, relayed)
-            .await
-            .map_err(require_upgrade)
+        self.change_at_member(request.into_inner(), own, relayed).await
     }
 
     async fn r#break(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
@@ -256,8 +268,7 @@ impl v1::agent_server::Agent for Service {
                 .map(Response::new);
         }
 
-        let own =
-            |request| async { breaking::break_lock(request, table, self.member().await?).await };
+        let own = |holds, request| breaking::break_lock(request, table, holds);
         let relayed = |mut member: Client, request: v1::BreakRequest| async move {
             if request.holder.is_some() {
                 member.break_holder(request).await
@@ -265,11 +276,7 @@ impl v1::agent_server::Agent for Service {
                 member.r#break(request).await
             }
         };
-        let answer = self
-            .route()
-            .call(Policy::Write, request.clone(), own, relayed)
-            .await
-            .map_err(require_upgrade)?;
+        let answer = self.change_at_member(request.clone(), own, relayed).await?;
 
         for holder in &answer.get_ref().broken {
             self.calls.group.events.lock_broken(
@@ -291,15 +298,10 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::SwitchHoldsRequest>,
     ) -> Reply<v1::SwitchHoldsResponse> {
-        let own = |request: v1::SwitchHoldsRequest| async move {
-            self.member().await?.switch(request.on).await
-        };
+        let own = |holds, request: v1::SwitchHoldsRequest| MemberHolds::switch(holds, request.on);
         let relayed =
             |mut member: Client, request| async move { member.switch_holds(request).await };
-        self.route()
-            .call(Policy::Write, request.into_inner(), own, relayed)
-            .await
-            .map_err(require_upgrade)
+        self.change_at_member(request.into_inner(), own, relayed).await
     }
 
     async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {
@@ -399,13 +401,11 @@ impl v1::agent_server::Agent for Service {
             request.machine = self.calls.node.name().to_string();
         }
 
-        let own = |request| async {
-            jobs::steering::pause(request, self.member().await?)
-                .await
-                .map(|()| v1::PauseJobResponse {})
+        let own = |holds, request| {
+            jobs::steering::pause(request, holds).map_ok(|()| v1::PauseJobResponse {})
         };
         let relayed = |mut member: Client, request| async move { member.pause_job(request).await };
-        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
+        self.change_at_member(request, own, relayed).await
     }
 
     async fn report_leftover(
@@ -418,16 +418,12 @@ impl v1::agent_server::Agent for Service {
             return Ok(Response::new(v1::LeftoverResponse {}));
         }
 
-        let own = |request| async {
-            let reported = jobs::steering::report_leftover(request, self.member().await?).await;
-            reported.map(|()| v1::LeftoverResponse {})
+        let own = |holds, request| {
+            jobs::steering::report_leftover(request, holds).map_ok(|()| v1::LeftoverResponse {})
         };
         let relayed =
             |mut member: Client, request| async move { member.report_leftover(request).await };
-        self.route()
-            .call(Policy::Write, request.into_inner(), own, relayed)
-            .await
-            .map_err(require_upgrade)
+        self.change_at_member(request.into_inner(), own, relayed).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
