@@ -1,5 +1,6 @@
 //! Scenarios with fixed steps. A script that fails prints its trace.
 
+mod holds;
 mod joining;
 mod known_faults;
 mod observers;

@@ -21,7 +21,7 @@ use std::{
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
-    time::Instant,
+    time::{Instant, timeout_at},
 };
 use tonic::Status;
 
@@ -48,6 +48,8 @@ struct All {
     beginning: BTreeMap<(LockName, u64), Owner>,
     /// The processes that keep a lock after its command has ended, by ticket.
     leftovers: BTreeMap<u64, Note>,
+    /// The clients that have begun to stop by themselves, by ticket, with the end of their time to stop.
+    stopping: BTreeMap<u64, Instant>,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
@@ -172,6 +174,7 @@ impl Grants {
             }
             all.ordinary.remove(&ticket);
             all.leftovers.remove(&ticket);
+            all.stopping.remove(&ticket);
         });
     }
 
@@ -212,6 +215,14 @@ impl Grants {
         let (done, released) = oneshot::channel();
         orders.send(Order::Release(Release { exit_code, done })).await.ok()?;
         released.await.ok()
+    }
+
+    /// Notes that the client with this ticket has begun to stop its work.
+    pub(crate) fn note_stopping(&self, ticket: u64) {
+        self.all.send_modify(|all| {
+            let Some(held) = all.get(ticket) else { return };
+            all.stopping.insert(ticket, Instant::now() + held.stop_time);
+        });
     }
 
     /// Returns the guard with this ticket and its client, unless the lock was broken.
@@ -305,6 +316,16 @@ impl Grants {
         let _ = self.all.subscribe().wait_for(|all| all.ordinary.is_empty()).await;
     }
 
+    /// Waits until each client that has begun to stop has released its lock, or has used up its time to stop.
+    pub(super) async fn stopping_released(&self) {
+        let mut changes = self.all.subscribe();
+        loop {
+            let Some((ticket, end)) = changes.borrow().next_stopping() else { return };
+            let released = changes.wait_for(|all| !all.locks.contains_key(&ticket));
+            drop(timeout_at(end, released).await);
+        }
+    }
+
     /// How many locks clients have acquired so far.
     pub(crate) fn count(&self) -> u64 {
         self.next_ticket.load(Ordering::Relaxed) - self.first_ticket
@@ -312,6 +333,12 @@ impl Grants {
 }
 
 impl All {
+    /// Returns the ticket of a stopping client that has time left, and the end of that time.
+    fn next_stopping(&self) -> Option<(u64, Instant)> {
+        let now = Instant::now();
+        self.stopping.iter().map(|(ticket, end)| (*ticket, *end)).find(|(_, end)| now < *end)
+    }
+
     fn get(&self, ticket: u64) -> Option<&Held> {
         self.clients.get(&(self.locks.get(&ticket)?.clone(), ticket))
     }

@@ -3,7 +3,7 @@
 use super::{
     acquire::{Acquirer, Grant},
     call::{LockCall, NotGranted},
-    drain::{Drain, extend_stop_timeout},
+    drain::Drain,
     driver::{Driver, Parts},
     grants::Grants,
     holds::{check_available, is_broken, with_validity},
@@ -21,28 +21,20 @@ use roundelay_agent_core::{
 };
 use roundelay_client::{
     api::{
-        Failure,
-        grace::STOP_GRACE,
-        invalid, refused, unavailable,
+        Failure, invalid, refused, unavailable,
         v1::{self, lock_event::Kind},
     },
     boot::{self, nanos},
 };
-use roundelay_program::Shutdown;
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
-    sync::oneshot,
+    sync::{oneshot, watch},
     time::{sleep, timeout},
 };
 use tonic::{Code, Status};
 
+/// When a machine shuts down, a client may get its signal this much later than the agent.
+const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(500);
 /// How long a client has to confirm that it has stopped its command.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long an agent that exits waits for its disk.
@@ -58,11 +50,19 @@ pub(crate) struct LockSessions {
     orphans: Arc<Orphans>,
     grants: Arc<Grants>,
     drain: Arc<Drain>,
-    leaving: Shutdown,
-    /// Whether clients with a hold go on when this agent exits.
-    is_sparing: AtomicBool,
-    /// Whether a session has got time to turn its lock into a hold, because this agent exits.
-    is_handing_over: AtomicBool,
+    phase: watch::Sender<Phase>,
+}
+
+/// How far the exit of the agent has got. The agent grants locks only while it is `Serving`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Serving,
+    /// The agent waits for the clients that stop by themselves. All sessions go on.
+    Waiting,
+    /// The sessions end, but clients with a hold go on.
+    HandingOver,
+    /// All clients of this machine have to stop.
+    Stopping,
 }
 
 impl LockSessions {
@@ -80,9 +80,7 @@ impl LockSessions {
             acquirer,
             grants,
             drain,
-            leaving: Shutdown::new(),
-            is_sparing: false.into(),
-            is_handing_over: false.into(),
+            phase: watch::Sender::new(Phase::Serving),
         }
     }
 
@@ -133,32 +131,24 @@ impl LockSessions {
         self.orphans.locks()
     }
 
+    /// The longest time that [`Self::end_all`] can take with the present clients.
+    ///
+    /// The grace period counts twice: one client may use it to stop by itself, before another one is told to stop.
+    pub(crate) fn stop_time(&self) -> Duration {
+        let grace = self.grants.stop_time();
+        (SIGNAL_DELAY_MAX + grace) + (grace + CONFIRM_TIMEOUT) + self.extra_time(true)
+    }
+
     /// Tells the clients to stop their work, unless they have a hold and are spared. Returns whether all clients
     /// with ordinary locks have stopped in time. A hold does not depend on this agent.
     pub(crate) async fn end_all(&self, spares_holds: bool) -> bool {
-        self.is_sparing.store(spares_holds, Ordering::Release);
-        self.leaving.request();
-
-        let stop_time = self.grants.stop_time();
-        if stop_time > STOP_GRACE {
-            extend_stop_timeout(stop_time);
-        }
-
-        drop(timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await);
-        // A client whose hold has failed was told to stop later, so it needs more time.
-        let mut delay = if self.is_handing_over.load(Ordering::Acquire) {
-            HAND_OVER_TIME
-        } else {
-            Duration::ZERO
+        let ending = async {
+            if spares_holds {
+                self.wait_for_stopping_clients().await;
+            }
+            self.end_sessions(spares_holds).await;
         };
-
-        // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
-        // leaving would cost the majority if several members did so.
-        if self.grants.has_relayed() {
-            delay += self.acquirer.group.lease();
-            extend_stop_timeout(delay);
-        }
-        drop(timeout(delay, self.grants.ordinary_released()).await);
+        drop(timeout(self.stop_time(), ending).await);
 
         // A release that waits for a slow member is no fault of the client. That lock expires by itself.
         !self.grants.has_working_client()
@@ -202,15 +192,51 @@ impl LockSessions {
 
     /// The error for a ticket that releases nothing. The next instance of the agent may continue its hold.
     pub(crate) fn unknown_ticket(&self) -> Status {
-        if self.is_sparing() {
+        if self.phase() == Phase::HandingOver {
             unavailable(Loss::Exit)
         } else {
             refused(Code::NotFound, "the lock is no longer held")
         }
     }
 
-    fn is_sparing(&self) -> bool {
-        self.is_sparing.load(Ordering::Acquire)
+    /// Waits for the clients that stop together with the agent, because nobody could release their holds afterwards.
+    ///
+    /// The other sessions have to last as long. Without them, their clients would get no further deadlines.
+    async fn wait_for_stopping_clients(&self) {
+        self.phase.send_replace(Phase::Waiting);
+
+        drop(timeout(SIGNAL_DELAY_MAX, self.grants.all_released()).await);
+        drop(timeout(self.grants.stop_time(), self.grants.stopping_released()).await);
+    }
+
+    async fn end_sessions(&self, spares_holds: bool) {
+        self.phase.send_replace(if spares_holds { Phase::HandingOver } else { Phase::Stopping });
+
+        drop(timeout(self.grants.stop_time() + CONFIRM_TIMEOUT, self.grants.all_released()).await);
+        drop(timeout(self.extra_time(spares_holds), self.grants.ordinary_released()).await);
+    }
+
+    /// How long an ordinary lock may outlast the time that its client has to stop.
+    fn extra_time(&self, spares_holds: bool) -> Duration {
+        if self.grants.has_relayed() {
+            // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
+            // leaving would cost the majority if several members did so.
+            HAND_OVER_TIME + self.acquirer.group.lease()
+        } else if spares_holds {
+            // A client is told to stop only after its lock has failed to become a hold.
+            HAND_OVER_TIME
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn phase(&self) -> Phase {
+        *self.phase.borrow()
+    }
+
+    /// Waits until the agent grants no more locks, because it exits.
+    async fn closed(&self) {
+        let _ = self.phase.subscribe().wait_for(|phase| *phase != Phase::Serving).await;
     }
 
     fn parts(&self) -> Parts<'_> {
@@ -219,21 +245,17 @@ impl LockSessions {
 
     /// Waits until the agent exits, and returns what that means for the session of this call.
     async fn exit(&self, call: &LockCall) -> Input {
-        self.leaving.requested().await;
+        let ends_sessions = |phase: &Phase| matches!(phase, Phase::HandingOver | Phase::Stopping);
+        let _ = self.phase.subscribe().wait_for(ends_sessions).await;
 
         // The hold of an observer's client does not depend on this agent, however that exits.
         let may_go_on = call.request.hold
             && if call.request.relayed {
                 Box::pin(self.stores_holds()).await
             } else {
-                self.is_sparing()
+                self.phase() == Phase::HandingOver
             };
-        if !may_go_on {
-            return Input::Stop(Loss::Exit);
-        }
-
-        self.is_handing_over.store(true, Ordering::Release);
-        Input::HandOver
+        if may_go_on { Input::HandOver } else { Input::Stop(Loss::Exit) }
     }
 
     async fn stores_holds(&self) -> bool {
@@ -258,7 +280,7 @@ impl LockSessions {
         let acquired = tokio::select! {
             biased;
             problem = self.acquirer.group.stray.closed() => return Err(stray::refusal(problem)),
-            () = self.leaving.requested() => return Err(call.turn_away(Loss::Exit)),
+            () = self.closed() => return Err(call.turn_away(Loss::Exit)),
             // While the agent hands over its place, it starts no command that it may have to stop.
             () = self.drain.exit_requested(), if is_new_here => return Err(call.turn_away(Loss::Exit)),
             () = call.closed() => return Ok(None),
@@ -324,10 +346,10 @@ impl LockSessions {
         let advises_hold = call.request.hold && self.acquirer.advises_hold(&grant).await;
 
         // `end_all` does not wait for a lock that is granted after it has begun.
-        let allowed = if self.leaving.is_requested() {
-            Err(call.turn_away(Loss::Exit))
-        } else {
+        let allowed = if self.phase() == Phase::Serving {
             call.check_grace(self.acquirer.lease_of(call, &grant))
+        } else {
+            Err(call.turn_away(Loss::Exit))
         };
         if let Err(error) = allowed {
             if grant.due(call).is_some() {
@@ -352,7 +374,7 @@ impl LockSessions {
         };
         let renewed = tokio::select! {
             biased;
-            () = self.leaving.requested() => return Err(unavailable(Loss::Exit)),
+            () = self.closed() => return Err(unavailable(Loss::Exit)),
             () = call.closed() => return Ok(()),
             renewed = self.acquirer.releaser.calls.renew(&request) => renewed,
         };

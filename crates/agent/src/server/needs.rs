@@ -17,7 +17,7 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Jobs" => Need::Jobs,
         "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Force" | "Join"
         | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock"
-        | "ReportLeftover" | "ReportProgress" => Need::Nothing,
+        | "ReportLeftover" | "ReportProgress" | "ReportStopping" => Need::Nothing,
         _ => return None,
     })
 }

@@ -215,6 +215,14 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(v1::UnlockResponse {}))
     }
 
+    async fn report_stopping(
+        &self,
+        request: Request<v1::StoppingRequest>,
+    ) -> Reply<v1::StoppingResponse> {
+        self.calls.grants.note_stopping(request.get_ref().ticket);
+        Ok(Response::new(v1::StoppingResponse {}))
+    }
+
     async fn detach(&self, request: Request<v1::LockRequest>) -> Reply<v1::Hold> {
         let request = v1::LockRequest { hold: true, ..request.into_inner() };
         if request.ttl_ms == 0

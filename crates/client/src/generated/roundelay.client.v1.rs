@@ -579,6 +579,14 @@ pub struct UnlockRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoppingRequest {
+    /// Ticket of the grant.
+    #[prost(uint64, tag = "1")]
+    pub ticket: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoppingResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocksRequest {
     /// Return only what this agent knows itself. Otherwise it also asks the other members.
@@ -2006,6 +2014,33 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
+        /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
+        /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
+        pub async fn report_stopping(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoppingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoppingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportStopping",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportStopping"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
         /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
         /// not available, or if a member has no data directory.
@@ -3076,6 +3111,16 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
+        /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
+        /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
+        /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
+        async fn report_stopping(
+            &self,
+            request: tonic::Request<super::StoppingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoppingResponse>,
+            tonic::Status,
+        >;
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
         /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
         /// not available, or if a member has no data directory.
@@ -3545,6 +3590,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnlockSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ReportStopping" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportStoppingSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::StoppingRequest>
+                    for ReportStoppingSvc<T> {
+                        type Response = super::StoppingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StoppingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::report_stopping(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportStoppingSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

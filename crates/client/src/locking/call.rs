@@ -99,6 +99,16 @@ impl LockCall {
         self.agent.socket.descriptor().into_iter().chain([self.presence.as_fd()])
     }
 
+    /// Tells the agent that the work has begun to stop. An agent that stops, too, then waits for the release.
+    pub fn report_stopping(&self) {
+        let Some(ticket) = self.ticket else { return };
+        let request = v1::StoppingRequest { ticket };
+        let mut calls = self.agent.calls.clone();
+
+        // Version 0.1.3 refuses the call. At worst, the lock then lasts until it expires.
+        tokio::spawn(async move { drop(calls.report_stopping(request).await) });
+    }
+
     /// Waits until the agent is there. Returns the ticket that releases the lock, or the reason why
     /// the lock is lost.
     pub(super) async fn resumed(&mut self) -> Result<u64, String> {

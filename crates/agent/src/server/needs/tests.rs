@@ -13,7 +13,7 @@ const COLUMNS: [&str; 8] = [
     "Values Listen Subscribe",
     "Locks Holders Members Deliveries",
     "Jobs",
-    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock ReportLeftover ReportProgress",
+    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock ReportLeftover ReportProgress ReportStopping",
 ];
 
 /// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.

@@ -32,6 +32,8 @@ use tokio::{
 /// A repeated signal counts as a second request only after this time, because `timeout` sends its
 /// signal twice.
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
+/// The signals with which supervisors stop a service. SIGHUP often asks for a reload instead.
+const SHUTDOWN_SIGNALS: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
 /// Stands for no time limit.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 
@@ -133,6 +135,10 @@ impl HeldLock {
                         let until = stop_request_end(signal);
                         stop_until = stop_until.max(until);
                         is_terminated |= signal == Signal::TERM;
+                        if SHUTDOWN_SIGNALS.contains(&signal) {
+                            self.holder.call.report_stopping();
+                        }
+
                         if ended.is_none() || self.holder.lost.is_some() {
                             if !from_terminal {
                                 forward(signal, child, group);

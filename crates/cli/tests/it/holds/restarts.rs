@@ -32,6 +32,32 @@ fn command_and_job_survive_sigterm() {
 }
 
 #[test]
+fn shutdown_frees_the_lock_after_the_last_process() {
+    let mut group = Group::joined(2, "");
+    let (_spared, spared_command) = start_held(&group, 1, "backup", "--ttl 10m");
+
+    // The command exits on SIGTERM, but its child goes on for three seconds.
+    let script = "(trap '' TERM; echo; until [ -e go ]; do sleep 0.05; done; sleep 3; echo yes > cleaned) & \
+                  trap 'echo stopping; exit 0' TERM; echo; wait";
+    let mut service =
+        group.spawn(1, &format!("lock service --ttl 10m --grace 1m -- sh -c {script}"));
+    service.line();
+    service.line();
+
+    service.signal("TERM");
+    service.wait_text("stopping");
+    group[1].signal("TERM");
+    group.dir.write("go", "");
+
+    assert_eq!(group.ok(0, "lock service --timeout 30s -- cat cleaned"), "yes\n");
+    service.expect_exit(0);
+    group[1].expect_exit(0);
+
+    group.wait_report(0, "lock backup --try -- true", 75, "held by web2");
+    assert!(is_alive(&spared_command));
+}
+
+#[test]
 fn job_that_ends_without_agent_is_recorded() {
     let mut group = Group::joined(3, "");
     let (mut server, _) = start_held(&group, 2, "server", "--ttl 10m --output json");

@@ -1,0 +1,109 @@
+//! The holds of a machine whose agent stops.
+
+use super::on_fleet;
+use crate::{
+    fleet::{Fleet, Program, Setup, connect},
+    millis, secs, trace,
+};
+use roundelay_client::{
+    api::v1,
+    link::Target,
+    locking::{Holder, Options, Request},
+};
+use std::{future::pending, time::Duration};
+use tokio::time::{Instant, sleep_until};
+
+const MEMBER: usize = 2;
+const OBSERVER: usize = 3;
+/// This is longer than the default time to live.
+const GRACE: Duration = secs(20);
+/// The time from the start of a service to its signal.
+const SIGNAL_AFTER: Duration = secs(3);
+
+#[test]
+fn shutdown_frees_a_lock_when_its_holder_has_stopped() {
+    for at in [MEMBER, OBSERVER] {
+        for agent_signal_after in [millis(2700), SIGNAL_AFTER, millis(3300)] {
+            on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+                let service = start_service(fleet, at, secs(5));
+                fleet.wait(agent_signal_after);
+                fleet.terminate(at);
+
+                let standby = fleet.spawn(0, async {
+                    let _guard = connect().await.lock("service").await.unwrap();
+                    trace::now()
+                });
+                let stopped = fleet.join(service);
+                let granted = fleet.join(standby);
+                assert!(stopped <= granted && granted < stopped + secs(2));
+                assert!(fleet.run_until(secs(3), |fleet| !fleet.is_running(at)));
+            });
+        }
+    }
+}
+
+#[test]
+fn all_holders_outlast_the_wait_for_one_that_does_not_stop() {
+    on_fleet(Setup::of(3), |fleet| {
+        let other = fleet.hold(MEMBER, "other");
+        let service = start_service(fleet, MEMBER, 3 * GRACE);
+        fleet.wait(SIGNAL_AFTER);
+
+        let began = trace::now();
+        fleet.stop(&[MEMBER]);
+        assert!((began + GRACE..began + GRACE + secs(3)).contains(&trace::now()));
+
+        fleet.start_all(&[MEMBER]);
+        fleet.join(service);
+        assert!(other.is_running());
+    });
+}
+
+#[test]
+fn signal_from_long_ago_does_not_delay_a_restart() {
+    on_fleet(Setup::of(3), |fleet| {
+        let service = start_service(fleet, MEMBER, 3 * GRACE);
+        fleet.wait(SIGNAL_AFTER + GRACE);
+
+        fleet.terminate(MEMBER);
+        assert!(fleet.run_until(secs(3), |fleet| !fleet.is_running(MEMBER)));
+        assert!(service.is_running());
+    });
+}
+
+/// Starts a program that acts like `roundelay lock service` with a signal. It returns the time when its work has ended.
+fn start_service(fleet: &mut Fleet, at: usize, time_to_stop: Duration) -> Program<Duration> {
+    fleet.spawn(at, async move {
+        let signal = Instant::now() + SIGNAL_AFTER;
+        let mut holder = acquire(GRACE).await;
+        work_until(&mut holder, signal).await;
+
+        holder.call.report_stopping();
+        work_until(&mut holder, signal + time_to_stop).await;
+
+        let stopped = trace::now();
+        assert_eq!(holder.release(None, pending()).await, None);
+        stopped
+    })
+}
+
+async fn acquire(grace: Duration) -> Holder {
+    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
+    let grace_ms = grace.as_millis() as u64;
+    let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
+
+    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
+    request.until_granted().await.unwrap()
+}
+
+async fn work_until(holder: &mut Holder, end: Instant) {
+    while Instant::now() < end {
+        tokio::select! {
+            () = holder.changed() => {}
+            () = sleep_until(end) => {}
+        }
+
+        holder.check_deadline().await;
+        assert_eq!(holder.lost, None);
+    }
+}
