@@ -8,7 +8,7 @@ pub const HOLD_DELAY: Duration = Duration::from_millis(100);
 /// How long an agent that exits waits for ordinary locks to become holds.
 pub const HAND_OVER_TIME: Duration = Duration::from_secs(1);
 /// Even a long hold is renewed this often, so that its holder soon learns of a break.
-pub const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(1250);
+const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(1250);
 /// An abandoned hold is released again after this time, because the first release may have overtaken its take.
 pub const SECOND_RELEASE_DELAY: Duration = Duration::from_secs(3);
 

@@ -1,6 +1,7 @@
 //! The last events that this agent has seen, for the dashboard and the log.
 
 use roundelay::host::clock::wall_ms;
+use roundelay_agent_core::session::Loss;
 use roundelay_program::output::{Output, counted, escape};
 use serde::Serialize;
 use std::{
@@ -91,7 +92,7 @@ impl EventLog {
     }
 
     pub(crate) fn lock_broken(&self, lock: &str, machine: &str, fence: u64, by: &str) {
-        self.lock_lost(lock, machine, fence, &format!("it was broken by {by}"));
+        self.lock_lost(lock, machine, fence, &Loss::broken_by(by).to_string());
     }
 
     pub(crate) fn job_failed(&self, job: &str, machine: &str, fence: u64, exit_code: u32) {

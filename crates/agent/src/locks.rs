@@ -4,8 +4,8 @@
 //! in `relayed`). From the grant on, a `Session` of `roundelay-agent-core` decides what happens. `driver` runs it, and
 //! registers the lock in `grants` until its release.
 //!
-//! `renewer` and `releaser` reach the group through `hold_calls`, which a member answers in `holds`. After a restart,
-//! `orphans` continues their work from `hold_file`.
+//! `local_holds` is the table of this machine's holds, and `hold_file` saves it for a restart. `renewer` and `releaser`
+//! work through that table. They reach the group through `hold_calls`, which a member answers in `holds`.
 //!
 //! `table` and `pages` list the locks of the whole group, `stuck` explains them, and `breaking` stops their holders.
 
@@ -19,12 +19,12 @@ mod hold_calls;
 pub(crate) mod hold_file;
 pub(crate) mod holds;
 pub(crate) mod jobs;
-pub(crate) mod orphans;
+mod local_holds;
 mod owner;
 mod pages;
 mod relayed;
 mod releaser;
-pub(crate) mod renewer;
+mod renewer;
 pub(crate) mod sessions;
 pub(crate) mod stuck;
 pub(crate) mod table;

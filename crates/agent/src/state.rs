@@ -7,7 +7,7 @@ use crate::{
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
         acquire::Acquirer, drain::Drain, grants::Grants, hold_file::HoldFile, holds::MemberHolds,
-        orphans::Orphans, sessions::LockSessions, table::LockTable,
+        sessions::LockSessions, table::LockTable,
     },
     message_log::{GroupOfLog, Labeled, MessageLog},
     messages::Messages,
@@ -62,9 +62,13 @@ impl AgentState {
         let group = Arc::new(GroupState::new(node.clone(), &options, log.clone()));
 
         let grants = Arc::new(Grants::new());
-        let orphans = Arc::<Orphans>::default();
-        let drain =
-            Arc::new(Drain::new(grants.clone(), orphans.clone(), group.clone(), shutdown.clone()));
+        let hold_file = HoldFile::open(options.data_dir.as_deref(), Boot::current());
+        let drain = Arc::new(Drain::new(
+            grants.clone(),
+            hold_file.holds.clone(),
+            group.clone(),
+            shutdown.clone(),
+        ));
         let table = Arc::new(LockTable {
             node: node.clone(),
             group: group.clone(),
@@ -77,7 +81,6 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
         });
-        let hold_file = HoldFile::open(options.data_dir.as_deref(), Boot::current());
         let acquirer = Acquirer::new(table.clone(), holds.clone(), hold_file);
 
         let messages = Arc::new(Messages::new(
@@ -111,7 +114,7 @@ impl AgentState {
         let calls = Calls {
             node: node.clone(),
             group: group.clone(),
-            sessions: LockSessions::new(acquirer, grants.clone(), orphans, drain.clone()),
+            sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
             examiner,
             doctor: <_>::default(),
             left: Shutdown::new(),

@@ -1,6 +1,6 @@
 //! The settings, inputs and effects of a session.
 
-use alloc::string::String;
+use alloc::{format, string::String};
 use core::{fmt, time::Duration};
 use roundelay_core::{holds::HoldId, time::Time};
 
@@ -176,6 +176,13 @@ pub enum Mutation {
     AbandonsNothing,
     /// L17: a client starts under its guard although a member is missing.
     IgnoresMissingMember,
+}
+
+impl Loss {
+    /// Returns the reason for the holder of a lock that this person or program has broken.
+    pub fn broken_by(by: &str) -> Self {
+        Self::Broken(format!("it was broken by {by}"))
+    }
 }
 
 impl fmt::Display for Loss {

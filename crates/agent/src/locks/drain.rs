@@ -1,6 +1,6 @@
 //! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
 
-use super::{grants::Grants, orphans::Orphans};
+use super::{grants::Grants, local_holds::LocalHolds};
 use crate::group::GroupState;
 use crate::systemd;
 use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
@@ -37,7 +37,7 @@ const LEAVE_TIME: Duration = Duration::from_secs(10);
 /// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
     grants: Arc<Grants>,
-    orphans: Arc<Orphans>,
+    holds: Arc<LocalHolds>,
     group: Arc<GroupState>,
     shutdown: Shutdown,
     /// The failure of the last attempt to leave.
@@ -65,13 +65,13 @@ pub(crate) enum Purpose {
 impl Drain {
     pub(crate) fn new(
         grants: Arc<Grants>,
-        orphans: Arc<Orphans>,
+        holds: Arc<LocalHolds>,
         group: Arc<GroupState>,
         shutdown: Shutdown,
     ) -> Self {
         Self {
             grants,
-            orphans,
+            holds,
             group,
             shutdown,
             failure: watch::Sender::new(None),
@@ -157,7 +157,7 @@ impl Drain {
         let names = self.grants.names(purpose == Purpose::Restart);
         let mut names: BTreeSet<_> = names.iter().map(ToString::to_string).collect();
         if purpose == Purpose::Leave {
-            names.extend(self.orphans.locks());
+            names.extend(self.holds.orphaned_locks());
         }
 
         let locks = names.into_iter().take(NAMES_MAX).collect();
@@ -245,7 +245,7 @@ impl Drain {
     /// Waits until no command of this machine holds a lock.
     async fn commands_ended(&self) {
         // An orphan may become a grant, but a grant never becomes an orphan.
-        self.orphans.none_left().await;
+        self.holds.no_orphans().await;
         self.grants.all_released().await;
     }
 

@@ -4,9 +4,8 @@ use super::{
     acquire::{Acquirer, Grant},
     call::{FirstGrant, LockCall},
     grants::{Grants, Order, Release},
-    hold_file::{Record, State},
     holds::is_broken,
-    renewer::{RenewedHold, Renewer, broken_by},
+    local_holds::{LocalHolds, RenewedHold, State},
 };
 use crate::group::{route::Timed, stray};
 use futures_util::{
@@ -39,7 +38,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(25);
 #[derive(Clone, Copy)]
 pub(super) struct Parts<'a> {
     pub(super) acquirer: &'a Acquirer,
-    pub(super) renewer: &'a Arc<Renewer>,
+    pub(super) holds: &'a Arc<LocalHolds>,
     pub(super) grants: &'a Grants,
 }
 
@@ -97,8 +96,8 @@ impl<'a> Driver<'a> {
         Timed { asked, answer }: Timed<v1::Hold>,
     ) -> Result<(Self, Input), Status> {
         let hold = parts
-            .renewer
-            .add(&answer)
+            .holds
+            .claim(&answer)
             .ok_or_else(|| unavailable("another call still has this lock"))?;
         let input = Input::Resumed { id: hold.id, ttl: hold.ttl, sent: Time::ZERO + asked };
 
@@ -209,7 +208,7 @@ impl Driver<'_> {
             Ok(taken) => taken,
             Err(error) => return Input::NotTaken(self.on_not_taken(error)),
         };
-        let Some(hold) = self.parts.renewer.add(&taken.answer) else {
+        let Some(hold) = self.parts.holds.claim(&taken.answer) else {
             return Input::NotTaken(NotTaken::Refused);
         };
 
@@ -236,7 +235,7 @@ impl Driver<'_> {
                 self.release = Some(release);
                 Input::Stopped
             }
-            Order::Break { by } => Input::Stop(broken_by(&by)),
+            Order::Break { by } => Input::Stop(Loss::broken_by(&by)),
         }
     }
 }
@@ -254,8 +253,12 @@ impl Driver<'_> {
         // The clock is read first, so that a delay between the two readings makes the deadline earlier.
         let now = now();
         let guard_until = now + self.grant.as_ref().map_or(Duration::ZERO, Grant::valid_for);
+        let was_in_use = self.session.is_in_use();
         let effects = self.session.handle(input, Reading { now, guard_until });
-        self.parts.grants.note_use(self.ticket, self.session.is_in_use());
+
+        if self.session.is_in_use() != was_in_use {
+            self.parts.grants.note_use(self.ticket, !was_in_use);
+        }
         if cfg!(debug_assertions) {
             self.session.check_invariants();
         }
@@ -326,7 +329,7 @@ impl Driver<'_> {
 
         if let Some(id) = id.filter(|_| !call.is_detached) {
             let state = State::Held { request: call.request.request_id, fence: first.fence };
-            parts.acquirer.releaser.file.set(id, Record { lock: call.lock.to_string(), state });
+            parts.holds.advance(id, call.lock.as_str(), state);
         }
     }
 

@@ -5,14 +5,15 @@
 use super::{
     call::LockCall,
     hold_calls::HoldCalls,
-    hold_file::{HoldFile, Record, State},
+    hold_file::HoldFile,
+    local_holds::{LocalHolds, ORPHAN_PAUSE, State},
 };
 use crate::group::route::GROUP_TIMEOUT;
 use futures_util::{StreamExt as _, stream};
 use roundelay::holds::HoldId;
 use roundelay_agent_core::{attempt::HoldIds, timing::SECOND_RELEASE_DELAY};
-use roundelay_client::api::v1;
-use std::{collections::BTreeMap, time::Duration};
+use roundelay_client::{api::v1, presence::Presence};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::Notify,
     task::JoinHandle,
@@ -28,28 +29,29 @@ const WITHDRAW_WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Releaser {
     pub(crate) calls: HoldCalls,
+    pub(super) holds: Arc<LocalHolds>,
     pub(super) file: HoldFile,
     has_work: Notify,
 }
 
 impl Releaser {
     pub(crate) fn new(calls: HoldCalls, file: HoldFile) -> Self {
-        Self { calls, file, has_work: Notify::new() }
+        Self { calls, holds: file.holds.clone(), file, has_work: Notify::new() }
     }
 
     /// Releases a hold whose client has stopped. If the group does not answer in time, that goes on in the background.
     pub(super) async fn release(&self, lock: &str, id: HoldId) {
-        self.file.set(id, Record { lock: lock.into(), state: State::Releasing });
+        self.holds.advance(id, lock, State::Releasing);
 
         match timeout(GROUP_TIMEOUT, self.calls.end(lock, id.into())).await {
-            Ok(()) => self.file.remove_if(id, |state| state == State::Releasing),
+            Ok(()) => self.holds.forget(id, State::Releasing),
             Err(_) => self.abandon(lock, id.into()),
         }
     }
 
     /// Releases holds in the background, in case the group has them or is about to store them (L16).
     pub(crate) fn abandon(&self, lock: &str, HoldIds { first, further }: HoldIds) {
-        self.file.set(first, Record { lock: lock.into(), state: State::Abandoned { further } });
+        self.holds.advance(first, lock, State::Abandoned { further });
         self.has_work.notify_one();
     }
 
@@ -83,25 +85,35 @@ impl Releaser {
         let mut again: BTreeMap<HoldIds, Instant> = BTreeMap::new();
 
         loop {
-            match again.values().min() {
-                Some(next) => drop(timeout_at(*next, self.has_work.notified()).await),
-                None => self.has_work.notified().await,
-            }
-
             let now = Instant::now();
             let second: BTreeMap<_, _> = again.extract_if(.., |_, due| *due <= now).collect();
-            let mut due = self.file.abandoned();
+            let mut due = self.holds.abandoned();
             due.retain(|(_, ids)| !again.contains_key(ids));
             self.end_all(due.clone()).await;
 
             let next = Instant::now() + SECOND_RELEASE_DELAY;
             for (_, ids) in due {
                 if second.contains_key(&ids) {
-                    self.file.remove_if(ids.first, |state| {
-                        state == State::Abandoned { further: ids.further }
-                    });
+                    self.holds.forget(ids.first, State::Abandoned { further: ids.further });
                 } else {
                     again.insert(ids, next);
+                }
+            }
+
+            match again.values().min() {
+                Some(next) => drop(timeout_at(*next, self.has_work.notified()).await),
+                None => self.has_work.notified().await,
+            }
+        }
+    }
+
+    /// Releases each orphan when its command has ended. Returns when none is left.
+    pub(super) async fn watch_orphans(&self) {
+        while timeout(ORPHAN_PAUSE, self.holds.no_orphans()).await.is_err() {
+            for orphan in self.holds.orphans() {
+                // The same processes had the connection to the agent, whose end also releases a lock.
+                if Presence::exists(orphan.request).is_ok_and(|exists| !exists) {
+                    self.abandon(&orphan.lock, orphan.id.into());
                 }
             }
         }

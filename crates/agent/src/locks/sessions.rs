@@ -7,9 +7,8 @@ use super::{
     driver::{Driver, Parts},
     grants::Grants,
     holds::{check_available, is_broken, with_validity},
-    orphans::Orphans,
-    renewer::Renewer,
-    stuck,
+    local_holds::LocalHolds,
+    renewer, stuck,
 };
 use crate::group::stray;
 use roundelay::holds::HoldId;
@@ -46,8 +45,7 @@ const DRAINING: &str =
 /// Serves the calls of clients that wait for a lock or hold one.
 pub(crate) struct LockSessions {
     pub(crate) acquirer: Acquirer,
-    renewer: Arc<Renewer>,
-    orphans: Arc<Orphans>,
+    holds: Arc<LocalHolds>,
     grants: Arc<Grants>,
     drain: Arc<Drain>,
     phase: watch::Sender<Phase>,
@@ -66,17 +64,9 @@ enum Phase {
 }
 
 impl LockSessions {
-    pub(crate) fn new(
-        acquirer: Acquirer,
-        grants: Arc<Grants>,
-        orphans: Arc<Orphans>,
-        drain: Arc<Drain>,
-    ) -> Self {
-        orphans.find(&acquirer.releaser);
-
+    pub(crate) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
         Self {
-            renewer: Arc::new(Renewer::new(acquirer.releaser.calls.clone())),
-            orphans,
+            holds: acquirer.releaser.holds.clone(),
             acquirer,
             grants,
             drain,
@@ -88,8 +78,8 @@ impl LockSessions {
     pub(crate) async fn run(&self) {
         let releaser = &self.acquirer.releaser;
         tokio::join!(
-            self.renewer.run(),
-            self.orphans.run(releaser),
+            renewer::run(&self.holds, &releaser.calls),
+            releaser.watch_orphans(),
             releaser.run(),
             releaser.file.run()
         );
@@ -102,7 +92,7 @@ impl LockSessions {
 
     /// Names the processes of this machine that keep a lock, by lock.
     pub(crate) async fn stuck_here(&self) -> BTreeMap<String, String> {
-        stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.orphans).await
+        stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.holds).await
     }
 
     /// Removes the holders whose commands have ended on this machine. Without a majority, their holds stay in the table.
@@ -111,7 +101,7 @@ impl LockSessions {
             return;
         }
 
-        let ended = self.acquirer.releaser.file.ended();
+        let ended = self.holds.ended();
         for lock in locks {
             let has_ended =
                 |holder: &mut v1::LockHolder| ended.contains(&(lock.lock.clone(), holder.fence));
@@ -128,7 +118,7 @@ impl LockSessions {
 
     /// The locks of commands that nothing can stop, because they have no `roundelay lock` connected.
     pub(crate) fn unsupervised(&self) -> Vec<String> {
-        self.orphans.locks()
+        self.holds.orphaned_locks()
     }
 
     /// The longest time that [`Self::end_all`] can take with the present clients.
@@ -240,7 +230,7 @@ impl LockSessions {
     }
 
     fn parts(&self) -> Parts<'_> {
-        Parts { acquirer: &self.acquirer, renewer: &self.renewer, grants: &self.grants }
+        Parts { acquirer: &self.acquirer, holds: &self.holds, grants: &self.grants }
     }
 
     /// Waits until the agent exits, and returns what that means for the session of this call.
@@ -397,13 +387,12 @@ impl LockSessions {
         }
 
         let (mut driver, input) = Driver::resumed(self.parts(), call, renewed)?;
-        self.orphans.remove(id);
         driver.run(input, self.exit(call)).await
     }
 
     /// Stops a client whose hold was broken while it had no agent, and releases the hold when the client is gone.
     async fn end_broken(&self, call: &LockCall, id: HoldId, reason: &str) {
-        self.orphans.remove(id);
+        self.holds.end_orphan(id);
         let deadline_ns = nanos(boot::now() + call.stop_time());
         call.send(Ok(Kind::Lost(v1::Lost {
             reason: reason.into(),

@@ -1,6 +1,9 @@
 //! Says why a lock does not become free by itself, or only late.
 
-use super::{grants::Grants, orphans::Orphans};
+use super::{
+    grants::Grants,
+    local_holds::{LocalHolds, Orphan},
+};
 use crate::{health::lease_wait, os};
 use roundelay::{Name, host::thread::spawn_blocking};
 use roundelay_client::api::v1::{LockHolder, LockInfo};
@@ -29,7 +32,7 @@ pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority:
 pub(super) async fn on_this_machine(
     name: &Name,
     grants: &Grants,
-    orphans: &Orphans,
+    holds: &LocalHolds,
 ) -> BTreeMap<String, String> {
     let mut reasons = BTreeMap::new();
 
@@ -41,7 +44,7 @@ pub(super) async fn on_this_machine(
         reasons.insert(lock.to_string(), text);
     }
 
-    for (lock, fence) in orphans.unsupervised() {
+    for Orphan { lock, fence, .. } in holds.orphans().into_iter().filter(|it| it.is_unsupervised) {
         let variables = [format!("ROUNDELAY_LOCK={lock}"), format!("ROUNDELAY_FENCE={fence}")];
         let process = spawn_blocking(move || os::process_with(&variables)).await.ok().flatten();
         let process = process.unwrap_or_else(|| format!("a process with ROUNDELAY_FENCE={fence}"));
