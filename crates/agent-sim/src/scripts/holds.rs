@@ -11,7 +11,7 @@ use roundelay_client::{
     locking::{Holder, Options, Request},
 };
 use std::{future::pending, time::Duration};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 const MEMBER: usize = 2;
 const OBSERVER: usize = 3;
@@ -29,16 +29,27 @@ fn shutdown_frees_a_lock_when_its_holder_has_stopped() {
                 fleet.wait(agent_signal_after);
                 fleet.terminate(at);
 
-                let standby = fleet.spawn(0, async {
-                    let _guard = connect().await.lock("service").await.unwrap();
-                    trace::now()
-                });
-                let stopped = fleet.join(service);
-                let granted = fleet.join(standby);
-                assert!(stopped <= granted && granted < stopped + secs(2));
+                expect_take_over(fleet, service);
                 assert!(fleet.run_until(secs(3), |fleet| !fleet.is_running(at)));
             });
         }
+    }
+}
+
+#[test]
+fn shutdown_of_all_machines_leaves_no_lock_behind() {
+    for time_to_stop in [secs(5), secs(15)] {
+        on_fleet(Setup::of(3), |fleet| {
+            let service = start_service(fleet, MEMBER, time_to_stop);
+            fleet.wait(SIGNAL_AFTER);
+            fleet.stop(&[0, 1, 2]);
+            fleet.join(service);
+
+            fleet.start_all(&[0, 1, 2]);
+            let began = trace::now();
+            fleet.lock(0, "service");
+            assert!(trace::now() < began + secs(2));
+        });
     }
 }
 
@@ -69,6 +80,36 @@ fn signal_from_long_ago_does_not_delay_a_restart() {
         assert!(fleet.run_until(secs(3), |fleet| !fleet.is_running(MEMBER)));
         assert!(service.is_running());
     });
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux shows that a command still runs")]
+fn orphan_lasts_as_long_as_its_command() {
+    on_fleet(Setup::of(3), |fleet| {
+        // This program never resumes its hold, like a command whose `roundelay lock` was killed.
+        let command = fleet.spawn(MEMBER, async {
+            let _holder = acquire(Duration::ZERO).await;
+            sleep(secs(40)).await;
+            trace::now()
+        });
+        fleet.wait(secs(2));
+        fleet.kill(MEMBER);
+        fleet.start(MEMBER);
+
+        expect_take_over(fleet, command);
+    });
+}
+
+/// Checks that another machine gets the lock of a service right after its work has ended.
+fn expect_take_over(fleet: &mut Fleet, service: Program<Duration>) {
+    let standby = fleet.spawn(0, async {
+        let _guard = connect().await.lock("service").await.unwrap();
+        trace::now()
+    });
+
+    let stopped = fleet.join(service);
+    let granted = fleet.join(standby);
+    assert!(stopped <= granted && granted < stopped + secs(2));
 }
 
 /// Starts a program that acts like `roundelay lock service` with a signal. It returns the time when its work has ended.
