@@ -109,7 +109,9 @@ impl Gathering {
         let sequence = fragment.sequence;
         let stream = &mut self.streams[sender];
         let before = stream.received();
-        match stream.receive(fragment, limits) {
+
+        // An answer can be larger than the window of a sender. Each dropped fragment would wedge the group for another interval.
+        match stream.receive(fragment, &limits.with_room(PART_BYTES_MAX)) {
             Outcome::Invalid => return None,
             Outcome::Duplicate => return Some(false),
             Outcome::Buffered | Outcome::Received => {}
@@ -222,5 +224,27 @@ impl PreviousView {
             stream.release(*stable, limits);
         }
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::multicast::{stream::fragments, tests::config};
+    use alloc::vec;
+    use bytes::Bytes;
+
+    #[test]
+    fn one_answer_is_enough_in_any_order() {
+        let limits = Limits::new(&config(0), 3);
+        let cut = Cut { ends: vec![20], ..Cut::default() };
+        let streams = vec![Stream::default()];
+        let mut gathering = Gathering::new(cut, Vec::new(), true, streams, Time::ZERO);
+
+        let payload = Bytes::from(vec![0; 200]);
+        for fragment in (1..=20).rev().flat_map(|number| fragments(number, number, &payload, 100)) {
+            gathering.receive(0, fragment, &limits, Time::ZERO).unwrap();
+        }
+        assert_eq!(gathering.missing_sender(), None);
     }
 }

@@ -84,6 +84,11 @@ impl Limits {
             unstable: config.unstable_bytes_max,
         }
     }
+
+    /// The same limits, with this much more room for messages that arrive out of order.
+    pub(super) fn with_room(&self, bytes: usize) -> Self {
+        Self { buffered: self.buffered.saturating_add(bytes), ..*self }
+    }
 }
 
 /// The effect of a fragment.
