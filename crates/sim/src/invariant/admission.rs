@@ -35,9 +35,14 @@ impl Invariant for Admission {
     const NAME: &str = "admission";
     const SOURCE: &str = "docs/internals/roles.md: promotion (R4 to R6)";
     const PAPER: &str = "Lamport, Malkhi and Zhou 2010: reconfiguring a state machine";
+    // An observer gets the plan of a branch before it joins that.
+    const SPANS_BRANCHES: bool = true;
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
+        let before =
+            |view: u64| facts.views.get(view.saturating_sub(1)).filter(|_| !facts.is_elsewhere);
+
         match seen {
             Seen::Input(Input::Command(
                 stack::Command::Leave | stack::Command::Roles(roles::Command::HandOver),
@@ -55,11 +60,11 @@ impl Invariant for Admission {
                 }
             }
             Seen::Emitted(stack::Event::View { view, joins, .. }) => {
-                self.on_view(who, view, *joins, facts.views.get(view.number - 1))?;
+                self.on_view(who, view, *joins, before(view.number))?;
                 self.joiners.remove(&who);
             }
             Seen::Emitted(stack::Event::Roles(roles::Event::Plan(plan))) => {
-                self.on_plan(who, plan, facts.views.get(plan.view.saturating_sub(1)))?;
+                self.on_plan(who, plan, before(plan.view))?;
             }
             Seen::Emitted(stack::Event::Roles(roles::Event::Role { observes: true })) => {
                 let may_join = self.accepted.contains(&who) || self.joiners.contains(&who);
