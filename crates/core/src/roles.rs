@@ -36,8 +36,8 @@ pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
-pub(crate) use storage::knows_roles;
 pub use storage::{Storage, automatic, storage_of};
+pub(crate) use storage::{knows_roles, lacks_disk};
 
 use crate::id::{InstanceId, Name};
 use alloc::{sync::Arc, vec::Vec};
@@ -98,6 +98,8 @@ pub enum Command {
     AcceptsConnections(bool),
     /// The first listed node also waits for these nodes before it creates the group (R9).
     Expect(Vec<Name>),
+    /// This node will start again with its data, so it does not leave the group to nodes that store less (R11).
+    KeepStorage,
 }
 
 /// An event of roles.

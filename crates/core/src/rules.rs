@@ -59,18 +59,6 @@ pub const SAVED_JOBS: u8 = 8;
 /// The first rules under which members exchange their [`values`](crate::values) on request (K10).
 pub const EXCHANGES: u8 = 9;
 
-/// From this version on, founders and fixed members follow the group of their plan, as volunteers do.
-pub(crate) const FOLLOWED_PLANS: u8 = 9;
-
-/// The first rules under which a node can join through the contact that it has just given up.
-pub(crate) const SAME_CONTACT: u8 = 8;
-
-/// The first rules under which a large network saves comparisons and heartbeats when its members change.
-pub(crate) const FRUGAL: u8 = 8;
-
-/// The first rules under which a running member does not wait for a restarted one to propose (V10).
-pub(crate) const RUNNING_FIRST: u8 = 8;
-
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 

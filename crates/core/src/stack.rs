@@ -109,6 +109,8 @@ pub struct Stack {
     gossip: Option<Child<Gossip>>,
     values: Option<Child<Values>>,
     role: Option<RoleState>,
+    /// The own rumors below this number belong to the hand-over of the values (K8).
+    handed_rumors: u64,
     leaving: bool,
 }
 
@@ -136,6 +138,7 @@ impl Stack {
             group: config.group.map(|group| Group::new(id, group)),
             gossip: config.gossip.map(Gossip::keeping_id).map(Child::new),
             values: None,
+            handed_rumors: 0,
             leaving: false,
         }
     }
@@ -545,7 +548,8 @@ impl Stack {
                 | Command::Jobs(_)
                 | Command::Scheduler(_)
                 | Command::Holds(_)
-                | Command::AllowAbsent,
+                | Command::AllowAbsent
+                | Command::Halt,
                 None,
             ) => {}
         }

@@ -70,7 +70,7 @@ excuses! {
         EarlyHandOver,
         /// All members of such a fleet left, and the observers did not have to take over.
         MixedDeparture,
-        /// A fleet with older rules, or with a machine without a disk, did not have to keep its view in a stop.
+        /// A fleet with older rules did not have to keep its view in a stop, or a power failure or `leave` has left a member without a disk in it.
         MixedShutdown,
         /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
         SizeBesideOldMember,

@@ -123,8 +123,7 @@ impl Bootstrap {
     /// Returns whether this node joined the network through another, still connected node. `peer`
     /// may then be in a different group, unless it is listed (V8, rule 5).
     pub(super) fn has_other_contact(&self, peer: NodeId) -> bool {
-        // Recordings of earlier rules have to replay as they were made.
-        if rules::known_to(self.config.life) >= rules::ROLES && self.others.contains(&peer) {
+        if self.others.contains(&peer) {
             return false;
         }
 

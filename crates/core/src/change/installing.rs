@@ -9,7 +9,6 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::Mutation,
-    rules,
     time::Time,
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
@@ -174,10 +173,8 @@ impl ViewChange {
         }
 
         // A peer that an earlier view has removed may still be on its way back.
-        let keeps_earlier = rules::known_to(node.config.life) >= rules::DEPARTURES;
         let is_out = |id: &NodeId| next.view.position(*id).is_none();
-        node.awaited
-            .retain(|id, _| keeps_earlier && is_out(id) && member.view().position(*id).is_none());
+        node.awaited.retain(|id, _| is_out(id) && member.view().position(*id).is_none());
         for id in each(member.all() & !leavers).map(|p| listed[p].id).filter(is_out) {
             node.await_return(id, now);
         }

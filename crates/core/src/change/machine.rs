@@ -247,6 +247,14 @@ impl ViewChange {
         self.node.quorum
     }
 
+    /// Whether this instance is a member with a quorum, hears all others, and takes part in no view change.
+    pub(crate) fn is_steady(&self) -> bool {
+        self.member().is_some_and(|member| {
+            let hears_all = member.heard(&self.node) == member.all();
+            self.node.quorum && hears_all && !member.mute && !member.is_wedged()
+        })
+    }
+
     /// The id of the group, or 0 before there is one.
     pub fn group_id(&self) -> u64 {
         self.node.group_id

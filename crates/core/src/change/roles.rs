@@ -9,9 +9,11 @@ use crate::{
     id::{InstanceId, NodeId},
     multicast,
     roles::{Places, Plan},
-    rules,
     time::Time,
-    view::{MEMBERS_MAX, Value, positions::each},
+    view::{
+        MEMBERS_MAX, Value,
+        positions::{each, select},
+    },
 };
 use alloc::vec::Vec;
 
@@ -19,12 +21,9 @@ impl ViewChange {
     /// The value of the view that lists this instance or an earlier one. For a member that has retired, it is the view
     /// that goes on without it: by its old plan, it would ask for its place again (R7).
     fn planned_value(&self, observes: bool) -> Option<&Value> {
-        let has_retired = observes && rules::known_to(self.node.config.life) >= rules::DEPARTURES;
         match &self.role {
             Role::Member(member) => Some(&member.installed),
-            Role::Outside(outside) if has_retired && outside.is_released => {
-                outside.decided.as_deref()
-            }
+            Role::Outside(outside) if observes && outside.is_released => outside.decided.as_deref(),
             Role::Outside(_) | Role::None => None,
         }
     }
@@ -73,6 +72,21 @@ impl ViewChange {
         self.install_successor(cx);
     }
 
+    /// Leaves the members without disks out of the next view, if the last ones with disks stop (R11). They ask to join
+    /// again, as after any removal.
+    pub(crate) fn remove_excluded(&mut self, cx: &mut Cx<'_>) {
+        let Role::Member(member) = &mut self.role else { return };
+
+        let excluded = member.excluded(&self.node) & !member.ending.leavers;
+        assert_eq!(excluded & 1 << member.me, 0, "only a member with a disk excludes others");
+
+        if excluded != 0 {
+            member.ending.leavers |= excluded;
+            member.check_view(&mut self.node, cx);
+            self.install_successor(cx);
+        }
+    }
+
     /// Stops without leaving the view (R11). To the others this is a crash, except that the next instance can still give
     /// the report of the frozen total order.
     pub(crate) fn stop_in_view(&mut self, order: Option<multicast::Report>, cx: &mut Cx<'_>) {
@@ -112,6 +126,11 @@ impl ViewChange {
 impl MemberState {
     pub(super) fn plan(&self, node: &Local) -> Plan {
         node.places.plan(self.group_id, &self.installed)
+    }
+
+    /// Returns the members that have to go, so that the view stays on disks (R11).
+    pub(super) fn excluded(&self, node: &Local) -> u64 {
+        select(self.all(), |p| node.places.excludes(self.view().members[p].life))
     }
 
     /// Returns the joiners that the next view admits beside these members (R5).

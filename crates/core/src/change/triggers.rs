@@ -11,7 +11,6 @@ use crate::{
     id::Name,
     multicast::Pace,
     mutation::Mutation,
-    rules,
     view::positions::{contains, each},
     view::{Ballot, MEMBERS_MAX},
 };
@@ -54,12 +53,11 @@ impl MemberState {
     }
 
     /// Counts the members of `keep` whose turn comes first. A running member does not count restarted ones: they
-    /// wait before they propose, and no hold can be renewed meanwhile.
+    /// wait before they propose, and no hold can be renewed meanwhile. Excluded members do not know that the view must end.
     fn rank(&self, keep: u64, node: &Local) -> u32 {
-        let goes_first = !self.mute && rules::known_to(node.config.life) >= rules::RUNNING_FIRST;
-        let skipped = if goes_first { self.ending.restarted } else { 0 };
+        let skipped = if self.mute { 0 } else { self.ending.restarted };
 
-        (keep & !skipped & ((1 << self.me) - 1)).count_ones()
+        (keep & !skipped & !self.excluded(node) & ((1 << self.me) - 1)).count_ones()
     }
 
     /// Reports when this member loses or regains its quorum.
@@ -339,11 +337,14 @@ impl MemberState {
             return;
         }
 
+        let mut joiners = self.joiners.asking.values();
+        let has_successor = joiners.any(|joiner| node.places.accepts_successor(joiner.instance));
+
         if !self.peers.is_empty() {
             cx.send_many(&self.peers, self.message(Body::Leave));
             node.repeat_later(cx);
             self.on_leave(self.me, node, cx);
-        } else if !self.joiners.asking.is_empty() || cx.now() < node.lingers_until() {
+        } else if has_successor || cx.now() < node.lingers_until() {
             cx.set_timer(Timer::Patience, node.config.patience);
         } else {
             self.stop(node, cx);

@@ -90,7 +90,7 @@ pub(super) fn on_hash(
 fn on_equal_hash(from: NodeId, hash: u64, shared: &mut Shared) {
     shared.store.confirm_all();
     if let Some(neighbor) = shared.neighbors.get_mut(from) {
-        neighbor.note_equal_hash(hash);
+        neighbor.note_equal_hash(hash, shared.store.own_end());
     }
 }
 

@@ -40,7 +40,6 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
-    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -143,9 +142,7 @@ impl Membership {
         }
 
         // A contact that was given up is still a neighbour for a moment. Without a record, nothing would keep its link.
-        let is_dropped = self.contact.is_searching()
-            && self.members.get(id).is_none()
-            && rules::known_to(self.members.own().life) >= rules::SAME_CONTACT;
+        let is_dropped = self.contact.is_searching() && self.members.get(id).is_none();
         if neighbors.is_active(id) && !self.members.has_left(id) && !is_dropped {
             return; // Their member tables are compared already.
         }
@@ -616,10 +613,9 @@ impl Membership {
         self.load.is_overloaded(now)
     }
 
-    /// Whether this node saves messages because its network is large. The replay of an earlier version does not.
+    /// Whether this node saves messages because its network is large.
     pub(super) fn is_frugal(&self) -> bool {
         self.members.live().len() > LARGE
-            && rules::known_to(self.members.own().life) >= rules::FRUGAL
     }
 
     /// Whether all neighbours are told of a repaired rumor. During a rush, most such rumors were only late. Each

@@ -27,6 +27,8 @@ pub(super) struct Neighbor {
     has_joined: bool,
     /// The last hash of all rumors that both have had since the link came up.
     common_hash: Option<u64>,
+    /// The number after the last rumor that this node had published by then.
+    common_own_end: u64,
     /// When it last had the same rumors as this node.
     agreed: Option<Time>,
     /// The open comparisons by parts, and whether the neighbour has received the content of this
@@ -203,6 +205,7 @@ impl Neighbor {
         self.link = self.link.min(Link::Silent);
         self.is_eager = true;
         self.common_hash = None;
+        self.common_own_end = 0;
 
         self.has.clear();
         self.records_sent.clear();
@@ -263,8 +266,14 @@ impl Neighbor {
         self.common_hash.is_some() || self.is_synced()
     }
 
-    pub(super) fn note_equal_hash(&mut self, hash: u64) {
+    pub(super) fn note_equal_hash(&mut self, hash: u64, own_end: u64) {
         self.common_hash = Some(hash);
+        self.common_own_end = own_end;
+    }
+
+    /// The number after the last rumor of this node that it is known to have.
+    pub(super) fn own_end(&self, own: Origin) -> u64 {
+        self.stream(own).map_or(0, SequenceSet::end).max(self.common_own_end)
     }
 
     /// Notes that it has the same rumors as this node. Returns when that was last the case.

@@ -99,6 +99,15 @@ impl Gossip {
         self.shared.store.first_unconfirmed().unwrap_or(end)..end
     }
 
+    /// The number after the last own rumor that this neighbour is known to have.
+    pub(crate) fn own_end_at(&self, peer: NodeId) -> u64 {
+        self.shared.neighbors.get(peer).map_or(0, |neighbor| neighbor.own_end(self.shared.own))
+    }
+
+    pub(crate) fn stores_rumors(&self) -> bool {
+        self.shared.store.retained() > 0
+    }
+
     /// Whether own rumors wait for a confirmation, although this node knows nobody who could send
     /// one. A dead member counts, because it may return.
     pub(crate) fn is_full_and_alone(&self) -> bool {

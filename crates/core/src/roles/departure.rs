@@ -1,7 +1,15 @@
 //! Decides when a member that is about to stop may go, and whether it keeps its place in the view (R10, R11).
 
-use super::{Event, Message, fleet::Fleet, machine::Cx, plan::Plan, spreading::Spreading};
-use crate::{id::NodeId, mutation::RestartMutation, time::Time, view::MEMBERS_MAX};
+use super::{
+    Event, Message,
+    fleet::Fleet,
+    machine::Cx,
+    places::Places,
+    plan::Plan,
+    spreading::Spreading,
+    storage::{Storage, lacks_disk},
+};
+use crate::{gossip::Member, id::NodeId, mutation::RestartMutation, time::Time, view::MEMBERS_MAX};
 use alloc::collections::BTreeMap;
 use core::{mem::take, time::Duration};
 
@@ -19,8 +27,10 @@ pub const HAND_OVER_TIMEOUT: Duration = STEP_TIMEOUT.saturating_mul(2);
 pub(super) struct Departure {
     /// When the application announced it.
     since: Option<Time>,
-    /// When it began to wait for the common end. Its application drains only then.
-    draining_since: Option<Time>,
+    /// Whether the node will start again with its data.
+    pub(super) keeps_storage: bool,
+    /// When it began to wait for the common end, after its application had finished.
+    ending_since: Option<Time>,
     /// The current view, and since when this node has been waiting in it.
     view: u64,
     view_since: Time,
@@ -38,7 +48,7 @@ pub(super) struct Departure {
 enum Wait {
     /// An observer takes its place.
     Successor,
-    /// The other members may stop, too.
+    /// The other members may stop, too, or those without disks have yet to go.
     Window,
     /// All members stop, and have to deliver the same messages first.
     CommonEnd,
@@ -51,7 +61,7 @@ pub(crate) enum Exit {
     Leave,
     /// It saves its report, and stays in the view.
     Stop,
-    /// It stays in the view without a report, because the others have stopped without it.
+    /// It stays in the view without a report, because it can neither leave nor agree on an end.
     Abandon,
 }
 
@@ -65,6 +75,8 @@ pub(crate) struct Progress {
     /// Whether it hears all members, and all have caught up.
     pub(crate) is_settled: bool,
     pub(crate) has_disk: bool,
+    /// Whether its application has finished, and has asked it to leave.
+    pub(crate) is_leaving: bool,
     /// The delivered position, once its own messages are delivered and it sends no more. None during a view change.
     pub(crate) end: Option<u64>,
 }
@@ -75,6 +87,7 @@ pub(super) struct Situation<'a> {
     pub(super) me: NodeId,
     pub(super) progress: Progress,
     pub(super) plan: &'a Plan,
+    pub(super) places: &'a Places,
     pub(super) spreading: &'a Spreading,
     pub(super) fleet: Fleet<'a>,
 }
@@ -90,7 +103,24 @@ impl Departure {
 
     /// Whether other nodes have yet to act before this one can go.
     pub(super) fn awaits_others(&self) -> bool {
-        matches!(self.wait, Some(Wait::Successor | Wait::CommonEnd))
+        self.wait.is_some()
+    }
+
+    /// Returns the storage that a successor needs, if this is one of the last members with disks and will return.
+    ///
+    /// A majority that stays goes on even without disks, as it would after a crash of the others.
+    pub(super) fn kept_storage(
+        &self,
+        plan: &Plan,
+        places: &Places,
+        progress: Progress,
+    ) -> Option<Storage> {
+        let staying = places.leavers.staying(plan).voters;
+        let others_go_on = staying.iter().any(|voter| !lacks_disk(voter.instance))
+            || 2 * staying.len() > plan.voters.len();
+
+        let applies = self.keeps_storage && progress.has_disk && !others_go_on;
+        plan.storage().max(Some(Storage::DataDir)).filter(|_| applies)
     }
 
     /// Notes where a member is ready to stop. Messages may arrive out of order.
@@ -114,20 +144,18 @@ impl Departure {
     ) -> Option<Exit> {
         let now = cx.now();
         let since = self.since?;
-        let deadline = self.deadline(since);
-        let is_left_behind =
-            self.draining_since.is_some() && situation.is_some_and(|it| !it.progress.has_quorum);
-        let situation = situation.filter(|_| now < deadline);
-
         if let Some(Situation { plan, .. }) = situation
             && plan.view != self.view
         {
             self.view = plan.view;
             self.view_since = now;
         }
-        self.wait = situation.and_then(|situation| self.next_wait(situation, now.since(since), cx));
-        if self.wait == Some(Wait::CommonEnd) {
-            self.draining_since.get_or_insert(now);
+
+        let wait = situation.and_then(|situation| self.next_wait(situation, now.since(since), cx));
+        self.wait = wait.filter(|wait| now < self.deadline(*wait, since));
+        if self.wait == Some(Wait::CommonEnd) && situation.is_some_and(|it| it.progress.is_leaving)
+        {
+            self.ending_since.get_or_insert(now);
         }
 
         let may_drain = matches!(self.wait, None | Some(Wait::CommonEnd));
@@ -136,7 +164,7 @@ impl Departure {
         }
 
         match self.wait.zip(situation) {
-            None if is_left_behind => Some(Exit::Abandon),
+            None if situation.is_some_and(|it| self.has_to_stay(it)) => Some(Exit::Abandon),
             None => Some(Exit::Leave),
             Some((Wait::CommonEnd, situation)) => self.agree_on_end(situation, cx),
             Some(_) => None,
@@ -145,7 +173,7 @@ impl Departure {
 
     /// Panics if an invariant is violated.
     pub(super) fn check_invariants(&self, is_round_set: bool) {
-        let is_under_way = self.wait.is_some() || self.owes_answer || self.draining_since.is_some();
+        let is_under_way = self.wait.is_some() || self.owes_answer || self.ending_since.is_some();
         assert!(!is_under_way || self.has_begun(), "only the application begins a departure");
 
         if matches!(self.wait, Some(Wait::Successor | Wait::Window)) {
@@ -155,10 +183,16 @@ impl Departure {
         }
     }
 
+    /// Whether the others have stopped without this member, or its leave could give the group to one without a disk.
+    fn has_to_stay(&self, Situation { progress, plan, places, .. }: Situation<'_>) -> bool {
+        let is_left_behind = self.ending_since.is_some() && !progress.has_quorum;
+        is_left_behind || plan.voters.iter().any(|voter| places.excludes(voter.instance))
+    }
+
     /// A new view starts a new step, so that a successor that joins late still has time to catch up.
-    fn deadline(&self, since: Time) -> Time {
-        if let Some(draining_since) = self.draining_since {
-            return draining_since + STEP_TIMEOUT;
+    fn deadline(&self, wait: Wait, since: Time) -> Time {
+        if wait == Wait::CommonEnd {
+            return self.ending_since.map_or(Time::MAX, |began| began + STEP_TIMEOUT);
         }
 
         let end_of_step = since.max(self.view_since) + STEP_TIMEOUT;
@@ -166,18 +200,21 @@ impl Departure {
     }
 
     fn next_wait(&self, situation: Situation<'_>, waited: Duration, cx: &Cx<'_>) -> Option<Wait> {
-        let Situation { progress, plan, spreading, fleet, .. } = situation;
-        let leavers = &spreading.leavers;
-        let staying = leavers.staying(plan);
+        let Situation { progress, plan, places, spreading, fleet, .. } = situation;
+        let staying = places.leavers.staying(plan);
+        let all_stop = staying.voters.iter().all(|voter| places.excludes(voter.instance));
 
         let can_stop = progress.has_disk
-            && plan.survives_restart()
             && plan.voters.len() > 1
             && !cx.omits(RestartMutation::LeavesOneByOne);
         // When a whole fleet stops, nobody is left to pass the goodbyes on, and gossip still lists some of its nodes.
         let is_searched = cx.now().since(self.view_since) < SEARCH_TIME;
-        let remains = |outsider| is_searched || spreading.is_linked(outsider);
-        if can_stop && staying.voters.is_empty() && !fleet.outsiders(plan, leavers).any(remains) {
+        let remains = |outsider: &Member| is_searched || spreading.is_linked(outsider.name.id());
+        if can_stop
+            && all_stop
+            && plan.survives_restart()
+            && !fleet.outsiders(plan, places).any(remains)
+        {
             // This needs no quorum: the first members may have stopped already.
             return Some(Wait::CommonEnd);
         }
@@ -189,7 +226,7 @@ impl Departure {
         // Gossip may also list the members of another group. They look like volunteers, but never get a link.
         let counts_volunteers = progress.has_peer || self.wait == Some(Wait::Successor);
         let expects_successor =
-            has_room && fleet.successors(plan, leavers).any(|it| !it.in_group || counts_volunteers);
+            has_room && fleet.successors(plan, places).any(|it| !it.in_group || counts_volunteers);
         // A view change would remove a successor that has not caught up (V4).
         let is_catching_up = self.wait == Some(Wait::Successor) && !progress.is_settled;
         if (expects_successor || is_catching_up)
@@ -199,7 +236,7 @@ impl Departure {
         }
 
         let is_undecided =
-            if staying.voters.is_empty() { is_searched } else { waited < STOP_WINDOW };
+            if all_stop { is_searched || !plan.survives_restart() } else { waited < STOP_WINDOW };
         (can_stop && is_undecided).then_some(Wait::Window)
     }
 

@@ -1,7 +1,7 @@
 //! Answers questions about all nodes from the member table of gossip. The answers may be out of date.
 
 use super::{
-    leavers::Leavers,
+    places::Places,
     plan::{Plan, Voter},
     storage::{knows_departures, knows_roles, storage_of},
 };
@@ -47,28 +47,31 @@ impl<'a> Fleet<'a> {
     }
 
     /// Whether an observer could take the group over from its last member.
-    pub(super) fn has_last_resort(self, plan: &Plan) -> bool {
-        self.unlisted(plan).any(|member| plan.accepts_at_last(member.life))
+    pub(super) fn has_last_resort(self, plan: &Plan, places: &Places) -> bool {
+        self.unlisted(plan)
+            .any(|it| plan.accepts_at_last(it.life) && places.accepts_successor(it.life))
     }
 
     /// The nodes that would take the place of a member that is about to stop.
     pub(super) fn successors(
         self,
         plan: &Plan,
-        leavers: &Leavers,
+        places: &Places,
     ) -> impl Iterator<Item = &'a Member> {
-        self.unlisted(plan).filter(|it| {
-            plan.accepts(it.life) && knows_departures(it.life) && !leavers.contains(it.life)
-        })
+        self.outsiders(plan, places).filter(|it| plan.accepts(it.life) && knows_departures(it.life))
     }
 
-    /// The nodes outside the plan that could become members.
-    pub(super) fn outsiders(self, plan: &Plan, leavers: &Leavers) -> impl Iterator<Item = NodeId> {
+    /// The nodes outside the plan that could continue the group.
+    pub(super) fn outsiders(
+        self,
+        plan: &Plan,
+        places: &Places,
+    ) -> impl Iterator<Item = &'a Member> {
         self.0
             .members()
             .filter(|it| it.is_announced() && (is_automatic(it) || it.in_group))
-            .filter(|it| plan.voter(&it.name).is_none() && !leavers.contains(it.life))
-            .map(|it| it.name.id())
+            .filter(|it| plan.voter(&it.name).is_none() && !places.leavers.contains(it.life))
+            .filter(|it| places.accepts_successor(it.life))
     }
 
     pub(super) fn is_running(self, name: &Name) -> bool {
@@ -77,10 +80,9 @@ impl<'a> Fleet<'a> {
             .is_some_and(|it| it.is_announced() && it.state == MemberState::Alive)
     }
 
-    /// The number of automatic nodes that ask to join.
-    pub(super) fn volunteers(self, plan: &Plan) -> usize {
-        let is_volunteer = |it: &&Member| is_automatic(it) && !plan.lists(&it.name, it.life);
-        self.0.live_group().filter(is_volunteer).count()
+    /// The automatic nodes that ask to join.
+    pub(super) fn volunteers(self, plan: &Plan) -> impl Iterator<Item = &'a Member> {
+        self.0.live_group().filter(|it| is_automatic(it) && !plan.lists(&it.name, it.life))
     }
 
     /// Whether a node of an earlier version takes part in a group. It sends no plans.

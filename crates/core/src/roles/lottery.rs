@@ -115,7 +115,7 @@ impl Lottery {
             return false;
         }
 
-        let needed = opening.volunteers_max.saturating_sub(fleet.volunteers(plan));
+        let needed = opening.volunteers_max.saturating_sub(fleet.volunteers(plan).count());
         if needed == 0 {
             self.doublings = 0;
             return false;

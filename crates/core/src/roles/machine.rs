@@ -18,7 +18,6 @@ use crate::{
     gossip::{Gossip, MemberState},
     id::{InstanceId, Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
-    rules,
     time::Time,
     view::MEMBERS_MAX,
 };
@@ -177,10 +176,7 @@ impl Roles {
 
     /// Returns the group that this node should follow, if its plan names one that still has members.
     pub(crate) fn group_to_join(&self, gossip: &Gossip) -> Option<u64> {
-        // Recordings of earlier rules have to replay as they were made.
-        let follows_plans =
-            self.is_joiner() || rules::known_to(self.me.instance) >= rules::FOLLOWED_PLANS;
-        let plan = self.plan().filter(|plan| follows_plans && !Fleet(gossip).has_outlived(plan))?;
+        let plan = self.plan().filter(|plan| !Fleet(gossip).has_outlived(plan))?;
 
         // Members of earlier versions send no plan after a recovery, which changes the id.
         Fleet(gossip).remains_of(plan, &self.me.name).is_none().then_some(plan.group_id)
@@ -188,18 +184,21 @@ impl Roles {
 
     /// Returns whether an observer could take the group over from this node.
     pub(crate) fn has_successor(&self, gossip: &Gossip) -> bool {
-        self.plan().is_some_and(|plan| Fleet(gossip).has_last_resort(plan))
+        self.plan().is_some_and(|plan| Fleet(gossip).has_last_resort(plan, &self.places))
     }
 
     /// Returns whether this peer is an observer that could take the place of this node.
     pub(crate) fn is_candidate(&self, peer: NodeId, gossip: &Gossip) -> bool {
         let member = gossip.member(peer).filter(|member| member.state == MemberState::Alive);
+        let member = member.filter(|member| self.places.accepts_successor(member.life));
         self.plan().zip(member).is_some_and(|(plan, member)| plan.accepts_at_last(member.life))
     }
 
     /// Returns whether an observer is on its way into the view.
     pub(crate) fn has_volunteer(&self, gossip: &Gossip) -> bool {
-        self.plan().is_some_and(|plan| Fleet(gossip).volunteers(plan) > 0)
+        let mut volunteers =
+            self.plan().into_iter().flat_map(|plan| Fleet(gossip).volunteers(plan));
+        volunteers.any(|it| self.places.accepts_successor(it.life))
     }
 
     /// Tells a peer of the group the zone of this node, unless the plan has it.
@@ -259,17 +258,21 @@ impl Roles {
     ) -> Option<Exit> {
         let plan = self.plan().filter(|plan| plan.knows_departures()).cloned();
         let Some((progress, plan)) = progress.zip(plan) else {
+            self.places.kept_storage = None;
             return self.departure.decide(None, cx);
         };
 
         if self.spreading.leavers.add(self.me.instance) {
             self.spreading.announce_leavers(cx);
         }
+        self.places.leavers.clone_from(&self.spreading.leavers);
+        self.places.kept_storage = self.departure.kept_storage(&plan, &self.places, progress);
 
         let situation = Situation {
             me: self.me.name.id(),
             progress,
             plan: &plan,
+            places: &self.places,
             spreading: &self.spreading,
             fleet: Fleet(gossip),
         };
@@ -554,6 +557,7 @@ impl Roles {
                 self.begin_departure(now);
                 self.departure.owes_answer = true;
             }
+            Command::KeepStorage => self.departure.keeps_storage = true,
             Command::AcceptsConnections(accepts) => self.is_firewalled = !accepts,
             Command::Expect(names) => self.expected_names = names,
         }

@@ -6,7 +6,7 @@
 use super::{
     leavers::Leavers,
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
-    storage::{knows_roles, storage_of},
+    storage::{Storage, knows_roles, lacks_disk, storage_of},
 };
 use crate::{
     branch::Branch,
@@ -35,6 +35,8 @@ pub(crate) struct Places {
     pub(super) leavers: Leavers,
     /// No ballot starts before this time, because the members stop together (R11).
     pub(crate) keeps_view_until: Time,
+    /// The storage that a successor needs, while the last members with disks stop (R11).
+    pub(super) kept_storage: Option<Storage>,
     /// Whether the rules of this node precede roles. Like those versions, it then drops the size.
     ignores_size: bool,
 }
@@ -42,6 +44,16 @@ pub(crate) struct Places {
 impl Places {
     pub(crate) fn of(instance: InstanceId) -> Self {
         Self { ignores_size: !knows_roles(instance), ..Self::default() }
+    }
+
+    /// Returns whether this member may leave the group to a node that joins.
+    pub(crate) fn accepts_successor(&self, instance: InstanceId) -> bool {
+        storage_of(instance).is_none_or(|storage| Some(storage) >= self.kept_storage)
+    }
+
+    /// Returns whether a member has to go, so that the view stays on disks.
+    pub(crate) fn excludes(&self, instance: InstanceId) -> bool {
+        self.kept_storage.is_some() && lacks_disk(instance)
     }
 
     /// Returns the plan of a value.
@@ -70,6 +82,7 @@ impl Places {
         staying: impl Iterator<Item = (&'a Name, InstanceId)>,
         joiners: impl Iterator<Item = (&'a Name, InstanceId)>,
     ) -> impl Iterator<Item = NodeId> {
+        let joiners = joiners.filter(|(_, instance)| self.accepts_successor(*instance));
         let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
         let staying = self.leavers.staying(&self.next(current, staying));
         staying.admit(joiners).into_iter().map(|voter| voter.name.id())

@@ -1,6 +1,6 @@
 //! The plan of a view: its members, and which ones are missing or surplus. All nodes draw the same conclusions from it.
 
-use super::storage::{Storage, knows_departures, knows_roles, storage_of};
+use super::storage::{Storage, knows_departures, knows_roles, lacks_disk, storage_of};
 use crate::{
     id::{InstanceId, Name},
     view::MEMBERS_MAX,
@@ -180,7 +180,7 @@ impl Plan {
 
     /// Returns whether no member is known to lack a data directory.
     pub(super) fn survives_restart(&self) -> bool {
-        self.voters.iter().all(|voter| storage_of(voter.instance) != Some(Storage::Memory))
+        self.voters.iter().all(|voter| !lacks_disk(voter.instance))
     }
 
     /// Returns whether this instance can take the group over from its last member, if need be with less storage (R8).

@@ -36,6 +36,11 @@ pub const fn storage_of(instance: InstanceId) -> Option<Storage> {
     }
 }
 
+/// Returns whether an instance is known to have no data directory. A fixed member does not say.
+pub(crate) fn lacks_disk(instance: InstanceId) -> bool {
+    storage_of(instance) == Some(Storage::Memory)
+}
+
 /// Returns whether the rules of an instance include roles.
 pub(crate) const fn knows_roles(instance: InstanceId) -> bool {
     rules::known_to(instance) >= rules::ROLES

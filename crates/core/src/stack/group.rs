@@ -195,12 +195,26 @@ impl Group {
         match exit {
             Exit::Leave => self.change.command(change::Command::Leave, cx),
             Exit::Abandon => self.change.step(cx, |change, cx| change.stop_in_view(None, cx)),
-            Exit::Stop => {
-                self.drive_order(Input::Command(multicast::Command::Wedge), cx);
-                let report = self.order_report(self.change.machine.view().map_or(0, View::len));
-                self.change.step(cx, |change, cx| change.stop_in_view(report, cx));
-            }
+            Exit::Stop => self.stop_with_report(cx),
         }
+    }
+
+    /// Ends the wait of a last member for others that may still join (R8).
+    ///
+    /// No other member may save a report here. It could name a message that only its own memory has, and the next cut
+    /// would wait for that message for ever (T7).
+    fn halt(&mut self, cx: &mut Cx<'_>) {
+        let is_last = self.change.machine.view().is_some_and(|view| view.len() == 1);
+        if is_last && matches!(self.leaving, Leaving::Drained | Leaving::Asking) {
+            self.leaving = Leaving::Asking;
+            self.stop_with_report(cx);
+        }
+    }
+
+    fn stop_with_report(&mut self, cx: &mut Cx<'_>) {
+        self.drive_order(Input::Command(multicast::Command::Wedge), cx);
+        let report = self.order_report(self.change.machine.view().map_or(0, View::len));
+        self.change.step(cx, |change, cx| change.stop_in_view(report, cx));
     }
 
     /// Tells the view change how far the total order is. The others wait until a newcomer has
@@ -245,10 +259,8 @@ impl Group {
     fn sources(&self) -> Vec<NodeId> {
         let working: Vec<_> =
             self.rivals.working().filter(|peer| self.trusted.contains(peer)).collect();
-        let is_volunteer = self.observes
-            && rules::known_to(self.change.machine.config().life) >= rules::DEPARTURES;
 
-        if is_volunteer && !working.is_empty() {
+        if self.observes && !working.is_empty() {
             working
         } else {
             self.trusted.iter().copied().collect()

@@ -1,4 +1,4 @@
-//! Tells the application how far the values and the job records of this node have got.
+//! Tells the application how far this node has caught up, and what others still need from it.
 
 use super::Stack;
 use crate::{
@@ -39,12 +39,22 @@ pub struct Progress {
     pub fetches_rumors: bool,
     /// Whether all members have handed it their job records (J15).
     pub has_jobs: bool,
-    /// Whether it hands its values over, and a remaining node may still need them (K8).
+    /// Whether it hands its values over, and a remaining node may still need them, or the rumors that it stores (K8).
     pub owes_values: bool,
     /// The same for its job records (J16).
     pub owes_jobs: bool,
     /// Whether such a node may still answer, so that waiting can help.
     pub has_receiver: bool,
+    /// Whether no neighbour has confirmed a rumor that it has published before its hand-over.
+    pub owes_rumors: bool,
+    /// Whether a neighbour may still do so.
+    pub has_listener: bool,
+    /// A number that grows while others take its values and rumors.
+    pub handed_over: u64,
+    /// Whether it is a member that hears all others, and no view change is under way.
+    pub has_steady_view: bool,
+    /// Whether gossip knows all members of its view.
+    pub knows_members: bool,
 }
 
 impl Stack {
@@ -60,6 +70,10 @@ impl Stack {
         // For an own change, even a lost link is worth the wait.
         let has_only_copy = values.is_some_and(Values::has_only_copy);
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
+
+        let unpassed = self.first_unpassed_rumor();
+        let is_joining = self.view().is_none() && self.plan().is_none();
+        let mut neighbors = values.into_iter().flat_map(Values::peers).chain(self.view_members());
 
         Progress {
             is_informed: self.is_informed(),
@@ -78,7 +92,28 @@ impl Stack {
             owes_values: remaining.iter().any(owes_values),
             owes_jobs: remaining.iter().any(owes_jobs),
             has_receiver: receivers.any(|node| has_only_copy || self.may_answer(*node)),
+            owes_rumors: unpassed.is_some(),
+            has_listener: is_joining || neighbors.any(|it| it != self.id && self.may_answer(it)),
+            handed_over: unpassed.unwrap_or(self.handed_rumors) + values.map_or(0, Values::served),
+            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady()),
+            knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {
+                self.view_members().all(|member| gossip.member(member).is_some())
+            }),
         }
+    }
+
+    /// Returns the first own rumor that the hand-over waits for. Neighbours that leave count only if no other one stays.
+    fn first_unpassed_rumor(&self) -> Option<u64> {
+        let values = self.values().filter(|values| values.hands_over())?;
+        let gossip = self.gossip()?;
+        if gossip.live_count() == 1 && self.view().is_some_and(|view| view.len() == 1) {
+            return None;
+        }
+
+        let staying =
+            values.peers().filter(|peer| !values.is_leaving(*peer) && self.may_answer(*peer));
+        let kept = staying.map(|peer| gossip.own_end_at(peer)).max().unwrap_or(u64::MAX);
+        Some(kept.min(gossip.unconfirmed_span().start)).filter(|first| *first < self.handed_rumors)
     }
 
     /// Returns the nodes that may go on after this one has left, with or without a link. Empty unless it hands over.
@@ -117,9 +152,16 @@ impl Stack {
         let Some((scheduler, values)) = self.scheduler().zip(self.values()) else { return false };
 
         let is_member = self.gossip().is_some_and(|gossip| gossip.misses(node));
-        let can_keep = is_member || self.awaits_promotion(node);
+        let can_keep = (is_member || self.awaits_promotion(node)) && self.may_succeed(node);
         let could_promise = scheduler.seeks_keeper() && can_keep && !values.is_leaving(node);
         could_promise || scheduler.receivers().contains(&node)
+    }
+
+    /// Returns whether this node would leave the group to that one (R11).
+    fn may_succeed(&self, node: NodeId) -> bool {
+        let known = self.gossip().and_then(|gossip| gossip.member(node));
+        let places = self.role.as_ref().map(|role| role.roles.machine.places());
+        places.zip(known).is_none_or(|(places, known)| places.accepts_successor(known.life))
     }
 
     /// Returns whether the group has a free place for this observer, or this node has announced its own as free (R10).

@@ -251,10 +251,11 @@ impl Stack {
         role.roles.step(cx, |roles, cx| exit = roles.depart(progress, &gossip.machine, cx));
         if let Some(group) = &mut self.group {
             group.change.machine.set_places(role.roles.machine.places());
+            group.change.step(cx, ViewChange::remove_excluded);
         }
 
-        let is_drained = self.group.as_ref().is_some_and(Group::is_drained);
-        let Some(exit) = exit.filter(|_| is_drained) else { return };
+        let is_ready = self.group.as_ref().is_some_and(|it| it.is_drained() && !it.has_events());
+        let Some(exit) = exit.filter(|_| is_ready) else { return };
         self.await_successors(cx);
         if let Some(group) = &mut self.group {
             group.exit(exit, cx);

@@ -157,6 +157,8 @@ pub enum Command {
         /// The fences of the new group exceed this one, too.
         fence_above: u64,
     },
+    /// The time to [leave](Command::Leave) is over, and the driver ends this node. A last member saves its state first.
+    Halt,
 }
 
 /// An event for the application.

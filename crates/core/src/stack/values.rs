@@ -36,7 +36,7 @@ impl Stack {
             self.values.get_or_insert_with(|| Child::new(Values::new(self.instance)));
         }
 
-        // A node hands its job records over together with its values.
+        // A node hands its job records and rumors over together with its values.
         let is_leaving = command == values::Command::HandOver;
         if (is_leaving || command == values::Command::Stay)
             && let Some(group) = &mut self.group
@@ -45,6 +45,14 @@ impl Stack {
         }
 
         self.drive_values(Input::Command(command), cx);
+
+        if is_leaving
+            && let Some((values, gossip)) = self.values.as_mut().zip(self.gossip.as_ref())
+            && gossip.machine.stores_rumors()
+        {
+            values.machine.hand_over_rumors();
+            self.handed_rumors = gossip.machine.unconfirmed_span().end;
+        }
     }
 
     pub(super) fn on_values_message(

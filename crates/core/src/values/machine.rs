@@ -6,7 +6,7 @@ use super::{
     Command, Cx, Event, LIST_MAX, Message, Summary, Table, Timer, Value, Version,
     fetch::{self, Fetch},
     hand_over::HandOver,
-    peer::{Comparison, Peer, knows_hand_over},
+    peer::{Comparison, Peer},
 };
 use crate::{
     gossip::{Heard, Stamp, Ticket, Topic},
@@ -133,6 +133,18 @@ impl Values {
         self.hand_over.is_some()
     }
 
+    /// Returns a number that grows while peers fetch the values of a hand-over.
+    pub(crate) fn served(&self) -> u64 {
+        self.hand_over.as_ref().map_or(0, |hand_over| hand_over.served)
+    }
+
+    /// Makes the hand-over wait for a neighbour that stays, which also keeps the rumors of this node (K8).
+    pub(crate) fn hand_over_rumors(&mut self) {
+        if let Some(hand_over) = &mut self.hand_over {
+            hand_over.has_rumors = true;
+        }
+    }
+
     pub(crate) fn is_leaving(&self, peer: NodeId) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.is_leaving)
     }
@@ -158,7 +170,7 @@ impl Values {
     /// a member that has left may have handed its values to one of them since (K6).
     pub(crate) fn on_members_read(&mut self, view: &View, cx: &mut Cx<'_>) {
         let is_recent = mem::replace(&mut self.read_in, view.number) == view.number;
-        if is_recent || view.len() == 1 || !knows_hand_over(self.instance) {
+        if is_recent || view.len() == 1 {
             self.set_informed(cx);
         } else {
             self.compare(cx);
@@ -442,6 +454,7 @@ impl Values {
         let is_old = peer.summary.is_some() && !peer.knows_hand_over();
         if let Some(hand_over) = self.hand_over.as_mut().filter(|_| keeps || is_old) {
             hand_over.kept = hand_over.kept.max(summary.end);
+            hand_over.has_promise = true;
         }
     }
 
@@ -451,7 +464,7 @@ impl Values {
             self.table.skip_number();
         }
 
-        self.hand_over.get_or_insert(HandOver { end: self.table.end(), kept: 0 });
+        self.hand_over.get_or_insert(HandOver { end: self.table.end(), ..HandOver::default() });
         self.announce_to_all(cx);
     }
 
@@ -518,6 +531,9 @@ impl Values {
             Message::Ask { .. } => self.send_summary(from, cx),
             Message::Want { request, topics } => {
                 cx.send(from, fetch::values(request, &topics, &self.table));
+                if let Some(hand_over) = &mut self.hand_over {
+                    hand_over.served += 1;
+                }
             }
 
             Message::Changes { request, last, versions } => {

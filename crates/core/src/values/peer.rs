@@ -1,7 +1,7 @@
 //! The knowledge of a node about the table of one neighbour.
 
 use super::{Summary, Version};
-use crate::{gossip::Topic, id::InstanceId, rules, time::Time};
+use crate::{gossip::Topic, rules, time::Time};
 use alloc::collections::VecDeque;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -47,11 +47,6 @@ impl Peer {
 
     /// Whether the peer can promise to keep values (K8).
     pub(super) fn knows_hand_over(&self) -> bool {
-        self.summary.is_some_and(|it| knows_hand_over(it.instance))
+        self.summary.is_some_and(|it| rules::known_to(it.instance) >= rules::DEPARTURES)
     }
-}
-
-/// Whether an instance follows K8.
-pub(super) const fn knows_hand_over(instance: InstanceId) -> bool {
-    rules::known_to(instance) >= rules::DEPARTURES
 }

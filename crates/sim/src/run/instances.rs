@@ -19,6 +19,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Control::Leave(who) if !self.is_alive(who) || self.has_incidents => {
                 self.excuses.note(Excuse::Leave);
             }
+            Control::Leave(who) if who.id.0.is_multiple_of(2) => self.terminate(who.node),
             Control::Leave(who) => self.leave(who.node),
             Control::Depart(who) => self.depart(who),
             Control::LimitLeave(who, until) => self.limit_leave(who, until),

@@ -1,7 +1,7 @@
 //! Nodes that leave. In a fleet, they take the steps of an agent, and have its time limits.
 
 use super::{Control, POLL_INTERVAL, Run};
-use crate::{excuse::Excuse, invariant::Instance, system::SystemUnderTest};
+use crate::{dice::ms, excuse::Excuse, invariant::Instance, system::SystemUnderTest};
 use core::time::Duration;
 use roundelay_core::{id::NodeId, roles, stack::Command, time::Time};
 
@@ -9,7 +9,15 @@ use roundelay_core::{id::NodeId, roles, stack::Command, time::Time};
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl<P: SystemUnderTest> Run<'_, P> {
-    /// Lets a running node begin to leave.
+    /// Lets a running node begin to stop, as after SIGTERM.
+    pub(super) fn terminate(&mut self, node: NodeId) {
+        if self.scenario.fleet.is_some() && self.sim.runs(node) {
+            self.sim.command(node, Command::Roles(roles::Command::KeepStorage));
+        }
+        self.leave(node);
+    }
+
+    /// Lets a running node begin to leave for good.
     pub(super) fn leave(&mut self, node: NodeId) {
         let who = self.instances[&node];
         let Some(machine) = self.sim.machine(node) else { return };
@@ -58,7 +66,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let excuse =
             if self.has_incidents { Excuse::LeaveTimeout } else { Excuse::LeaveTimeoutInFaults };
         self.excuses.note(excuse);
-        self.stop(who.node);
+        self.sim.command(who.node, Command::Halt);
+        self.control(now + ms(1), Control::Stop(who));
     }
 
     /// Ends a process. All machines of a fleet return, and some of the others.

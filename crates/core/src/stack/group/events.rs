@@ -9,7 +9,6 @@ use crate::{
     holds::Holds,
     multicast::{self, Multicast},
     protocol::Input,
-    rules,
     stack::{Cx, Event},
     tokenring,
     view::{Value, View},
@@ -192,9 +191,7 @@ impl Group {
         self.with_holds(cx, Holds::leave_view);
         self.jobs.leave_view(cx);
 
-        if let Some(order) = &mut self.order
-            && rules::known_to(self.change.machine.config().life) >= rules::DEPARTURES
-        {
+        if let Some(order) = &mut self.order {
             order.step(cx, Multicast::log_position);
         }
         self.drive_order(Input::Command(multicast::Command::Out), cx);

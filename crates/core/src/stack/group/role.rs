@@ -1,13 +1,13 @@
 //! The steps of the group when its node changes the role.
 
-use super::Group;
+use super::{Group, Leaving};
 use crate::{
     bootstrap::{self, Phase},
     change,
     holds::{self, Holds},
     id::NodeId,
     multicast::{self, Multicast},
-    roles::{Action, Progress, Standing},
+    roles::{Action, Progress, Standing, lacks_disk},
     stack::{Command, Cx, Event},
     tokenring::{self, TokenRing},
 };
@@ -37,11 +37,15 @@ impl Group {
         // The next view may count on a member that has reported.
         let is_changing = change.has_reported() && change.reaches_quorum();
 
+        // The others go by the mark of the instance, so this member must not count itself differently.
+        let saves_holds = self.holds.as_ref().map(|it| &it.machine).is_some_and(Holds::has_disk);
+
         Some(Progress {
             has_peer: self.has_own_peer(),
             has_quorum: change.reaches_quorum(),
             is_settled: change.is_settled(),
-            has_disk: self.holds.as_ref().map(|it| &it.machine).is_some_and(Holds::has_disk),
+            has_disk: saves_holds && !lacks_disk(change.config().life),
+            is_leaving: self.leaving != Leaving::No,
             end: position.filter(|_| self.is_drained() && !is_changing),
         })
     }

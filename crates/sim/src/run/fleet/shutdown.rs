@@ -67,7 +67,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         let machines = dice.shuffled(self.running().into_iter().map(|who| who.node));
         let has_old_machine = self.has_old_machine();
-        let all_have_disks = self.all_have_disks();
         self.send_last_messages();
 
         match shutdown {
@@ -76,20 +75,26 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Shutdown::PowerFailure => self.fail_power(&machines, dice)?,
         }
 
-        let is_mixed = has_old_machine || !all_have_disks;
-        if shutdown == Shutdown::Together && is_mixed {
+        let last = self.last_saved_view();
+        let is_on_disks = last.members.iter().all(|member| self.has_disk(member.id));
+        let keeps_view = shutdown == Shutdown::Together && !has_old_machine;
+        if keeps_view {
+            self.ensure(
+                STOPS_TOGETHER,
+                "a common stop leaves a member without a disk",
+                is_on_disks,
+            )?;
+        } else if shutdown == Shutdown::Together || !is_on_disks {
             self.excuses.note(Excuse::MixedShutdown);
         }
-
-        let last = self.last_saved_view();
-        if !last.members.iter().all(|member| self.has_disk(member.id)) {
-            self.excuses.note(Excuse::MixedShutdown);
+        if !is_on_disks {
             return self.restart_after_stop(&machines);
         }
 
         self.restart_majority(&last, &machines, dice)?;
-        if shutdown == Shutdown::Together && !is_mixed {
-            let is_whole = members.iter().all(|node| last.position(*node).is_some());
+        if keeps_view {
+            let mut disks = members.iter().filter(|node| self.has_disk(**node));
+            let is_whole = disks.all(|node| last.position(*node).is_some());
             self.ensure(STOPS_TOGETHER, "members that stop together leave their view", is_whole)?;
             self.ensure(
                 STOPS_TOGETHER,
@@ -196,7 +201,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn stop_together(&mut self, machines: &[NodeId], dice: &mut Dice) -> Outcome {
         let pause = dice.pick(&[ms(0), ms(100), ms(1000)]) / machines.len() as u32;
         for node in machines {
-            self.leave(*node);
+            self.terminate(*node);
             self.pass(dice.span(pause / 2, pause))?;
         }
         self.await_exit(machines)
