@@ -7,7 +7,7 @@ use roundelay_core::{id::InstanceId, rules, time::Time};
 /// Senders wait this long for a new member. A member of the library, or one behind a firewall, never answers.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The pause between two attempts grows from the first of these to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
+pub const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// The other members, and the attempts to ask those that have not answered.

@@ -18,8 +18,6 @@ use roundelay_core::{
 
 /// A previous group finds an agent within this time, because it dials absent members every two seconds.
 pub const DISCOVERY_TIME: Duration = Duration::from_secs(3);
-/// An agent that leaves waits this long for another one to take its values and job records.
-pub const DATA_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest interval between two calls of [`Readiness::on_progress`].
 pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -243,6 +241,16 @@ impl Readiness {
     /// Returns whether the neighbours must not rely on the values of this agent. Only [`Self::on_progress`] changes that.
     pub fn is_stale(&self) -> bool {
         self.is_stale
+    }
+
+    /// Returns the progress that the answers rest on.
+    pub fn progress(&self) -> Progress {
+        self.progress
+    }
+
+    /// Returns the next time at which [`Self::on_progress`] may end a catch-up without any news.
+    pub fn next_timer(&self, now: Time) -> Option<Time> {
+        self.alone_until.into_iter().chain([self.resumes_until]).filter(|time| now < *time).min()
     }
 
     /// Returns whether the node has had a view.

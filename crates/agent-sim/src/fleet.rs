@@ -11,7 +11,7 @@ pub(crate) use setup::{List, Setup, Storage};
 
 use crate::{
     dice::Dice,
-    judge::{Excuse, Fact, Judge},
+    judge::{Fact, Judge},
     trace,
     world::{Ending, Machine, Process, World, lock},
 };
@@ -39,12 +39,13 @@ pub(crate) struct Fleet {
 struct Host {
     machine: Arc<Machine>,
     is_observer: bool,
+    storage: Storage,
     /// Whether it is switched off for good.
     is_gone: bool,
     agent: Option<(Arc<Process>, mpsc::Receiver<String>)>,
     request: Request,
-    /// Whether its disk was full at any time since the agent has started.
-    had_full_disk: bool,
+    /// Whether its agent has had a reason to end with an error, such as a full disk.
+    may_fail: bool,
     /// The flags and the output of its last agent.
     flags: Vec<String>,
     printed: Vec<String>,
@@ -86,15 +87,21 @@ impl Fleet {
         self.hosts.push(Host {
             machine,
             is_observer,
+            storage: self.setup.storage,
             is_gone: false,
             agent: None,
             request: Request::Run,
-            had_full_disk: false,
+            may_fail: false,
             flags: Vec::new(),
             printed: Vec::new(),
         });
         self.update_lists();
         index
+    }
+
+    /// Gives one machine other storage than the rest. The checks of a [`Trial`](crate::trial::Trial) do not allow for that.
+    pub(crate) fn set_storage(&mut self, at: usize, storage: Storage) {
+        self.hosts[at].storage = storage;
     }
 
     pub(crate) fn name(&self, at: usize) -> &str {
@@ -134,7 +141,7 @@ impl Fleet {
         self.hosts[at].flags = self.flags(at);
         let host = &mut self.hosts[at];
         host.request = Request::Run;
-        host.had_full_disk = host.machine.disk().is_full;
+        host.may_fail = host.machine.disk().is_full;
         host.printed.clear();
         self.spawn_agent(at);
     }
@@ -200,6 +207,11 @@ impl Fleet {
         self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
     }
 
+    pub(crate) fn throttle(&mut self, at: usize, bytes_per_second: u32) {
+        self.impair(at, "slow uplink");
+        self.world.network().throttle(self.hosts[at].machine.ip, bytes_per_second);
+    }
+
     pub(crate) fn slow_down_disk(&mut self, at: usize, delay: Duration) {
         self.impair(at, "slow disk");
         self.hosts[at].machine.disk().delay = delay;
@@ -208,7 +220,12 @@ impl Fleet {
     pub(crate) fn fill_disk(&mut self, at: usize) {
         self.impair(at, "full disk");
         self.hosts[at].machine.disk().is_full = true;
-        self.hosts[at].had_full_disk = true;
+        self.expect_failure(at);
+    }
+
+    /// Allows the running agent to end with an error.
+    pub(crate) fn expect_failure(&mut self, at: usize) {
+        self.hosts[at].may_fail = true;
     }
 
     /// Repairs the network and the disks, and resumes frozen agents.
@@ -247,7 +264,7 @@ impl Fleet {
         let Some((agent, output)) = &host.agent else { return };
 
         while let Ok(line) = output.try_recv() {
-            if let Some(fact) = agent::admitted_loss(&line) {
+            for fact in agent::admitted_losses(&line) {
                 self.judge.record(name, fact);
             }
             if let Some((view, names)) = agent::view(&line) {
@@ -259,12 +276,10 @@ impl Fleet {
         let Some(ending) = agent.ending() else { return };
         trace::note(format!("{name} has ended: {ending:?}"));
         if let Ending::Exit(code) = ending
-            && !host.had_full_disk
+            && !host.may_fail
             && (code != 0 || host.request == Request::Run)
         {
-            let excuse = (host.request != Request::Run).then_some(Excuse::StopFails);
-            self.judge
-                .fail_unless(excuse, format!("{name} has ended with {:?}", host.printed.last()));
+            self.judge.fail(format!("{name} has ended with {:?}", host.printed.last()));
         }
 
         let is_orderly = matches!(ending, Ending::Exit(0) | Ending::Exec);
@@ -272,7 +287,7 @@ impl Fleet {
 
         let variables = lock(&agent.variables).clone();
         host.agent = None;
-        if self.setup.storage == Storage::Memory {
+        if host.storage == Storage::Memory {
             self.judge.record(self.name(at), Fact::LostData);
         }
         if ending == Ending::Exec {
@@ -293,7 +308,7 @@ impl Fleet {
     }
 
     fn flags(&self, at: usize) -> Vec<String> {
-        let Host { machine, is_observer, .. } = &self.hosts[at];
+        let Host { machine, is_observer, storage, .. } = &self.hosts[at];
         let root = self.world.root().display();
         let mut flags = self.join_flags(at);
 
@@ -302,12 +317,12 @@ impl Fleet {
         } else {
             flags.push("--insecure".into());
         }
-        if self.setup.storage != Storage::Memory {
+        if *storage != Storage::Memory {
             flags.push(format!("--data-dir={}/data", machine.dir.display()));
         }
         if *is_observer {
             flags.push("--observer".into());
-        } else if self.setup.storage == Storage::Durable {
+        } else if *storage == Storage::Durable {
             flags.push("--durable".into());
         }
         flags

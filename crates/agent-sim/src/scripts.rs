@@ -5,16 +5,21 @@ mod joining;
 mod known_faults;
 mod observers;
 mod stopping;
+mod storage;
 mod values;
 
 use crate::{
     dice::Dice,
     fleet::{Fleet, Program, Setup, calls, connect},
-    judge::Fact,
+    judge::{Excuse, Fact},
     secs, trace,
+    trial::{STOP_MAX, Trial},
 };
 use roundelay_client::{Error, api::v1};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::{
+    collections::BTreeSet,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+};
 
 fn with_trace(test: impl FnOnce()) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(test)) {
@@ -40,6 +45,19 @@ fn on_fleet(setup: Setup, script: impl FnOnce(&mut Fleet)) {
     });
 }
 
+/// Runs faults on a fleet under load, which has to recover. Returns the excuses that its checks have needed.
+fn under_load(setup: Setup, faults: impl FnOnce(&mut Trial)) -> BTreeSet<Excuse> {
+    let mut excuses = BTreeSet::new();
+    with_trace(|| {
+        let mut trial = Trial::new(setup, Dice::new(0));
+        faults(&mut trial);
+
+        assert!(trial.recover());
+        excuses = trial.fleet.judge.outcome().excuses;
+    });
+    excuses
+}
+
 /// The steps that scripts have in common. Each fails the test if it does not succeed.
 impl Fleet {
     /// Starts agents, and waits until each grants a lock.
@@ -59,7 +77,7 @@ impl Fleet {
             self.terminate(at);
         }
 
-        assert!(self.run_until(secs(60), |fleet| !fleet.is_any_stopping()));
+        assert!(self.run_until(STOP_MAX, |fleet| !fleet.is_any_stopping()));
         assert!(self.judge.since(began).iter().all(|entry| entry.fact != Fact::Crashed));
     }
 

@@ -14,8 +14,8 @@ use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
 const PROGRESS_MAX: Duration = secs(120);
 /// An operator who has lost disks asks `doctor` after this time.
 const PATIENCE: Duration = secs(25);
-/// The sum of the waits of an agent that stops, from `docs/limits.md`.
-const STOP_MAX: Duration = secs(140);
+/// The time that the files in `deploy/` give an agent to stop.
+pub(crate) const STOP_MAX: Duration = secs(90);
 
 pub(crate) struct Trial {
     pub(crate) fleet: Fleet,

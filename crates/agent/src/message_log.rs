@@ -332,6 +332,14 @@ impl MessageLog {
         Some((position, entry.and_then(Entry::payload).cloned()))
     }
 
+    /// Waits until the log [has the ids](Self::has_ids_up_to) up to this position.
+    pub(crate) async fn wait_for_ids(&self, position: u64) {
+        let mut end = self.end.subscribe();
+        while !self.has_ids_up_to(position) {
+            end.changed().await.expect("`self` holds the sender");
+        }
+    }
+
     /// Waits until the log has this position, or is closed.
     pub(crate) async fn wait_for(&self, position: u64) {
         let mut end = self.end.subscribe();

@@ -17,9 +17,7 @@ use crate::{group::GroupState, message_log::MessageLog, payloads::Payloads};
 use bytes::Bytes;
 use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
-use roundelay::{
-    MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
-};
+use roundelay::{MessageId, Name, Node, PublishError, Publisher, Reach, Rumors, SendError, Topic};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
     UNKNOWN, invalid, refused, topic, unavailable, unknown, v1, with_outcome,
@@ -27,7 +25,6 @@ use roundelay_client::api::{
 use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
 use std::{
-    collections::BTreeSet,
     path::Path,
     sync::{
         Arc,
@@ -38,14 +35,12 @@ use std::{
 use subscribers::Subscribers;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 use tonic::{Code, Status};
 
 /// How long a publisher waits if delivery tracking is at its limit.
 const TRACKING_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often an agent that has just started checks whether it knows all members.
-const POLL: Duration = Duration::from_millis(20);
 
 /// Passes the messages of clients to the node.
 pub(crate) struct Messages {
@@ -253,18 +248,7 @@ impl Messages {
             () = self.group.joined() => {}
         }
 
-        loop {
-            let gossip = self.node.brief_status().await.gossip.unwrap_or_default();
-            let known: BTreeSet<NodeId> =
-                gossip.group.iter().chain(&gossip.gone).map(|node| node.name.id()).collect();
-
-            let view = self.node.view();
-            let mut members = view.iter().flat_map(|view| view.members.iter());
-            if known.is_empty() || members.all(|member| known.contains(&member.id)) {
-                return;
-            }
-            sleep(POLL).await;
-        }
+        self.node.wait_progress(|progress| progress.knows_members).await;
     }
 }
 

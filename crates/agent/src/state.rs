@@ -243,16 +243,6 @@ impl AgentState {
         log.add_all(batch)
     }
 
-    /// Tells all clients to stop their work. Returns whether all locks were released in time.
-    pub async fn end_locks(&self) -> bool {
-        self.calls.sessions.end_all(false).await
-    }
-
-    /// Like [`Self::end_locks`], but clients with a hold go on, unless the agent was told to leave for good.
-    pub(crate) async fn hand_over_locks(&self) -> bool {
-        self.calls.sessions.end_all(!self.calls.drain.ends_commands()).await
-    }
-
     /// Refuses further messages of clients, before the node leaves its group.
     pub fn close_messages(&self) {
         self.calls.messages.close();

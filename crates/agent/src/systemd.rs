@@ -5,6 +5,9 @@ use sd_notify::NotifyState;
 use std::{env, ffi::OsStr, future::pending, io, os::unix::net::UnixDatagram, time::Duration};
 use tokio::time::interval;
 
+/// The agent may end or ask again this much later than it has said.
+const STOP_MARGIN: Duration = Duration::from_secs(10);
+
 pub(crate) fn notify(states: &[NotifyState<'_>]) {
     let Some(manager) = env::var_os("NOTIFY_SOCKET") else { return };
     let lines: Vec<String> = states.iter().map(|state| format!("{state}\n")).collect();
@@ -16,6 +19,13 @@ pub(crate) fn notify(states: &[NotifyState<'_>]) {
 /// Sets the text that `systemctl status` shows.
 pub(crate) fn set_status(text: &str) {
     notify(&[NotifyState::Status(text)]);
+}
+
+/// Asks the service manager not to kill the agent during this time.
+pub(crate) fn extend_stop_timeout(wait: Duration) {
+    // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
+    let extension = format!("EXTEND_TIMEOUT_USEC={}", (wait + STOP_MARGIN).as_micros());
+    notify(&[NotifyState::Custom(&extension)]);
 }
 
 /// Sends the watchdog signal while the agent is alive. Without it, the service manager restarts the

@@ -2,37 +2,36 @@
 
 mod event_loop;
 mod fleet;
-mod leave_limit;
 mod monitor;
 mod peers;
+mod stop_limit;
 mod timer;
 
 pub use event_loop::Program;
-pub use leave_limit::BUSY_TIMEOUT;
 pub use monitor::{Monitor, refusing_link};
 pub use peers::{PeerBook, member_names};
+pub use stop_limit::{StopLimit, StopStep};
 pub use timer::{Timer, maybe};
 
 use crate::{
     Shutdown, Usage,
     args::Security,
     files::{Peer, Peers},
-    log::TARGET,
     output::{Output, Report},
 };
-use leave_limit::LeaveLimit;
 use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError, host::net::lookup_host};
 use roundelay_client::address::{Address, is_loopback};
 use std::{
     io,
     net::IpAddr,
     path::{Path, PathBuf},
+    pin::pin,
     time::Duration,
 };
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{timeout, timeout_at};
 
-/// After this time, a message says that the node is leaving.
-const LEAVE_NOTICE: Duration = Duration::from_millis(500);
+/// After this time, a message says what a stop waits for.
+const NOTICE_DELAY: Duration = Duration::from_millis(500);
 /// How long the resolver may take for a warning.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -72,11 +71,16 @@ impl Context {
 
     /// Leaves the group. Returns an error if the node had stopped before.
     pub async fn leave(&self, node: &Node) -> anyhow::Result<()> {
-        tokio::select! {
-            () = node.leave() => {}
-            () = self.leave_timeout(node) => {
-                tracing::warn!(target: TARGET, "left before the others had confirmed it");
-            }
+        self.leave_within(node, StopLimit::start()).await
+    }
+
+    /// Like [`Self::leave`], as the end of a longer stop.
+    pub async fn leave_within(&self, node: &Node, limit: StopLimit) -> anyhow::Result<()> {
+        let leaving = self.explain_wait("leaving…", node.leave());
+        if timeout_at(limit.end_of(StopStep::Leave), leaving).await.is_err() {
+            node.halt();
+            let is_saved = timeout_at(limit.end_of(StopStep::Save), node.leave()).await.is_ok();
+            anyhow::ensure!(is_saved, "the node has not saved its state in time; check the disk");
         }
 
         if let Some(failure) = node.failure() {
@@ -85,25 +89,12 @@ impl Context {
         Ok(())
     }
 
-    /// Waits for as long as leaving may take, and says why it takes long.
-    async fn leave_timeout(&self, node: &Node) {
-        let mut limit = LeaveLimit::new(Instant::now());
-        sleep(LEAVE_NOTICE).await;
-        self.output.note("leaving…").await;
-
-        let mut is_explained = false;
-        while Instant::now() < limit.answer_deadline() {
-            let asking = timeout_at(limit.answer_deadline(), node.has_slow_transfers());
-            let Ok(is_needed) = asking.await else { return };
-            limit.on_answer(is_needed, Instant::now());
-
-            if is_needed && !is_explained {
-                is_explained = true;
-                let text =
-                    "waiting for ordered messages on a slow link, or for observers to take over";
-                self.output.note(text).await;
-            }
-            sleep_until(limit.deadline.min(Instant::now() + LEAVE_NOTICE)).await;
+    /// Waits for a step of a stop, and prints this text if it takes long.
+    pub async fn explain_wait<T>(&self, text: &str, step: impl Future<Output = T>) -> T {
+        let mut step = pin!(step);
+        match timeout(NOTICE_DELAY, &mut step).await {
+            Ok(result) => result,
+            Err(_) => tokio::join!(step, self.output.note(text)).0,
         }
     }
 }

@@ -88,6 +88,7 @@ mod node;
 #[doc(hidden)]
 pub mod os;
 mod plan;
+mod progress;
 mod readiness;
 mod ready_flag;
 mod request;

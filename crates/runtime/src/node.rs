@@ -273,6 +273,12 @@ impl Node {
         stopped.wait_for(|stopped| *stopped).await.expect("this handle keeps the sender");
     }
 
+    /// Makes a [leave](Node::leave) stop waiting for other nodes. The node still saves its state.
+    #[doc(hidden)]
+    pub fn halt(&self) {
+        self.requests().send_now(Request::Halt);
+    }
+
     /// Returns the reason, if this node has stopped by itself.
     pub fn failure(&self) -> Option<&Failure> {
         self.shared().failure.get()

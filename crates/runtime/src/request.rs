@@ -83,6 +83,8 @@ pub(crate) enum Request {
     FindOtherGroup(oneshot::Sender<Option<Contact>>),
     /// Leaves the group, then stops.
     Leave,
+    /// Ends a leave at once.
+    Halt,
     /// Stops without leaving.
     Stop,
 }

@@ -124,6 +124,12 @@ impl Node {
         }
     }
 
+    /// Notes that this node will start again with its data, so it does not leave the group to nodes that store less.
+    #[doc(hidden)]
+    pub fn keep_storage(&self) {
+        self.requests().send_now(Request::Roles(Command::KeepStorage));
+    }
+
     async fn check_resizable(&self) -> Result<(), ResizeError> {
         let status = self.inspect(|core| Some(core.brief_status())).await;
         let status = status.ok_or(ResizeError::Stopped)?;

@@ -11,6 +11,7 @@ use crate::{
     limits::Limits,
     mailbox::Subscribers,
     plan::{Neighbors, Plan},
+    progress::ProgressWatch,
     rumor::RumorItem,
     security::tls::Tls,
     storage::dir_check::DirCheck,
@@ -50,6 +51,7 @@ pub(crate) struct Shared {
     pub(crate) values_end: watch::Sender<u64>,
     /// The ticket of the last finished exchange of values.
     pub(crate) exchanged: watch::Sender<u64>,
+    pub(crate) progress: ProgressWatch,
     pub(crate) job_watchers: JobWatchers,
     /// Whether the table of holds had an entry at the last timer.
     pub(crate) has_holds: watch::Sender<bool>,
@@ -118,6 +120,7 @@ impl Shared {
             wants_fifo: AtomicBool::new(false),
             values_end: watch::Sender::new(0),
             exchanged: watch::Sender::new(0),
+            progress: ProgressWatch::default(),
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),

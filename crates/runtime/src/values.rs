@@ -144,6 +144,30 @@ impl Node {
         self.inspect(Stack::progress).await
     }
 
+    /// Waits until the [progress](Node::progress) meets a condition, and returns it. Returns `None` if the node stops first.
+    #[doc(hidden)]
+    pub async fn wait_progress(
+        &self,
+        condition: impl FnMut(&Progress) -> bool,
+    ) -> Option<Progress> {
+        let watch = self.shared().progress.clone();
+        let mut progress = watch.subscribe();
+        let mut stopped = self.shared().stopped.subscribe();
+
+        // The published progress is out of date if nobody else waits.
+        let publish = move |stack: &Stack| {
+            watch.publish(stack);
+            Some(())
+        };
+        self.inspect(publish).await?;
+
+        tokio::select! {
+            biased;
+            met = progress.wait_for(condition) => met.ok().as_deref().copied(),
+            _ = stopped.wait_for(|stopped| *stopped) => None,
+        }
+    }
+
     /// Reads the values of all neighbors again. After an outage, [`Progress::has_compared`] then tells when this node has them.
     pub fn compare_values(&self) {
         self.requests().send_now(Request::Values(Command::Compare));
@@ -169,7 +193,7 @@ impl Node {
         drop(finished.expect("this handle keeps the sender"));
     }
 
-    /// Asks the neighbors to keep the values and job records of this node, or takes that back. See [`Progress::owes_values`].
+    /// Asks the neighbors to keep the values, job records and rumors of this node, or takes that back. See [`Progress::owes_values`].
     pub fn hand_over_values(&self, is_leaving: bool) {
         let command = if is_leaving { Command::HandOver } else { Command::Stay };
         self.requests().send_now(Request::Values(command));

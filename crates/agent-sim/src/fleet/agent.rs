@@ -44,15 +44,19 @@ pub(super) fn view(line: &str) -> Option<(u64, BTreeSet<String>)> {
     Some((number.parse().ok()?, names.split(' ').map(String::from).collect()))
 }
 
-/// Returns the loss that a line admits, if any.
-pub(super) fn admitted_loss(line: &str) -> Option<Fact> {
-    if line.contains("Any that the others lack are lost") {
-        return Some(Fact::WarnedOfValues);
-    }
-    if line.contains("no other agent has confirmed the last messages") {
-        return Some(Fact::WarnedOfPublished);
-    }
+/// Returns the losses that a line admits.
+pub(super) fn admitted_losses(line: &str) -> impl Iterator<Item = Fact> {
+    const WARNINGS: [(&str, Fact); 3] = [
+        ("values (topics:", Fact::WarnedOfValues),
+        ("all published messages", Fact::WarnedOfPublished),
+        ("no other agent has confirmed the last messages", Fact::WarnedOfPublished),
+    ];
 
+    let warnings = WARNINGS.into_iter().filter(|(text, _)| line.contains(text));
+    warnings.map(|(_, fact)| fact).chain(announced_loss(line))
+}
+
+fn announced_loss(line: &str) -> Option<Fact> {
     let (position, _) =
         line.strip_prefix("messages after position ")?.split_once(" may be lost")?;
     Some(Fact::AnnouncedLoss(position.parse().unwrap()))

@@ -34,10 +34,6 @@ pub(crate) enum Excuse {
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
     StartByWrongClock,
 
-    /// Known fault: the group announces a loss, although its last members have stopped in order.
-    StopAnnouncesLoss,
-    /// Known fault: agents that are cut off together stop in order, and none warns that the others lack a published message.
-    StopLosesPublished,
     /// Known fault: `force` drops durable messages that have long been on the disk of a survivor.
     ForceDropsMessages,
     /// Known fault: durable messages from before `force` are gone after a later restart.
@@ -48,13 +44,11 @@ pub(crate) enum Excuse {
     DoctorMissesForce,
     /// Known fault: no member is left, and `doctor` prints a `force` line that is refused.
     AdvisedForceFails,
-    /// Known fault: an agent that is asked to stop ends with an error, although its disk works.
-    StopFails,
 }
 
 impl Excuse {
     pub(crate) fn is_known_fault(self) -> bool {
-        self >= Self::StopAnnouncesLoss
+        self >= Self::ForceDropsMessages
     }
 
     /// The share of the runs of a sweep that may need this excuse, in percent.
@@ -65,12 +59,10 @@ impl Excuse {
             Self::GroupForgotten => 25,
             Self::NeedsForce | Self::DisksLost | Self::AnnouncedLoss => 20,
             Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
-            Self::StopAnnouncesLoss | Self::DoctorMissesForce | Self::NotYetAHold => 4,
+            Self::DoctorMissesForce | Self::NotYetAHold => 4,
             Self::MessagesBeforeForceVanish
-            | Self::StopLosesPublished
             | Self::ForceResetsReaders
             | Self::AdvisedForceFails
-            | Self::StopFails
             | Self::IdsNeedKey
             | Self::HolderForgotten
             | Self::StartByWrongClock

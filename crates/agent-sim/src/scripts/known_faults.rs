@@ -1,8 +1,7 @@
 //! Each script shows a known fault, and that the checks notice it. A repair removes the excuse, and keeps the script.
 
-use super::with_trace;
+use super::under_load;
 use crate::{
-    dice::Dice,
     fleet::{Setup, Storage},
     judge::Excuse,
     millis, secs,
@@ -10,37 +9,12 @@ use crate::{
 };
 
 fn needs(excuse: Excuse, setup: Setup, faults: impl FnOnce(&mut Trial)) {
-    with_trace(|| {
-        let mut trial = Trial::new(setup, Dice::new(0));
-        faults(&mut trial);
-
-        assert!(trial.recover());
-        assert!(trial.fleet.judge.outcome().excuses.contains(&excuse));
-    });
+    let excuses = under_load(setup, faults);
+    assert!(excuses.contains(&excuse), "{excuses:?}");
 }
 
 fn durable() -> Setup {
     Setup { storage: Storage::Durable, ..Setup::of(3) }
-}
-
-#[test]
-fn last_member_stops_soon_after_the_death_of_another() {
-    let setup = Setup { has_records: false, ..Setup::of(2) };
-    needs(Excuse::StopAnnouncesLoss, setup, |Trial { fleet, .. }| {
-        fleet.kill(1);
-        fleet.wait(secs(3));
-        fleet.terminate(0);
-    });
-}
-
-#[test]
-fn observers_stop_while_they_are_cut_off() {
-    let setup = Setup { observers: 2, has_records: false, ..Setup::of(3) };
-    needs(Excuse::StopLosesPublished, setup, |Trial { fleet, .. }| {
-        fleet.cut_off(&[3, 4]);
-        fleet.wait(secs(10));
-        fleet.stop(&[3, 4]);
-    });
 }
 
 #[test]

@@ -1,11 +1,39 @@
 //! Planned stops: agents hand over their data, and commands go on.
 
-use super::on_fleet;
+use super::{on_fleet, under_load};
 use crate::{
-    fleet::{List, Program, Setup},
+    fleet::{Fleet, List, Program, Setup, Storage, calls},
+    judge::Excuse,
     millis, secs,
+    trial::Trial,
 };
-use roundelay_client::Event;
+use roundelay_client::{Event, api::v1};
+
+/// An agent waits for values and job records when it stops, which can hide the fault of a later step.
+fn without_records(machines: usize) -> Setup {
+    Setup { has_records: false, ..Setup::of(machines) }
+}
+
+impl Fleet {
+    fn publish_report(&mut self, at: usize, bytes: usize) {
+        self.call(at, async move |client| client.publish("report", vec![7; bytes]).await.unwrap());
+    }
+
+    fn has_report(&mut self, at: usize) -> bool {
+        let first =
+            self.call(at, async |client| client.subscribe("report").once().await?.next().await);
+        matches!(first, Ok(Some(Event::Message(_))))
+    }
+
+    /// Deletes pods of `deploy/kubernetes.yaml` at once: each runs `leave`, and then gets SIGTERM.
+    fn delete_pods(&mut self, pods: &[usize]) {
+        let hooks: Vec<_> = pods.iter().map(|at| self.leave(*at)).collect();
+        for hook in hooks {
+            self.join(hook).unwrap();
+        }
+        self.stop(pods);
+    }
+}
 
 #[test]
 fn ids_and_positions_outlast_a_common_stop() {
@@ -61,5 +89,135 @@ fn holders_lose_their_locks_only_on_lost_machines() {
             assert!(!holders[lost].is_running());
         }
         assert!(holders[2..].iter().all(Program::is_running));
+    });
+}
+
+#[test]
+fn last_member_saves_although_it_waits_for_a_dead_one() {
+    on_fleet(Setup::of(2), |fleet| {
+        let first = fleet.send(0, "first");
+        fleet.kill(1);
+        fleet.wait(secs(2));
+        fleet.stop(&[0]);
+
+        fleet.start_all(&[0]);
+        assert_eq!(fleet.send(0, "first"), first);
+        assert_eq!(fleet.send(0, "second"), first + 1);
+    });
+}
+
+#[test]
+fn last_member_saves_although_a_client_keeps_its_lock() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(1) }, |fleet| {
+        let first = fleet.send(0, "first");
+        let holder = fleet.spawn(0, async {
+            let request = v1::LockRequest { lock: "stuck".into(), ..<_>::default() };
+            let _call = calls().await.unwrap().lock(request).await.unwrap();
+            std::future::pending::<()>().await;
+        });
+        fleet.wait(secs(1));
+        assert!(holder.is_running());
+
+        fleet.expect_failure(0);
+        fleet.terminate(0);
+        fleet.wait(secs(10));
+        assert!(fleet.has_printed(0, "did not release its lock"));
+
+        fleet.start_all(&[0]);
+        assert_eq!(fleet.send(0, "first"), first);
+        assert_eq!(fleet.send(0, "second"), first + 1);
+    });
+}
+
+#[test]
+fn observers_that_are_cut_off_together_warn_of_their_messages() {
+    let excuses =
+        under_load(Setup { observers: 2, ..without_records(3) }, |Trial { fleet, .. }| {
+            fleet.cut_off(&[3, 4]);
+            fleet.wait(secs(10));
+            fleet.stop(&[3, 4]);
+        });
+    assert!(excuses.contains(&Excuse::WarnedAtStop));
+}
+
+#[test]
+fn stop_waits_for_a_slow_transfer_and_renews_holds_meanwhile() {
+    on_fleet(Setup::of(2), |fleet| {
+        let holder = fleet.hold(1, "service");
+        fleet.throttle(1, 100_000);
+        fleet.publish_report(1, 3_000_000);
+
+        fleet.stop(&[1]);
+        assert!(!fleet.has_printed(1, "warning"));
+        assert!(holder.is_running());
+        assert!(fleet.has_report(0));
+    });
+}
+
+#[test]
+fn transfer_that_exceeds_the_limit_fails_the_leave_but_not_the_stop() {
+    on_fleet(Setup::of(2), |fleet| {
+        // The second member cannot go on unless the first one has left the view.
+        fleet.throttle(0, 30_000);
+        fleet.publish_report(0, 6_000_000);
+
+        let leave = fleet.leave(0);
+        assert!(fleet.join(leave).unwrap_err().to_string().contains("published messages"));
+
+        fleet.stop(&[0]);
+        assert!(fleet.has_printed(0, "has taken all published messages in time"));
+        fleet.lock(1, "afterwards");
+    });
+}
+
+#[test]
+fn message_from_the_last_moment_is_passed_on() {
+    on_fleet(Setup::of(2), |fleet| {
+        fleet.throttle(1, 100_000);
+        fleet.terminate(1);
+        fleet.wait(millis(300));
+        fleet.publish_report(1, 500_000);
+
+        fleet.stop(&[1]);
+        assert!(fleet.has_report(0));
+    });
+}
+
+#[test]
+fn signals_during_a_common_stop_cost_no_confirmed_data() {
+    let setup = Setup { storage: Storage::Durable, latency: millis(60), ..Setup::of(3) };
+    let excuses = under_load(setup, |trial| {
+        for (round, delay) in (0..600).step_by(100).enumerate() {
+            let fleet = &mut trial.fleet;
+            (0..3).for_each(|at| fleet.terminate(at));
+            fleet.wait(millis(delay));
+            fleet.kill(round % 3);
+            (0..3).for_each(|at| fleet.terminate(at));
+            assert!(trial.recover());
+        }
+    });
+    assert!(!excuses.contains(&Excuse::NeedsForce));
+}
+
+#[test]
+fn pods_restart_and_scale_in() {
+    on_fleet(Setup { list: List::Dns, ..Setup::of(5) }, |fleet| {
+        let first = fleet.send(4, "first");
+        fleet.call(4, async |client| client.set("config", "7").await.unwrap());
+
+        for pod in (0..5).rev() {
+            fleet.delete_pods(&[pod]);
+            fleet.start_all(&[pod]);
+        }
+
+        // A majority goes for good, and the others are then deleted together.
+        fleet.delete_pods(&[2, 3, 4]);
+        (2..5).for_each(|pod| fleet.discard(pod));
+        fleet.delete_pods(&[0, 1]);
+        fleet.start_all(&[0, 1]);
+
+        assert_eq!(fleet.send(0, "first"), first);
+        assert_eq!(fleet.send(1, "second"), first + 1);
+        assert_eq!(fleet.call(0, async |client| client.values("config").await.unwrap().len()), 1);
     });
 }

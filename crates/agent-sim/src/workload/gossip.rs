@@ -222,9 +222,6 @@ impl Gossip {
             return None;
         }
 
-        let was_cut_off = self.judge.machines(&[Fact::Impaired]).contains(&write.origin);
-        let was_shared = write.readers.keys().any(|reader| *reader != write.origin);
-
         // An agent that stops hands its data to one other agent, which may then crash or stop, too.
         let has = |fact| self.judge.has_since(write.began, fact);
         if self.kind == Kind::Message && has(Fact::HalfAway) {
@@ -233,8 +230,6 @@ impl Gossip {
             Some(Excuse::WarnedAtStop)
         } else if has(Fact::Crashed) {
             Some(Excuse::OnlyCopyLost)
-        } else if self.kind == Kind::Message && was_cut_off && was_shared {
-            Some(Excuse::StopLosesPublished)
         } else {
             self.judge.if_disks_lost(write.began)
         }

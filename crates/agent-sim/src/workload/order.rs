@@ -269,10 +269,8 @@ impl Order {
             Some(Excuse::DisksLost)
         } else if self.setup.storage == Storage::Durable {
             None
-        } else if has(Fact::Crashed) {
-            Some(Excuse::AnnouncedLoss)
         } else {
-            has(Fact::Stopped).then_some(Excuse::StopAnnouncesLoss)
+            has(Fact::Crashed).then_some(Excuse::AnnouncedLoss)
         }
     }
 }

@@ -76,6 +76,15 @@ impl Network {
         self.cuts.extend([(one, other), (other, one)]);
     }
 
+    /// Limits the rate of each connection that a machine has to other machines now.
+    pub(crate) fn throttle(&mut self, host: IpAddr, bytes_per_second: u32) {
+        for end in &mut self.ends {
+            if end.owner.host == host && end.remote_host() != host {
+                end.byte_time = Duration::from_secs(1) / bytes_per_second;
+            }
+        }
+    }
+
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
     }

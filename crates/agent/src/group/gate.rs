@@ -10,9 +10,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
-/// How often a waiting call asks the node for its progress.
-const POLL: Duration = Duration::from_millis(20);
-
 impl GroupState {
     /// Returns whether this agent vouches for a need, with the last progress of the node.
     pub(crate) fn check(&self, need: Need) -> Verdict {
@@ -35,16 +32,17 @@ impl GroupState {
         let progress = self.node.progress().await;
         let facts = self.facts();
 
-        // The calls that wait for a progress ask for it themselves, so nobody is woken.
         self.readiness.send_if_modified(|readiness| {
             let was_stale = readiness.is_stale();
+            let had_caught_up = readiness.caught_up(facts.now).is_ok();
+
             if readiness.on_progress(progress, &facts) {
                 self.node.compare_values();
             }
             if readiness.is_stale() != was_stale {
                 self.node.mark_values_stale(readiness.is_stale());
             }
-            false
+            readiness.caught_up(facts.now).is_ok() != had_caught_up
         });
     }
 
@@ -52,22 +50,30 @@ impl GroupState {
     pub(crate) async fn settle(&self, need: Need) -> Verdict {
         let needs_progress = matches!(need, Need::Retain | Need::Values | Need::Group | Need::Jobs);
         let mut changes = self.readiness.subscribe();
+        let mut member = self.route.upstream().changes();
 
         loop {
+            let standing = self.node.standing();
+            let observes = self.node.observes();
+            let timer = self.readiness.borrow().next_timer(self.node.now());
             if needs_progress {
                 self.refresh().await;
             }
 
-            let standing = self.node.standing();
             let doubt = match self.check(need) {
                 Err(doubt) if need.reaction(doubt) == Reaction::Wait => doubt,
                 verdict => return verdict,
             };
 
-            let left = doubt.until.map_or(Duration::MAX, |until| until.since(self.node.now()));
+            let until = doubt.until.into_iter().chain(timer).min();
+            let left = until.map_or(Duration::MAX, |until| until.since(self.node.now()));
+            let progress = self.readiness.borrow().progress();
             tokio::select! {
-                () = sleep(if needs_progress { POLL } else { left }) => {}
+                () = sleep(left) => {}
                 _ = changes.changed() => {}
+                _ = member.changed() => {}
+                () = self.node.wait_role(!observes) => {}
+                Some(_) = self.node.wait_progress(|now| *now != progress), if needs_progress => {}
                 _ = self.node.wait_standing(|now| *now != standing) => {}
             }
         }

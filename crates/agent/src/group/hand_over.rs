@@ -1,24 +1,26 @@
-//! Keeps an agent from leaving with the only copy of its values or job records.
+//! Keeps an agent from leaving with the only copy of its values, job records or published messages (K8).
 
 use super::GroupState;
 use roundelay::{Topic, core::stack::Progress};
-use roundelay_agent_core::readiness::DATA_TIMEOUT;
 use roundelay_program::output::first_names;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-const POLL: Duration = Duration::from_millis(20);
+/// A hand-over fails when it has made no progress for this time.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// A request for confirmations is repeated after this time, because a neighbour may get the messages later.
+const REPEAT: Duration = Duration::from_millis(100);
 
 /// The agent changes no values, and does not promise to keep those of others, while one of these exists.
 pub(crate) struct HandOver<'a> {
     group: &'a GroupState,
-    began: Instant,
 }
 
 impl GroupState {
+    /// Begins to hand over all that the agent has now.
     pub(crate) fn begin_hand_over(&self) -> HandOver<'_> {
         self.count_hand_overs(|count| count + 1);
-        HandOver { group: self, began: Instant::now() }
+        HandOver { group: self }
     }
 
     fn count_hand_overs(&self, change: impl FnOnce(usize) -> usize) {
@@ -32,44 +34,97 @@ impl GroupState {
 
 impl HandOver<'_> {
     /// Waits until no remaining agent needs this one. The error says what they may lack.
-    pub(crate) async fn finish(&self) -> Result<(), String> {
-        loop {
-            let progress = self.group.node.progress().await;
-            if !progress.owes_values && !progress.owes_jobs {
-                return Ok(());
-            }
+    pub(crate) async fn finish(&self, deadline: Instant) -> Result<(), String> {
+        let can_advance = |it: &Progress| it.has_receiver || is_passing_messages(it);
+        let progress = self.wait_while(can_advance, deadline).await;
 
-            if !progress.has_receiver {
-                let owed = self.owed(progress).await;
-                return Err(format!("no remaining agent is reachable to keep {owed}"));
-            }
-            if self.began.elapsed() >= DATA_TIMEOUT {
-                let owed = self.owed(progress).await;
-                return Err(format!("no remaining agent has saved {owed} within {DATA_TIMEOUT:?}"));
-            }
-            sleep(POLL).await;
+        let owed = self.owed(progress).await.join(" and ");
+        if owed.is_empty() {
+            Ok(())
+        } else if can_advance(&progress) {
+            Err(format!("no remaining agent has taken all {owed} in time"))
+        } else {
+            Err(format!("no remaining agent is reachable to keep all {owed}"))
         }
     }
 
-    async fn owed(&self, progress: Progress) -> String {
-        if !progress.owes_values {
-            return "all job records".into();
-        }
-
-        let topics = self.group.node.unkept_topics().await;
-        let topics = first_names(&topics.iter().map(Topic::as_str).collect::<Vec<_>>());
-        let jobs = if progress.owes_jobs { "job records and " } else { "" };
-        format!("all {jobs}values (topics: {topics})")
+    /// Waits until another agent has the messages that were published here. Returns whether it has.
+    pub(crate) async fn finish_messages(&self, deadline: Instant) -> bool {
+        !self.wait_while(is_passing_messages, deadline).await.owes_rumors
     }
 
     /// Keeps the hand-over until the agent exits.
     pub(crate) fn keep(self) {
         std::mem::forget(self);
     }
+
+    /// Waits while the hand-over can advance, and does. Returns the last progress.
+    async fn wait_while(&self, can_advance: fn(&Progress) -> bool, deadline: Instant) -> Progress {
+        let node = &self.group.node;
+        let mut progress = node.progress().await;
+
+        while can_advance(&progress) {
+            let handed_over = progress.handed_over;
+            let news = tokio::select! {
+                news = node.wait_progress(|it| it.handed_over > handed_over || !can_advance(it)) => news,
+                () = sleep_until(deadline) => None,
+                () = self.links_stall() => None,
+                () = self.request_confirmations(), if progress.owes_rumors => None,
+            };
+
+            let Some(news) = news else { break };
+            progress = news;
+        }
+        progress
+    }
+
+    /// Returns when the queues of the links have not shrunk for the time of the patience. On a slow link, that is the only
+    /// sign of progress, because the request for a confirmation waits behind the messages.
+    async fn links_stall(&self) {
+        let mut before = usize::MAX;
+        loop {
+            let queued = self.group.node.links().await.iter().map(|link| link.waiting_bytes).sum();
+            if queued >= before {
+                return;
+            }
+
+            before = queued;
+            sleep(PATIENCE).await;
+        }
+    }
+
+    /// Never returns.
+    async fn request_confirmations(&self) {
+        loop {
+            self.group.node.unconfirmed().await;
+            sleep(REPEAT).await;
+        }
+    }
+
+    async fn owed(&self, progress: Progress) -> Vec<String> {
+        let mut owed = Vec::new();
+        if progress.owes_rumors || progress.owes_values {
+            owed.push("published messages".into());
+        }
+        if progress.owes_jobs {
+            owed.push("job records".into());
+        }
+
+        let topics = self.group.node.unkept_topics().await;
+        if progress.owes_values && !topics.is_empty() {
+            let topics = first_names(&topics.iter().map(Topic::as_str).collect::<Vec<_>>());
+            owed.push(format!("values (topics: {topics})"));
+        }
+        owed
+    }
 }
 
 impl Drop for HandOver<'_> {
     fn drop(&mut self) {
-        self.group.count_hand_overs(|count| count - 1);
+        self.group.count_hand_overs(|count| count.checked_sub(1).expect("this one is counted"));
     }
+}
+
+fn is_passing_messages(progress: &Progress) -> bool {
+    progress.owes_rumors && progress.has_listener
 }

@@ -85,6 +85,11 @@ impl Upstream {
         self.current.borrow().clone()
     }
 
+    /// Reports each new member, and each new status.
+    pub(super) fn changes(&self) -> watch::Receiver<Option<UpstreamMember>> {
+        self.current.subscribe()
+    }
+
     /// The current member with a recent status. An idle observer rarely asks for one.
     pub(crate) async fn refreshed(&self) -> Option<UpstreamMember> {
         let is_stale = self.current.borrow().as_ref()?.is_stale();

@@ -7,16 +7,13 @@ use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
 use roundelay_client::api::{UNKNOWN, refused, v1, with_outcome};
 use roundelay_program::{
     Shutdown,
+    node::{StopLimit, StopStep},
     output::{DrainLine, Output, Report},
 };
-use sd_notify::NotifyState;
 use std::{
     collections::BTreeSet,
     pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 use tokio::{
@@ -31,8 +28,6 @@ const NAMES_MAX: usize = 100;
 const POLL: Duration = Duration::from_millis(200);
 /// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
-/// The time to leave the group after the commands have ended, with a margin.
-const LEAVE_TIME: Duration = Duration::from_secs(10);
 
 /// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
@@ -43,8 +38,8 @@ pub(crate) struct Drain {
     /// The failure of the last attempt to leave.
     failure: watch::Sender<Option<Status>>,
     plan: watch::Sender<Option<Plan>>,
-    /// Whether the agent exits for good, so that no later instance continues its holds.
-    ends_commands: AtomicBool,
+    /// Set if the agent exits for good, so that no later instance continues its holds or its group.
+    leave_limit: OnceLock<StopLimit>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -76,7 +71,7 @@ impl Drain {
             shutdown,
             failure: watch::Sender::new(None),
             plan: watch::Sender::new(None),
-            ends_commands: AtomicBool::new(false),
+            leave_limit: OnceLock::new(),
         }
     }
 
@@ -115,8 +110,9 @@ impl Drain {
 
     /// Makes the agent stop all commands and leave its group, unless it has the only copy of some data.
     pub(crate) async fn leave(&self) -> Result<(), Status> {
+        let limit = StopLimit::start();
         let hand_over = self.group.begin_hand_over();
-        hand_over.finish().await.map_err(|lack| {
+        hand_over.finish(limit.end_of(StopStep::HandOver)).await.map_err(|lack| {
             let text = format!(
                 "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
                  will return, run `roundelay forget` for them, or stop this one with SIGTERM"
@@ -126,13 +122,14 @@ impl Drain {
 
         hand_over.keep();
         self.failure.send_replace(None);
-        self.ends_commands.store(true, Ordering::Release);
+        self.leave_limit.get_or_init(|| limit);
         self.shutdown.request();
         Ok(())
     }
 
-    pub(crate) fn ends_commands(&self) -> bool {
-        self.ends_commands.load(Ordering::Acquire)
+    /// Returns the limit of the stop, if [`Self::leave`] has begun it.
+    pub(crate) fn leave_limit(&self) -> Option<StopLimit> {
+        self.leave_limit.get().copied()
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -268,14 +265,8 @@ impl Drain {
                     status
                 }
             };
-            extend_stop_timeout(Duration::from_millis(status.left_ms));
+            let drain_time = Duration::from_millis(status.left_ms);
+            systemd::extend_stop_timeout(drain_time + StopLimit::start().time_left());
         }
     }
-}
-
-/// Asks the service manager to let the agent wait this long for commands, and then leave its group.
-pub(crate) fn extend_stop_timeout(wait: Duration) {
-    // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
-    let extension = format!("EXTEND_TIMEOUT_USEC={}", (wait + LEAVE_TIME).as_micros());
-    systemd::notify(&[NotifyState::Custom(&extension)]);
 }

@@ -3,7 +3,6 @@
 //! An agent saves the ids that it knows when it stops. Members stop at different times, so each asks the others for theirs.
 //! These ids only keep a repetition from being sent. They never hide a message, because members may know different ones.
 
-use super::POLL;
 use crate::{
     group::{GroupState, route::GROUP_TIMEOUT},
     message_log::{ID_WINDOW, MessageLog},
@@ -12,7 +11,7 @@ use crate::{
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use roundelay::{MessageId, Node, core::view::Member, file};
-use roundelay_agent_core::id_survey::IdSurvey;
+use roundelay_agent_core::id_survey::{IdSurvey, PAUSE_MIN};
 use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, HashSet},
@@ -20,10 +19,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
 };
-use tokio::{
-    sync::Notify,
-    time::{sleep, timeout},
-};
+use tokio::{sync::Notify, time::timeout};
 
 pub(crate) struct EarlierIds {
     node: Node,
@@ -33,6 +29,8 @@ pub(crate) struct EarlierIds {
     known: Mutex<Known>,
     /// Wakes the survey when a sender waits for it.
     wanted: Notify,
+    /// Wakes those senders.
+    answered: Notify,
 }
 
 #[derive(Default)]
@@ -54,7 +52,15 @@ impl EarlierIds {
 
         let mut known = Known { group: saved.group, ..Known::default() };
         known.add(saved);
-        Self { node, group, log, path, known: Mutex::new(known), wanted: Notify::new() }
+        Self {
+            node,
+            group,
+            log,
+            path,
+            known: Mutex::new(known),
+            wanted: Notify::new(),
+            answered: Notify::new(),
+        }
     }
 
     /// Returns the message with this id, if it still counts.
@@ -100,13 +106,14 @@ impl EarlierIds {
     /// Waits for the ids of the other members, as long as the survey expects them.
     pub(super) async fn gather(&self) {
         loop {
+            let answer = self.answered.notified();
             self.update_members().await;
             if self.known().survey.wait(self.node.now()).is_none() {
                 return;
             }
 
             self.wanted.notify_one();
-            sleep(POLL).await;
+            drop(timeout(PAUSE_MIN, answer).await);
         }
     }
 
@@ -152,6 +159,7 @@ impl EarlierIds {
         }
 
         self.known().survey.on_answer(member.life);
+        self.answered.notify_waiters();
         Ok(())
     }
 

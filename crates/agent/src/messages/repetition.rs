@@ -3,14 +3,13 @@
 //! An agent looks for the id before it sends the message. Two attempts may still be under way at once, so the logs also
 //! hide the second copy from readers.
 
-use super::{Messages, POLL};
+use super::{Messages, send_error};
 use bytes::Bytes;
 use roundelay::{
-    MessageId, Name, Node,
+    MessageId, Name, Node, SendError,
     core::{id::hash64, rules},
 };
 use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_outcome};
-use tokio::time::sleep;
 use tonic::{Code, Status};
 
 /// The answer for one message.
@@ -101,10 +100,9 @@ pub(super) fn undecidable(reason: &str) -> Status {
 impl Messages {
     /// Waits until the log has every earlier attempt that is in the order. Fails if it cannot have them.
     pub(super) async fn await_earlier_attempts(&self, id: &v1::MessageId) -> Result<(), Status> {
-        let (group, position) = self.settled_order().await;
-        while !self.log.has_ids_up_to(position) {
-            sleep(POLL).await;
-        }
+        let (group, position) =
+            self.settled_order().await.ok_or_else(|| send_error(SendError::Leaving))?;
+        self.log.wait_for_ids(position).await;
 
         if let Some(member) = member_without_ids(&self.node) {
             return Err(old_version(member.as_str(), id));
@@ -122,22 +120,12 @@ impl Messages {
     }
 
     /// Waits until no member is about to be removed, whose last messages could still get positions. Returns the group and
-    /// its last position.
-    async fn settled_order(&self) -> (u64, u64) {
-        loop {
-            let status = self.node.brief_status().await;
-            let group = status.founding.and_then(|bootstrap| bootstrap.run).unwrap_or_default();
+    /// its last position, or None if the node stops first.
+    async fn settled_order(&self) -> Option<(u64, u64)> {
+        self.node.wait_progress(|progress| progress.has_steady_view).await?;
 
-            if let Some((change, order)) = status.change.zip(status.order)
-                && change.member
-                && change.quorum
-                && !change.wedged
-                && change.unheard.is_empty()
-            {
-                return (group, order.position);
-            }
-            sleep(POLL).await;
-        }
+        let status = self.node.brief_status().await;
+        Some((status.founding?.run.unwrap_or_default(), status.order?.position))
     }
 
     /// The position of the first ordered message with this id, if there is one.

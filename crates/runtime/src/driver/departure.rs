@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How long a leaving node waits for earlier requests of the application.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long leaving may take altogether.
+/// How long leaving may take while no other node is known to need the time.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How far a node has got with leaving.
@@ -78,7 +78,7 @@ impl Departure {
             Phase::HandingOver(_) if executor.stack().has_slow_transfers() => {
                 self.phase = Phase::HandingOver(now);
             }
-            Phase::HandingOver(_) if is_overdue => executor.stop(),
+            Phase::HandingOver(_) if is_overdue => executor.halt(),
             _ => {}
         }
     }

@@ -134,6 +134,12 @@ impl Executor {
         self.has_stopped = true;
     }
 
+    /// Ends a leave that is out of time, after the core has saved what it can.
+    pub(super) fn halt(&mut self) {
+        self.command(Command::Halt);
+        self.stop();
+    }
+
     pub(super) fn has_stopped(&self) -> bool {
         self.has_stopped
     }
@@ -304,6 +310,7 @@ impl Executor {
         self.data_dir.flush(self.now);
         self.flush_jobs();
         self.links.flush();
+        self.shared.progress.publish(self.machine.stack());
         self.wake_application();
     }
 }

@@ -220,6 +220,7 @@ impl RequestHandler {
             Request::Leave => {
                 self.departure.begin(executor.now(), &self.incoming, &self.shared.lease);
             }
+            Request::Halt => executor.halt(),
             // A node that is leaving completes that first.
             Request::Stop if self.departure.has_begun() => {}
             Request::Stop => executor.stop(),

@@ -37,6 +37,8 @@ pub(super) struct End {
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
     pub(super) latency: Duration,
+    /// The time to send one byte.
+    pub(super) byte_time: Duration,
     /// The other end, once the call has reached its port.
     pub(super) peer: Option<usize>,
     pub(super) user_timeout: Option<Duration>,
@@ -70,6 +72,7 @@ impl End {
             local,
             remote,
             latency,
+            byte_time: Duration::ZERO,
             peer: None,
             user_timeout: None,
             keep_alive: None,
@@ -108,7 +111,11 @@ impl End {
     }
 
     pub(super) fn send(&mut self, segment: Segment) {
-        self.outgoing.push_back((trace::now() + self.latency, segment));
+        let bytes = if let Segment::Data(bytes) = &segment { bytes.len() as u32 } else { 0 };
+        let previous = self.outgoing.back().map_or(Duration::ZERO, |(due, _)| *due);
+
+        let due = previous.max(trace::now() + self.latency) + bytes * self.byte_time;
+        self.outgoing.push_back((due, segment));
     }
 
     /// Removes the first segment, which has reached the other machine.

@@ -59,7 +59,7 @@ fn last_member_warns_of_a_successor_with_less_storage() {
     group.wait_ok(3, "lock ready -- true");
 
     (0..2).for_each(|index| group.remove(index).stop());
-    group[2].signal("TERM");
+    group.ok(2, "leave");
     group[2].wait_stderr("with less storage than this agent has; give web4 the same");
     group.wait_ok(3, "lock after -- true");
 }

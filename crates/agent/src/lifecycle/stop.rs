@@ -1,0 +1,263 @@
+//! Stops an agent, whatever the reason. `ARCHITECTURE.md` follows the steps through the other crates.
+
+use super::{daemon::Daemon, exit::Exit};
+use crate::{args::Agent, state::AgentState, systemd};
+use roundelay::{
+    Events, Node,
+    host::process,
+    roles::{Storage, storage_of},
+};
+use roundelay_program::{
+    node::{Context, StopLimit, StopStep},
+    output::{counted, first_names},
+};
+use sd_notify::NotifyState;
+use std::sync::Arc;
+use tokio::time::{Instant, timeout_at};
+
+/// Runs the agent until it has a reason to stop, and stops it. Returns that reason, unless the stop was requested.
+pub(super) async fn serve_and_stop(
+    mut daemon: Daemon<'_>,
+    events: Events,
+    args: &Agent,
+) -> anyhow::Result<Option<Exit>> {
+    let context = daemon.context;
+    let mut stop = Stop::new(&daemon);
+
+    // The agent still renews the holds of its commands, so the steps that can take long come first.
+    let handing_over = async {
+        context.shutdown.requested().await;
+        stop.hand_over().await;
+    };
+    let ran = daemon.serve(events, handing_over).await;
+    stop.announce(daemon.exit.take());
+
+    let leaving = async {
+        stop.end_locks().await;
+        stop.pass_on_last_messages().await;
+        stop.leave_group(args).await
+    };
+    let left = daemon.store_messages(leaving).await;
+
+    stop.save_ids().await;
+    stop.close().await;
+    stop.into_exit(left.and(ran))
+}
+
+/// An agent that stops.
+struct Stop<'a> {
+    context: &'a Context,
+    node: Node,
+    state: Arc<AgentState>,
+    /// Set by the first step.
+    limit: Option<StopLimit>,
+    exit: Option<Exit>,
+    /// Whether the hand-over has given up on messages that were published here.
+    has_lost_messages: bool,
+    /// Whether a client still works under a lock that ends with this agent.
+    has_late_client: bool,
+}
+
+// The steps, in their order.
+impl<'a> Stop<'a> {
+    fn new(daemon: &Daemon<'a>) -> Self {
+        Self {
+            context: daemon.context,
+            node: daemon.node.clone(),
+            state: Arc::clone(&daemon.state),
+            limit: None,
+            exit: None,
+            has_lost_messages: false,
+            has_late_client: false,
+        }
+    }
+
+    /// Waits until the group can do without the place and the data of this agent (R10, K8).
+    async fn hand_over(&mut self) {
+        let deadline = self.limit().end_of(StopStep::HandOver);
+        if !self.is_for_good() {
+            self.node.keep_storage();
+        }
+
+        // The successor needs the job records, too.
+        let data = self.state.group.begin_hand_over();
+        drop(timeout_at(deadline, self.node.hand_over()).await);
+
+        let waiting = "waiting for another agent to take the data of this one…";
+        if let Err(lack) = self.context.explain_wait(waiting, data.finish(deadline)).await {
+            self.has_lost_messages = self.node.progress().await.owes_rumors;
+            self.report_loss(&format!(
+                "{lack}. Any that the others lack are lost, but a data directory keeps values and job records for the next start"
+            ))
+            .await;
+        }
+        data.keep();
+    }
+
+    /// Tells the service manager that the agent no longer serves its clients.
+    fn announce(&mut self, exit: Option<Exit>) {
+        self.exit = exit;
+
+        let restarts = self.rejoins() && !self.context.shutdown.is_requested();
+        systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
+    }
+
+    /// Stops the commands whose locks the next instance cannot continue, and waits for them.
+    async fn end_locks(&mut self) {
+        // The clients of an observer have their holds from the branch that works, even if its node gives way (V12).
+        let keeps_group = !self.rejoins()
+            || (self.node.observes() && self.winning_branch().is_some())
+            || matches!(self.exit, Some(Exit::ListChanged));
+        let spares_holds = keeps_group && !self.is_for_good();
+
+        let began = Instant::now();
+        let time_left = self.limit().time_left();
+        let sessions = &self.state.calls.sessions;
+        systemd::extend_stop_timeout(sessions.stop_time() + time_left);
+        let are_released = sessions.end_all(spares_holds).await;
+        self.limit().extend(began.elapsed());
+
+        // A node that has given way has no locks left that a late client could rely on.
+        self.has_late_client = !are_released && self.winning_branch().is_none();
+    }
+
+    /// Refuses further messages, and waits until another agent has those that were published since the hand-over.
+    async fn pass_on_last_messages(&mut self) {
+        let deadline = self.limit().end_of(StopStep::LastMessages);
+        self.state.close_messages();
+        self.report_stranded_messages().await;
+
+        let data = self.state.group.begin_hand_over();
+        if !self.has_lost_messages && !data.finish_messages(deadline).await {
+            self.report_loss(
+                "no other agent has confirmed the last messages that were published here",
+            )
+            .await;
+        }
+        data.keep();
+        self.state.calls.messages.note_flushed().await;
+    }
+
+    /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.
+    async fn leave_group(&mut self, args: &Agent) -> anyhow::Result<()> {
+        let limit = *self.limit();
+        let node = &self.node;
+        let had_others = node.members().await.len() + node.former_members().await.len() > 1;
+        let leaves_others = had_others && node.view().is_some() && self.exit.is_none();
+        self.state.calls.messages.earlier_ids.note_group().await;
+
+        self.context.leave_within(node, limit).await?;
+
+        if leaves_others && let Some(text) = farewell(node, args) {
+            self.context.output.line(text).await;
+        }
+        Ok(())
+    }
+
+    /// Saves the ids of the ordered messages, including those that the node has delivered while it left.
+    async fn save_ids(&self) {
+        if let Err(error) = self.state.calls.messages.earlier_ids.save(!self.rejoins()) {
+            let text = format!(
+                "warning: cannot save the ids of the last ordered messages, so they may be sent again: {error}"
+            );
+            self.context.output.stderr_line(text).await;
+        }
+    }
+
+    /// Ends the connections of the clients.
+    async fn close(&self) {
+        // The session of a late client has kept its guard while the node left, so the group waits for the lease (H18).
+        // An orderly end of that session could still release the lock at the member of an observer.
+        if self.has_late_client {
+            let text =
+                "a local client did not release its lock, which becomes available when it expires";
+            self.context.output.error(text).await;
+            self.context.output.flush().await;
+            match process::exit(1).await {}
+        }
+
+        self.state.close();
+    }
+
+    /// Returns why the agent has stopped. The node may also have given way while it left.
+    fn into_exit(self, ended: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
+        match (self.winning_branch(), ended) {
+            (Some(addresses), Err(reason)) => {
+                Ok(Some(Exit::GaveWay { addresses, reason: reason.to_string() }))
+            }
+            (_, ended) => ended.map(|()| self.exit),
+        }
+    }
+}
+
+impl Stop<'_> {
+    /// Returns the limit, which counts from the first call or from `roundelay leave`.
+    fn limit(&mut self) -> &mut StopLimit {
+        self.limit.get_or_insert_with(|| {
+            let limit = self.state.calls.drain.leave_limit().unwrap_or_else(StopLimit::start);
+            systemd::extend_stop_timeout(limit.time_left());
+            self.context.output.hurry();
+            limit
+        })
+    }
+
+    /// Whether the operator has retired this agent with `roundelay leave`.
+    fn is_for_good(&self) -> bool {
+        self.state.calls.drain.leave_limit().is_some()
+    }
+
+    /// Whether the agent stops in order to look for its group again.
+    fn rejoins(&self) -> bool {
+        self.winning_branch().is_some()
+            || matches!(self.exit, Some(Exit::ListChanged | Exit::Rejoin(_) | Exit::Join { .. }))
+    }
+
+    /// The addresses of the other branch, if the node has given way to it (V12).
+    fn winning_branch(&self) -> Option<Vec<String>> {
+        Some(self.node.failure()?.rejoin_addresses()?.to_vec())
+    }
+
+    /// Warns in the log, and makes `roundelay leave` fail.
+    async fn report_loss(&self, text: &str) {
+        self.state.calls.drain.note_loss(text);
+        self.context.output.stderr_line(format!("warning: {text}")).await;
+    }
+
+    /// Warns of the messages that clients have published in a group that the agent gives up (A1).
+    ///
+    /// The next instance must not publish them again, because local subscribers would get them twice.
+    async fn report_stranded_messages(&self) {
+        let (published, _) = self.state.message_counts();
+        if published > 0 && self.state.group.is_given_up() {
+            self.report_loss(&format!(
+                "the previous group has not got {} that this agent published while it was alone; start it with \
+                 --join to prevent that",
+                counted(published as usize, "message")
+            ))
+            .await;
+            self.context.output.flush().await;
+        }
+    }
+}
+
+/// Says what the operator has to know about the group that a member with a data directory has left behind, if anything.
+fn farewell(node: &Node, args: &Agent) -> Option<String> {
+    let plan = node.plan().filter(|_| args.data_dir.is_some())?;
+    let others: Vec<_> = plan.voters.iter().filter(|voter| voter.name != *node.name()).collect();
+    if others.is_empty() {
+        let text = "this agent was the last member, so the group continues only when it starts again with its data directory";
+        return Some(text.into());
+    }
+
+    let storage = if args.durable { Storage::Durable } else { Storage::DataDir };
+    let have_less =
+        others.iter().all(|it| storage_of(it.instance).is_some_and(|its| its < storage));
+    let names: Vec<_> = others.iter().map(|voter| voter.name.to_string()).collect();
+    have_less.then(|| {
+        format!(
+            "warning: the group continues with less storage than this agent has; give {} the same --data-dir and \
+             --durable settings",
+            first_names(&names)
+        )
+    })
+}
