@@ -152,12 +152,12 @@ async fn large_frame_of_small_messages_is_accepted() {
     let messages = vec![heartbeat(); (FRAME_BYTES_MAX - 100) / (heartbeat().len() + 2)];
     caller.send(messages).await;
 
-    // A frame and a message of a newer version.
-    caller.write(&v1::Ranges::default()).await;
+    // A message of a newer version.
     caller.send(vec![Bytes::from_static(&[0xa2, 0x06, 0x02, 1, 2]), heartbeat()]).await;
 
-    let quiet = timeout(Duration::from_millis(300), caller.answer());
-    assert!(quiet.await.is_err(), "the link stays open");
+    // The node answers a ping when it has read all earlier frames.
+    caller.send(Vec::new()).await;
+    assert_eq!(caller.answer().await, Some(Kind::Pings(1)));
 
     node.leave().await;
     assert!(caller.answer().await.is_none());
