@@ -36,6 +36,8 @@ pub(super) struct Gathering {
     failures: usize,
     /// When a fragment of the next missing message last arrived, or else when the wait began.
     answered: Time,
+    /// The position of this member at the last time-out. It grows while the member catches up.
+    position: Option<u64>,
     /// Whether no message may be left out.
     insists: bool,
     /// Whether everything was gathered and reported.
@@ -74,6 +76,7 @@ impl Gathering {
             has_progress: false,
             failures: 0,
             answered: now,
+            position: None,
             insists,
             is_done: false,
         }
@@ -138,8 +141,9 @@ impl Gathering {
     }
 
     /// Turns to the next holder if there was no progress since the last time-out.
-    pub(super) fn on_timeout(&mut self, repeat: Duration, now: Time) {
-        let has_progress = core::mem::take(&mut self.has_progress);
+    pub(super) fn on_timeout(&mut self, position: u64, repeat: Duration, now: Time) {
+        let has_advanced = self.position.replace(position).is_some_and(|before| before < position);
+        let has_progress = core::mem::take(&mut self.has_progress) || has_advanced;
 
         // Another holder would send the whole of a large message again.
         if has_progress || self.is_large_message_arriving(repeat, now) {
@@ -233,6 +237,18 @@ mod tests {
     use crate::multicast::{stream::fragments, tests::config};
     use alloc::vec;
     use bytes::Bytes;
+
+    #[test]
+    fn catch_up_is_given_up_only_when_it_stalls() {
+        let cut = Cut { lost: true, ..Cut::default() };
+        let mut gathering = Gathering::new(cut, Vec::new(), true, Vec::new(), Time::ZERO);
+
+        (0..=20).for_each(|position| gathering.on_timeout(position, Duration::ZERO, Time::ZERO));
+        assert!(!gathering.gives_up_catch_up());
+
+        (0..=20).for_each(|_| gathering.on_timeout(20, Duration::ZERO, Time::ZERO));
+        assert!(gathering.gives_up_catch_up());
+    }
 
     #[test]
     fn one_answer_is_enough_in_any_order() {

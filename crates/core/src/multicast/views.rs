@@ -261,7 +261,7 @@ impl Membership {
             return;
         }
 
-        gathering.on_timeout(self.order.config.repeat, cx.now());
+        gathering.on_timeout(self.order.position, self.order.config.repeat, cx.now());
         cx.set_timer(Timer::Fetch, self.order.config.repeat);
         self.fetch(cx);
     }
