@@ -115,6 +115,15 @@ impl<'a> Fleet<'a> {
         plan.voters.iter().all(|voter| self.has_ended(voter))
     }
 
+    /// Whether an instance in the plan is known to run. After its clock was set back, a machine has an instance with a
+    /// smaller id, so a plan may be neither running nor outlived.
+    pub(super) fn has_running_member(self, plan: &Plan) -> bool {
+        plan.voters.iter().any(|voter| {
+            let known = self.0.member(voter.name.id());
+            known.is_some_and(|it| it.life == voter.instance && it.state == MemberState::Alive)
+        })
+    }
+
     /// The live automatic nodes whose names are not in the plan.
     fn unlisted(self, plan: &Plan) -> impl Iterator<Item = &'a Member> {
         self.0.members().filter(|member| is_automatic(member) && plan.voter(&member.name).is_none())

@@ -137,8 +137,8 @@ impl Spreading {
         }
 
         // A branch with a larger view may have ended without meeting the one that works (V12).
-        let rank = |plan: &Plan| (!fleet.has_outlived(plan), recency(plan));
-        own != plan && rank(plan) > rank(own)
+        let replaces = |older, newer| fleet.has_outlived(newer) && fleet.has_running_member(older);
+        if recency(plan) > recency(own) { !replaces(own, plan) } else { replaces(plan, own) }
     }
 }
 

@@ -237,3 +237,22 @@ fn former_member_skips_an_unknown_epoch() {
     assert!(first_view(None) > EPOCH_VIEWS);
     assert_eq!(first_view(Some(RestartMutation::SkipsNoEpoch)), EPOCH_VIEWS);
 }
+
+/// The newest plan tells restarted members that their view needs them.
+#[test]
+fn older_plan_does_not_win_because_a_clock_was_set_back() {
+    let mut fleet = fleet(4, 1);
+    fleet.resize(3);
+    let observer = fleet.observers()[0];
+    fleet.voters().into_iter().for_each(|i| fleet.kill(i));
+    fleet.run(60_000 * MS);
+
+    let newest = fleet.node(observer).plan().unwrap().clone();
+    let earlier_instance = InstanceId(fleet.node(observer).instance().0 + 1);
+    let voters = vec![roles::Voter::new(name(observer), earlier_instance, None)];
+    let older = roles::Plan { view: newest.view - 1, voters, ..*newest };
+
+    let message = Message::Roles(roles::Message::Plan(older.into()));
+    fleet.input(observer, Input::Message { from: id(0), message });
+    assert_eq!(fleet.node(observer).plan(), Some(&newest));
+}
