@@ -35,9 +35,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7464"
     spec:
-      # The time of --drain, and 90 s to hand over the group. Other containers get SIGTERM while the agent drains: one
+      # The time of --drain, and 130 s for a refused `leave` and the stop. Other containers get SIGTERM while the agent drains: one
       # that runs commands under a lock has to wait for them, too.
-      terminationGracePeriodSeconds: 3690
+      terminationGracePeriodSeconds: 3730
       # With the securityContext of the container, this satisfies the "restricted" Pod Security Standard.
       securityContext:
         runAsUser: 7464

@@ -123,7 +123,7 @@ impl Judge {
 
     /// Returns the excuse for a reader on this machine that has to start again.
     pub(crate) fn if_reset(&self, machine: &str) -> Option<Excuse> {
-        let gives_way = self.has(Fact::Forced) && self.members.borrow().is_former(machine);
+        let gives_way = self.has(Fact::Forced) && self.members.borrow().was_former(machine);
         self.if_forgotten().or(gives_way.then_some(Excuse::ForceResetsReaders))
     }
 

@@ -43,7 +43,7 @@ use crate::{
     view::{Saved, View},
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
-use core::time::Duration;
+use core::{ops::Range, time::Duration};
 use group::{Group, JobProtocol};
 use role::RoleState;
 
@@ -109,8 +109,8 @@ pub struct Stack {
     gossip: Option<Child<Gossip>>,
     values: Option<Child<Values>>,
     role: Option<RoleState>,
-    /// The own rumors below this number belong to the hand-over of the values (K8).
-    handed_rumors: u64,
+    /// The own rumors of a hand-over that no staying neighbour has confirmed (K8).
+    owed_rumors: Range<u64>,
     leaving: bool,
 }
 
@@ -138,7 +138,7 @@ impl Stack {
             group: config.group.map(|group| Group::new(id, group)),
             gossip: config.gossip.map(Gossip::keeping_id).map(Child::new),
             values: None,
-            handed_rumors: 0,
+            owed_rumors: 0..0,
             leaving: false,
         }
     }
@@ -459,6 +459,7 @@ impl Stack {
             matches!(message, gossip::Message::Members { .. } | gossip::Message::Table { .. });
 
         self.drive_gossip(Input::Message { from, message }, cx);
+        self.note_kept_rumors(from);
         if concerns_table {
             self.on_table_changed(cx);
         }

@@ -46,9 +46,10 @@ pub(super) fn view(line: &str) -> Option<(u64, BTreeSet<String>)> {
 
 /// Returns the losses that a line admits.
 pub(super) fn admitted_losses(line: &str) -> impl Iterator<Item = Fact> {
-    const WARNINGS: [(&str, Fact); 3] = [
+    const WARNINGS: [(&str, Fact); 4] = [
         ("values (topics:", Fact::WarnedOfValues),
         ("all published messages", Fact::WarnedOfPublished),
+        ("and published messages", Fact::WarnedOfPublished),
         ("no other agent has confirmed the last messages", Fact::WarnedOfPublished),
     ];
 

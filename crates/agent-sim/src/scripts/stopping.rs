@@ -165,7 +165,7 @@ fn transfer_that_exceeds_the_limit_fails_the_leave_but_not_the_stop() {
         assert!(fleet.join(leave).unwrap_err().to_string().contains("published messages"));
 
         fleet.stop(&[0]);
-        assert!(fleet.has_printed(0, "has taken all published messages in time"));
+        assert!(fleet.has_printed(0, "has saved all published messages in time"));
         fleet.lock(1, "afterwards");
     });
 }

@@ -98,3 +98,16 @@ fn majority_without_disks_goes_on() {
         fleet.lock(diskless[0], "afterwards");
     });
 }
+
+#[test]
+fn last_disk_keeps_the_view_if_another_has_died_unnoticed() {
+    on_fleet(with_disks(2), |fleet| {
+        let diskless = fleet.add_diskless();
+        fleet.cut_power(1);
+        fleet.wait(millis(100));
+        fleet.stop(&[0]);
+        fleet.stop(&[diskless]);
+
+        fleet.start_all(&[0]);
+    });
+}

@@ -224,9 +224,11 @@ impl Gossip {
 
         // An agent that stops hands its data to one other agent, which may then crash or stop, too.
         let has = |fact| self.judge.has_since(write.began, fact);
+        let mut keepers = write.readers.keys().chain([&write.origin]);
+        let is_warned = keepers.any(|machine| self.has_since(write.began, machine, &[warning]));
         if self.kind == Kind::Message && has(Fact::HalfAway) {
             Some(Excuse::MessagesNotOnDisk)
-        } else if has(warning) {
+        } else if is_warned {
             Some(Excuse::WarnedAtStop)
         } else if has(Fact::Crashed) {
             Some(Excuse::OnlyCopyLost)

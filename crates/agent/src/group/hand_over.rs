@@ -42,7 +42,7 @@ impl HandOver<'_> {
         if owed.is_empty() {
             Ok(())
         } else if can_advance(&progress) {
-            Err(format!("no remaining agent has taken all {owed} in time"))
+            Err(format!("no remaining agent has saved all {owed} in time"))
         } else {
             Err(format!("no remaining agent is reachable to keep all {owed}"))
         }
@@ -68,7 +68,7 @@ impl HandOver<'_> {
             let news = tokio::select! {
                 news = node.wait_progress(|it| it.handed_over > handed_over || !can_advance(it)) => news,
                 () = sleep_until(deadline) => None,
-                () = self.links_stall() => None,
+                () = self.lose_patience() => None,
                 () = self.request_confirmations(), if progress.owes_rumors => None,
             };
 
@@ -78,18 +78,15 @@ impl HandOver<'_> {
         progress
     }
 
-    /// Returns when the queues of the links have not shrunk for the time of the patience. On a slow link, that is the only
-    /// sign of progress, because the request for a confirmation waits behind the messages.
-    async fn links_stall(&self) {
-        let mut before = usize::MAX;
+    /// Returns after the time of the patience, once no link has a queue. A link stays up only while it advances, and
+    /// the request for a confirmation waits behind its messages.
+    async fn lose_patience(&self) {
         loop {
-            let queued = self.group.node.links().await.iter().map(|link| link.waiting_bytes).sum();
-            if queued >= before {
+            let is_idle = self.group.node.links().await.iter().all(|link| link.waiting_bytes == 0);
+            sleep(PATIENCE).await;
+            if is_idle {
                 return;
             }
-
-            before = queued;
-            sleep(PATIENCE).await;
         }
     }
 
@@ -102,18 +99,21 @@ impl HandOver<'_> {
     }
 
     async fn owed(&self, progress: Progress) -> Vec<String> {
+        let node = &self.group.node;
+        let stores_rumors =
+            node.brief_status().await.gossip.is_some_and(|gossip| gossip.retained > 0);
+        let topics = node.unkept_topics().await;
+
         let mut owed = Vec::new();
-        if progress.owes_rumors || progress.owes_values {
-            owed.push("published messages".into());
-        }
         if progress.owes_jobs {
             owed.push("job records".into());
         }
-
-        let topics = self.group.node.unkept_topics().await;
         if progress.owes_values && !topics.is_empty() {
             let topics = first_names(&topics.iter().map(Topic::as_str).collect::<Vec<_>>());
             owed.push(format!("values (topics: {topics})"));
+        }
+        if progress.owes_rumors || (progress.owes_values && (stores_rumors || topics.is_empty())) {
+            owed.push("published messages".into());
         }
         owed
     }

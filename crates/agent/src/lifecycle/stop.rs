@@ -4,16 +4,22 @@ use super::{daemon::Daemon, exit::Exit};
 use crate::{args::Agent, state::AgentState, systemd};
 use roundelay::{
     Events, Node,
-    host::process,
+    host::{process, thread::spawn_blocking},
     roles::{Storage, storage_of},
 };
 use roundelay_program::{
     node::{Context, StopLimit, StopStep},
-    output::{counted, first_names},
+    output::{Output, counted, first_names},
 };
 use sd_notify::NotifyState;
-use std::sync::Arc;
-use tokio::time::{Instant, timeout_at};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout_at},
+};
+
+/// The last messages get only this long while holds run out.
+const UNRENEWED_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs the agent until it has a reason to stop, and stops it. Returns that reason, unless the stop was requested.
 pub(super) async fn serve_and_stop(
@@ -52,8 +58,12 @@ struct Stop<'a> {
     /// Set by the first step.
     limit: Option<StopLimit>,
     exit: Option<Exit>,
-    /// Whether the hand-over has given up on messages that were published here.
-    has_lost_messages: bool,
+    /// Ends the process at the limit.
+    backstop: JoinSet<()>,
+    /// The messages of this agent below this number belong to the hand-over.
+    handed_messages: u64,
+    /// Whether commands go on under holds that nobody renews until the next start.
+    has_spared_holders: bool,
     /// Whether a client still works under a lock that ends with this agent.
     has_late_client: bool,
 }
@@ -67,7 +77,9 @@ impl<'a> Stop<'a> {
             state: Arc::clone(&daemon.state),
             limit: None,
             exit: None,
-            has_lost_messages: false,
+            backstop: JoinSet::new(),
+            handed_messages: 0,
+            has_spared_holders: false,
             has_late_client: false,
         }
     }
@@ -79,13 +91,14 @@ impl<'a> Stop<'a> {
             self.node.keep_storage();
         }
 
+        self.handed_messages = self.published().await;
+
         // The successor needs the job records, too.
         let data = self.state.group.begin_hand_over();
         drop(timeout_at(deadline, self.node.hand_over()).await);
 
         let waiting = "waiting for another agent to take the data of this one…";
         if let Err(lack) = self.context.explain_wait(waiting, data.finish(deadline)).await {
-            self.has_lost_messages = self.node.progress().await.owes_rumors;
             self.report_loss(&format!(
                 "{lack}. Any that the others lack are lost, but a data directory keeps values and job records for the next start"
             ))
@@ -112,9 +125,10 @@ impl<'a> Stop<'a> {
 
         let began = Instant::now();
         let time_left = self.limit().time_left();
-        let sessions = &self.state.calls.sessions;
-        systemd::extend_stop_timeout(sessions.stop_time() + time_left);
-        let are_released = sessions.end_all(spares_holds).await;
+        self.allow(self.state.calls.sessions.stop_time() + time_left);
+        self.has_spared_holders = spares_holds && !self.state.calls.grants.names(false).is_empty();
+
+        let are_released = self.state.calls.sessions.end_all(spares_holds).await;
         self.limit().extend(began.elapsed());
 
         // A node that has given way has no locks left that a late client could rely on.
@@ -123,19 +137,26 @@ impl<'a> Stop<'a> {
 
     /// Refuses further messages, and waits until another agent has those that were published since the hand-over.
     async fn pass_on_last_messages(&mut self) {
-        let deadline = self.limit().end_of(StopStep::LastMessages);
+        let deadline = if self.has_spared_holders {
+            Instant::now() + UNRENEWED_WAIT
+        } else {
+            self.limit().end_of(StopStep::LastMessages)
+        };
         self.state.close_messages();
         self.report_stranded_messages().await;
 
         let data = self.state.group.begin_hand_over();
-        if !self.has_lost_messages && !data.finish_messages(deadline).await {
+        let has_news = self.published().await > self.handed_messages;
+        if has_news && !data.finish_messages(deadline).await {
             self.report_loss(
                 "no other agent has confirmed the last messages that were published here",
             )
             .await;
         }
         data.keep();
-        self.state.calls.messages.note_flushed().await;
+
+        let calls = &self.state.calls;
+        calls.messages.note_flushed(calls.drain.result().is_err()).await;
     }
 
     /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.
@@ -146,7 +167,8 @@ impl<'a> Stop<'a> {
         let leaves_others = had_others && node.view().is_some() && self.exit.is_none();
         self.state.calls.messages.earlier_ids.note_group().await;
 
-        self.context.leave_within(node, limit).await?;
+        let left = self.context.leave_within(node, limit).await;
+        left.inspect_err(|error| self.state.calls.drain.note_loss(&error.to_string()))?;
 
         if leaves_others && let Some(text) = farewell(node, args) {
             self.context.output.line(text).await;
@@ -156,7 +178,12 @@ impl<'a> Stop<'a> {
 
     /// Saves the ids of the ordered messages, including those that the node has delivered while it left.
     async fn save_ids(&self) {
-        if let Err(error) = self.state.calls.messages.earlier_ids.save(!self.rejoins()) {
+        let messages = Arc::clone(&self.state.calls.messages);
+        let keeps_history = !self.rejoins();
+
+        if let Ok(Err(error)) =
+            spawn_blocking(move || messages.earlier_ids.save(keeps_history)).await
+        {
             let text = format!(
                 "warning: cannot save the ids of the last ordered messages, so they may be sent again: {error}"
             );
@@ -171,9 +198,7 @@ impl<'a> Stop<'a> {
         if self.has_late_client {
             let text =
                 "a local client did not release its lock, which becomes available when it expires";
-            self.context.output.error(text).await;
-            self.context.output.flush().await;
-            match process::exit(1).await {}
+            fail(&self.context.output, text).await;
         }
 
         self.state.close();
@@ -193,12 +218,29 @@ impl<'a> Stop<'a> {
 impl Stop<'_> {
     /// Returns the limit, which counts from the first call or from `roundelay leave`.
     fn limit(&mut self) -> &mut StopLimit {
-        self.limit.get_or_insert_with(|| {
-            let limit = self.state.calls.drain.leave_limit().unwrap_or_else(StopLimit::start);
-            systemd::extend_stop_timeout(limit.time_left());
+        let limit = self.state.calls.drain.leave_limit().unwrap_or_else(StopLimit::start);
+        if self.limit.is_none() {
+            self.allow(limit.time_left());
             self.context.output.hurry();
-            limit
-        })
+        }
+        self.limit.get_or_insert(limit)
+    }
+
+    /// Gives the rest of the stop this much time. A step overruns it only if the node hangs, and answers no question.
+    fn allow(&mut self, time: Duration) {
+        systemd::extend_stop_timeout(time);
+
+        let output = self.context.output.clone();
+        self.backstop.abort_all();
+        self.backstop.spawn(async move {
+            sleep(time).await;
+            fail(&output, "the agent has not saved its state in time; check the disk").await;
+        });
+    }
+
+    /// Returns the number after the last message that was published here.
+    async fn published(&self) -> u64 {
+        self.node.unconfirmed_span().await.unwrap_or_default().end
     }
 
     /// Whether the operator has retired this agent with `roundelay leave`.
@@ -238,6 +280,13 @@ impl Stop<'_> {
             self.context.output.flush().await;
         }
     }
+}
+
+/// Ends the process with an error, without closing anything.
+async fn fail(output: &Output, text: &str) {
+    output.error(text).await;
+    output.flush().await;
+    match process::exit(1).await {}
 }
 
 /// Says what the operator has to know about the group that a member with a data directory has left behind, if anything.

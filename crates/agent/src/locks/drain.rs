@@ -78,7 +78,7 @@ impl Drain {
     /// Starts to drain, or changes the purpose and the time limit.
     pub(crate) fn start(&self, purpose: Purpose, limit: Duration) {
         let deadline = Instant::now() + limit.min(LIMIT_MAX);
-        self.failure.send_replace(None);
+        self.forget_refusal();
         self.plan.send_replace(Some(Plan { purpose, deadline }));
     }
 
@@ -112,7 +112,7 @@ impl Drain {
     pub(crate) async fn leave(&self) -> Result<(), Status> {
         let limit = StopLimit::start();
         let hand_over = self.group.begin_hand_over();
-        hand_over.finish(limit.end_of(StopStep::HandOver)).await.map_err(|lack| {
+        hand_over.finish(limit.end_of(StopStep::Offer)).await.map_err(|lack| {
             let text = format!(
                 "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
                  will return, run `roundelay forget` for them, or stop this one with SIGTERM"
@@ -121,7 +121,7 @@ impl Drain {
         })?;
 
         hand_over.keep();
-        self.failure.send_replace(None);
+        self.forget_refusal();
         self.leave_limit.get_or_init(|| limit);
         self.shutdown.request();
         Ok(())
@@ -236,6 +236,13 @@ impl Drain {
             let Err(refusal) = left else { return };
             self.failure.send_replace(Some(refusal));
             self.plan.send_replace(None);
+        }
+    }
+
+    /// Forgets why an earlier attempt to leave has failed. A stop that has begun keeps its losses for all callers.
+    fn forget_refusal(&self) {
+        if !self.shutdown.is_requested() {
+            self.failure.send_replace(None);
         }
     }
 

@@ -87,13 +87,14 @@ impl Unconfirmed {
 
 impl Messages {
     /// Notes that the stopping agent no longer waits for confirmations. Its node must still run.
-    pub(crate) async fn note_flushed(&self) {
+    pub(crate) async fn note_flushed(&self, has_loss: bool) {
         // An agent that is its whole group has nobody to pass messages to, so its stop takes them from nobody.
         let is_whole_group = self.node.view().is_some_and(|view| view.len() == 1)
             && self.node.members().await.len() == 1
             && !self.group.is_given_up();
 
-        let span = self.node.unconfirmed_span().await.unwrap_or_default();
+        // After a loss, the confirmations may be those of agents that have stopped, too.
+        let span = self.node.unconfirmed_span().await.filter(|_| !has_loss).unwrap_or_default();
         self.flushed.send_replace(Some(if is_whole_group { u64::MAX } else { span.start }));
     }
 }

@@ -19,6 +19,8 @@ pub(super) const STOP_WINDOW: Duration = Duration::from_secs(1);
 const SEARCH_TIME: Duration = Duration::from_secs(4);
 /// A member waits this long for each step: until a successor joins, until it catches up, and until the others stop.
 const STEP_TIMEOUT: Duration = Duration::from_secs(8);
+/// With a quorum, it waits this long for a member whose commands are slow to stop.
+const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// A member waits at most this long until its successor has joined and caught up.
 pub const HAND_OVER_TIMEOUT: Duration = STEP_TIMEOUT.saturating_mul(2);
 
@@ -72,6 +74,7 @@ pub(crate) struct Progress {
     /// Whether it has a link to another node that takes part in its group.
     pub(crate) has_peer: bool,
     pub(crate) has_quorum: bool,
+    pub(crate) hears_all: bool,
     /// Whether it hears all members, and all have caught up.
     pub(crate) is_settled: bool,
     pub(crate) has_disk: bool,
@@ -151,8 +154,10 @@ impl Departure {
             self.view_since = now;
         }
 
-        let wait = situation.and_then(|situation| self.next_wait(situation, now.since(since), cx));
-        self.wait = wait.filter(|wait| now < self.deadline(*wait, since));
+        self.wait = situation.and_then(|situation| {
+            let wait = self.next_wait(situation, now.since(since), cx)?;
+            (now < self.deadline(wait, since, situation.progress)).then_some(wait)
+        });
         if self.wait == Some(Wait::CommonEnd) && situation.is_some_and(|it| it.progress.is_leaving)
         {
             self.ending_since.get_or_insert(now);
@@ -190,9 +195,10 @@ impl Departure {
     }
 
     /// A new view starts a new step, so that a successor that joins late still has time to catch up.
-    fn deadline(&self, wait: Wait, since: Time) -> Time {
+    fn deadline(&self, wait: Wait, since: Time, progress: Progress) -> Time {
         if wait == Wait::CommonEnd {
-            return self.ending_since.map_or(Time::MAX, |began| began + STEP_TIMEOUT);
+            let timeout = if progress.has_quorum { END_TIMEOUT } else { STEP_TIMEOUT };
+            return self.ending_since.map_or(Time::MAX, |began| began + timeout);
         }
 
         let end_of_step = since.max(self.view_since) + STEP_TIMEOUT;
@@ -235,8 +241,14 @@ impl Departure {
             return Some(Wait::Successor);
         }
 
-        let is_undecided =
-            if all_stop { is_searched || !plan.survives_restart() } else { waited < STOP_WINDOW };
+        let is_undecided = if all_stop {
+            is_searched || !plan.survives_restart()
+        } else if self.keeps_storage && !plan.survives_restart() {
+            // The other members with disks may have died unnoticed.
+            waited < SEARCH_TIME || !progress.is_settled
+        } else {
+            waited < STOP_WINDOW
+        };
         (can_stop && is_undecided).then_some(Wait::Window)
     }
 
@@ -249,7 +261,7 @@ impl Departure {
         let Situation { me, progress, plan, .. } = situation;
         let position = progress.end?;
         let end = (plan.view, position);
-        if progress.is_settled {
+        if progress.hears_all {
             self.keeps_view_until = cx.now() + STOP_WINDOW;
         }
 

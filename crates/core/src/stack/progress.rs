@@ -71,9 +71,13 @@ impl Stack {
         let has_only_copy = values.is_some_and(Values::has_only_copy);
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
-        let unpassed = self.first_unpassed_rumor();
+        // Nodes that leave can have the last copy of a rumor only if no other one remains.
+        let is_leaving = |node: &NodeId| values.is_some_and(|it| it.is_leaving(*node));
+        let all_leave = remaining.iter().all(is_leaving);
+        let unpassed = self.first_owed_rumor(all_leave);
         let is_joining = self.view().is_none() && self.plan().is_none();
-        let mut neighbors = values.into_iter().flat_map(Values::peers).chain(self.view_members());
+        let neighbors = values.into_iter().flat_map(Values::peers).chain(remaining.iter().copied());
+        let mut listeners = neighbors.filter(|node| all_leave || !is_leaving(node));
 
         Progress {
             is_informed: self.is_informed(),
@@ -93,8 +97,9 @@ impl Stack {
             owes_jobs: remaining.iter().any(owes_jobs),
             has_receiver: receivers.any(|node| has_only_copy || self.may_answer(*node)),
             owes_rumors: unpassed.is_some(),
-            has_listener: is_joining || neighbors.any(|it| it != self.id && self.may_answer(it)),
-            handed_over: unpassed.unwrap_or(self.handed_rumors) + values.map_or(0, Values::served),
+            has_listener: is_joining || listeners.any(|node| self.may_answer(node)),
+            handed_over: unpassed.unwrap_or(self.owed_rumors.end)
+                + values.map_or(0, Values::served),
             has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady()),
             knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {
                 self.view_members().all(|member| gossip.member(member).is_some())
@@ -102,18 +107,16 @@ impl Stack {
         }
     }
 
-    /// Returns the first own rumor that the hand-over waits for. Neighbours that leave count only if no other one stays.
-    fn first_unpassed_rumor(&self) -> Option<u64> {
-        let values = self.values().filter(|values| values.hands_over())?;
-        let gossip = self.gossip()?;
+    /// Returns the first own rumor that the hand-over waits for.
+    fn first_owed_rumor(&self, all_leave: bool) -> Option<u64> {
+        let gossip = self.gossip().filter(|_| self.values().is_some_and(Values::hands_over))?;
         if gossip.live_count() == 1 && self.view().is_some_and(|view| view.len() == 1) {
             return None;
         }
 
-        let staying =
-            values.peers().filter(|peer| !values.is_leaving(*peer) && self.may_answer(*peer));
-        let kept = staying.map(|peer| gossip.own_end_at(peer)).max().unwrap_or(u64::MAX);
-        Some(kept.min(gossip.unconfirmed_span().start)).filter(|first| *first < self.handed_rumors)
+        let confirmed = gossip.unconfirmed_span().start;
+        let first = if all_leave { confirmed } else { confirmed.min(self.owed_rumors.start) };
+        (first < self.owed_rumors.end).then_some(first)
     }
 
     /// Returns the nodes that may go on after this one has left, with or without a link. Empty unless it hands over.

@@ -51,7 +51,17 @@ impl Stack {
             && gossip.machine.stores_rumors()
         {
             values.machine.hand_over_rumors();
-            self.handed_rumors = gossip.machine.unconfirmed_span().end;
+            self.owed_rumors.end = gossip.machine.unconfirmed_span().end;
+        }
+    }
+
+    /// Notes which rumors of the hand-over a neighbour has, unless it leaves as well.
+    pub(super) fn note_kept_rumors(&mut self, peer: NodeId) {
+        if !self.owed_rumors.is_empty()
+            && let Some((values, gossip)) = self.values().zip(self.gossip())
+            && !values.is_leaving(peer)
+        {
+            self.owed_rumors.start = gossip.own_end_at(peer).max(self.owed_rumors.start);
         }
     }
 

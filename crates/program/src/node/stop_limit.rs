@@ -11,6 +11,8 @@ const RESERVE: Duration = Duration::from_secs(10);
 /// The steps of a stop that wait for other machines or for the disk, in their order.
 #[derive(Clone, Copy, Debug)]
 pub enum StopStep {
+    /// `roundelay leave` waits for the data to be taken while the agent can still stay.
+    Offer,
     /// Other agents take the place and the data of this one.
     HandOver,
     /// They take the messages that were published since.

@@ -43,6 +43,7 @@ impl Group {
         Some(Progress {
             has_peer: self.has_own_peer(),
             has_quorum: change.reaches_quorum(),
+            hears_all: change.is_steady(),
             is_settled: change.is_settled(),
             has_disk: saves_holds && !lacks_disk(change.config().life),
             is_leaving: self.leaving != Leaving::No,
