@@ -17,7 +17,6 @@ use crate::{
     Shutdown, Usage,
     args::Security,
     files::{Peer, Peers},
-    log::TARGET,
     output::{Output, Report},
 };
 use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError, host::net::lookup_host};
@@ -79,7 +78,6 @@ impl Context {
     pub async fn leave_within(&self, node: &Node, limit: StopLimit) -> anyhow::Result<()> {
         let leaving = self.explain_wait("leaving…", node.leave());
         if timeout_at(limit.end_of(StopStep::Leave), leaving).await.is_err() {
-            tracing::warn!(target: TARGET, "left before the others had confirmed it");
             node.halt();
             let is_saved = timeout_at(limit.end_of(StopStep::Save), node.leave()).await.is_ok();
             anyhow::ensure!(is_saved, "the node has not saved its state in time; check the disk");

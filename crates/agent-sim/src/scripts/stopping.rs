@@ -171,6 +171,30 @@ fn transfer_that_exceeds_the_limit_fails_the_leave_but_not_the_stop() {
 }
 
 #[test]
+fn stop_does_not_wait_for_dead_members_that_have_had_a_message() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.publish_report(0, 1);
+        fleet.wait(secs(5));
+        (1..3).for_each(|at| fleet.kill(at));
+
+        fleet.terminate(0);
+        assert!(fleet.run_until(secs(7), |fleet| !fleet.is_running(0)));
+    });
+}
+
+#[test]
+fn leave_reports_the_loss_of_a_stop_that_has_begun() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.cut_off(&[0]);
+        fleet.publish_report(0, 1);
+        fleet.terminate(0);
+
+        let leave = fleet.leave(0);
+        assert!(fleet.join(leave).unwrap_err().to_string().contains("are lost"));
+    });
+}
+
+#[test]
 fn message_from_the_last_moment_is_passed_on() {
     on_fleet(Setup::of(2), |fleet| {
         fleet.throttle(1, 100_000);

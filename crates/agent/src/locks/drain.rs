@@ -112,13 +112,18 @@ impl Drain {
     pub(crate) async fn leave(&self) -> Result<(), Status> {
         let limit = StopLimit::start();
         let hand_over = self.group.begin_hand_over();
-        hand_over.finish(limit.end_of(StopStep::Offer)).await.map_err(|lack| {
+        let offered = hand_over.finish(limit.end_of(StopStep::Offer)).await;
+
+        // An agent that has got a signal cannot stay. Its stop reports the loss.
+        if let Err(lack) = offered
+            && !self.shutdown.is_requested()
+        {
             let text = format!(
                 "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
                  will return, run `roundelay forget` for them, or stop this one with SIGTERM"
             );
-            refused(Code::FailedPrecondition, text)
-        })?;
+            return Err(refused(Code::FailedPrecondition, text));
+        }
 
         hand_over.keep();
         self.forget_refusal();

@@ -64,6 +64,33 @@ impl Stack {
         let values = self.values();
         let is_only_member = self.view().is_some_and(|view| view.len() == 1);
 
+        Progress {
+            is_informed: self.is_informed(),
+            has_member_without_values: self.has_member_without_values(),
+            has_compared: values
+                .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
+            has_source: values.is_none_or(|it| it.sources().any(|peer| self.is_up(peer))),
+            is_isolated: values
+                .is_some_and(|it| !is_only_member && !it.peers().any(|peer| self.is_up(peer))),
+            lacks_since: values.and_then(Values::lacks_since),
+            misses_values: values.is_some_and(Values::misses_values),
+            changes: values.map_or(0, |it| it.table().end()),
+            has_rumors: gossip.is_none_or(Gossip::has_caught_up),
+            fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
+            has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
+            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady()),
+            knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {
+                self.view_members().all(|member| gossip.member(member).is_some())
+            }),
+            ..self.hand_over_progress()
+        }
+    }
+
+    /// Returns the part of the progress that says what others still need from this node.
+    fn hand_over_progress(&self) -> Progress {
+        let gossip = self.gossip();
+        let values = self.values();
+
         let remaining = self.remaining_nodes();
         let owes_values = |node: &NodeId| values.is_some_and(|it| it.owes(*node));
         let owes_jobs = |node: &NodeId| self.owes_jobs(*node);
@@ -79,31 +106,22 @@ impl Stack {
         let neighbors = values.into_iter().flat_map(Values::peers).chain(remaining.iter().copied());
         let mut listeners = neighbors.filter(|node| all_leave || !is_leaving(node));
 
+        // Rumors that another node has had are not worth the wait for one that is down.
+        let has_values = values.is_some_and(|it| it.table().end() > 0);
+        let has_unconfirmed = gossip.is_some_and(|it| !it.unconfirmed_span().is_empty());
+        let is_awaited =
+            |node, is_patient| self.is_up(node) || (is_patient && self.may_answer(node));
+
         Progress {
-            is_informed: self.is_informed(),
-            has_member_without_values: self.has_member_without_values(),
-            has_compared: values
-                .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
-            has_source: values.is_none_or(|it| it.sources().any(|peer| self.is_up(peer))),
-            is_isolated: values
-                .is_some_and(|it| !is_only_member && !it.peers().any(|peer| self.is_up(peer))),
-            lacks_since: values.and_then(Values::lacks_since),
-            misses_values: values.is_some_and(Values::misses_values),
-            changes: values.map_or(0, |it| it.table().end()),
-            has_rumors: gossip.is_none_or(Gossip::has_caught_up),
-            fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
-            has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
             owes_values: remaining.iter().any(owes_values),
             owes_jobs: remaining.iter().any(owes_jobs),
-            has_receiver: receivers.any(|node| has_only_copy || self.may_answer(*node)),
+            has_receiver: receivers
+                .any(|node| has_only_copy || is_awaited(*node, has_values || owes_jobs(node))),
             owes_rumors: unpassed.is_some(),
-            has_listener: is_joining || listeners.any(|node| self.may_answer(node)),
+            has_listener: is_joining || listeners.any(|node| is_awaited(node, has_unconfirmed)),
             handed_over: unpassed.unwrap_or(self.owed_rumors.end)
                 + values.map_or(0, Values::served),
-            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady()),
-            knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {
-                self.view_members().all(|member| gossip.member(member).is_some())
-            }),
+            ..Progress::default()
         }
     }
 

@@ -137,6 +137,9 @@ impl Executor {
     /// Ends a leave that is out of time, after the core has saved what it can.
     pub(super) fn halt(&mut self) {
         self.command(Command::Halt);
+        if !self.has_stopped {
+            tracing::warn!("left before the others had confirmed it");
+        }
         self.stop();
     }
 
