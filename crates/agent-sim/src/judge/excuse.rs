@@ -15,6 +15,8 @@ pub(crate) enum Excuse {
     HolderCutOff,
     /// A healthy holder has lost a lock that it had got around the failure of another machine.
     NotYetAHold,
+    /// A healthy holder has lost its lock, because two other machines have failed within its time to live.
+    SecondFailure,
     /// A crash has cost ordered messages or their ids, and the group has announced that.
     AnnouncedLoss,
     /// Without a key, restarted members cannot ask each other for the ids of earlier messages.
@@ -63,6 +65,7 @@ impl Excuse {
             Self::MessagesBeforeForceVanish
             | Self::ForceResetsReaders
             | Self::AdvisedForceFails
+            | Self::SecondFailure
             | Self::IdsNeedKey
             | Self::HolderForgotten
             | Self::StartByWrongClock

@@ -17,6 +17,8 @@ use tokio::time::sleep;
 
 /// A holder goes on for this time after the loss of its lock. The manual grants it about a sixth of the lease.
 const TIME_TO_STOP: Duration = millis(700);
+/// The default time to live, by the slowest clock.
+const TIME_TO_LIVE: Duration = millis(11_200);
 const PERMITS: u16 = 2;
 
 const FAILURES: [Fact; 4] = [Fact::AskedToStop, Fact::Stopped, Fact::Crashed, Fact::Impaired];
@@ -172,9 +174,14 @@ impl Locks {
             .iter()
             .any(|entry| FAILURES.contains(&entry.fact) && entry.time <= granted + BEFORE_FAILURE);
 
+        let mut recent = self.judge.since(trace::now().saturating_sub(TIME_TO_LIVE));
+        recent.retain(|entry| matches!(entry.fact, Fact::Crashed | Fact::Impaired));
+        let has_two_failures = recent.iter().any(|entry| entry.machine != recent[0].machine);
+
         let excuse = is_cut_off
             .then_some(Excuse::HolderCutOff)
-            .or(is_ordinary.then_some(Excuse::NotYetAHold));
+            .or(is_ordinary.then_some(Excuse::NotYetAHold))
+            .or(has_two_failures.then_some(Excuse::SecondFailure));
         self.judge.fail_unless(excuse, error);
     }
 }
