@@ -25,6 +25,8 @@ pub(crate) struct Terminal {
     pub(crate) parser: vt100::Parser,
     /// Everything that was printed, including control sequences.
     output: Vec<u8>,
+    /// The length of the output when the last key was pressed.
+    answered: usize,
 }
 
 impl Terminal {
@@ -41,7 +43,14 @@ impl Terminal {
                 && send.send(buffer[..length].to_vec()).is_ok()
             {}
         });
-        Self { script, keys, bytes, parser: vt100::Parser::default(), output: Vec::new() }
+        Self {
+            script,
+            keys,
+            bytes,
+            parser: vt100::Parser::default(),
+            output: Vec::new(),
+            answered: 0,
+        }
     }
 
     /// Runs the program on a terminal with 80 columns and 24 rows, and then prints the terminal's
@@ -63,6 +72,9 @@ impl Terminal {
     }
 
     pub(crate) fn press(&mut self, keys: &str) {
+        if !keys.is_empty() {
+            self.answered = self.output.len();
+        }
         self.keys.write_all(keys.as_bytes()).unwrap();
     }
 
@@ -75,9 +87,9 @@ impl Terminal {
         self.wait(text, |screen| shown(screen).contains(text));
     }
 
-    /// Waits until the program prints this prompt in its new output, and then presses these keys.
+    /// Waits until the program has printed this prompt since the last key, and then presses these keys.
     pub(crate) fn answer(&mut self, prompt: &str, keys: &str) {
-        let start = self.output.len();
+        let start = self.answered;
         self.read_until(prompt, |it| String::from_utf8_lossy(&it.output[start..]).contains(prompt));
         self.press(keys);
     }
