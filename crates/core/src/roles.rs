@@ -30,8 +30,8 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-pub use departure::HAND_OVER_TIMEOUT;
 pub(crate) use departure::{Exit, Progress};
+pub use departure::{HAND_OVER_TIMEOUT, LEAVE_PATIENCE};
 pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;

@@ -283,6 +283,13 @@ impl Stack {
             || self.role.as_ref().is_some_and(|role| role.roles.machine.awaits_others())
     }
 
+    /// Returns whether other nodes still work on the leave of this one, so that waiting for them can help.
+    #[doc(hidden)]
+    pub fn is_leave_advancing(&self) -> bool {
+        self.has_slow_transfers()
+            || self.group.as_ref().is_some_and(|group| group.change.machine.works_with_others())
+    }
+
     /// Returns whether gossip accepts another rumor.
     pub fn accepts_rumors(&self) -> bool {
         self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()

@@ -28,7 +28,7 @@ use std::{
     pin::pin,
     time::Duration,
 };
-use tokio::time::{timeout, timeout_at};
+use tokio::time::{sleep_until, timeout, timeout_at};
 
 /// After this time, a message says what a stop waits for.
 const NOTICE_DELAY: Duration = Duration::from_millis(500);
@@ -76,12 +76,10 @@ impl Context {
 
     /// Like [`Self::leave`], as the end of a longer stop.
     pub async fn leave_within(&self, node: &Node, limit: StopLimit) -> anyhow::Result<()> {
-        let leaving = self.explain_wait("leaving…", node.leave());
-        if timeout_at(limit.end_of(StopStep::Leave), leaving).await.is_err() {
-            node.halt();
-            let is_saved = timeout_at(limit.end_of(StopStep::Save), node.leave()).await.is_ok();
-            anyhow::ensure!(is_saved, "the node has not saved its state in time; check the disk");
-        }
+        let leaving = node.leave_until(sleep_until(limit.end_of(StopStep::Leave)));
+        let leaving = self.explain_wait("leaving…", leaving);
+        let is_saved = timeout_at(limit.end_of(StopStep::Save), leaving).await.is_ok();
+        anyhow::ensure!(is_saved, "the node has not saved its state in time; check the disk");
 
         if let Some(failure) = node.failure() {
             anyhow::bail!("the node has stopped: {failure}");

@@ -267,16 +267,29 @@ impl Node {
     /// All guards lose their locks immediately ([`Guard::lost`](crate::Guard::lost)). Other nodes get these
     /// locks as soon as the guards are dropped, and otherwise when the lease expires.
     pub async fn leave(&self) {
-        self.requests().send_now(Request::Leave);
+        self.requests().send_now(Request::Leave { is_patient: false });
 
         let mut stopped = self.shared().stopped.subscribe();
         stopped.wait_for(|stopped| *stopped).await.expect("this handle keeps the sender");
     }
 
-    /// Makes a [leave](Node::leave) stop waiting for other nodes. The node still saves its state.
+    /// Like [`Node::leave`], but waits for other nodes as long as that makes progress. When `limit` completes, the node
+    /// saves its state and stops.
     #[doc(hidden)]
-    pub fn halt(&self) {
-        self.requests().send_now(Request::Halt);
+    pub async fn leave_until(&self, limit: impl Future<Output = ()>) {
+        self.requests().send_now(Request::Leave { is_patient: true });
+
+        tokio::select! {
+            () = self.leave() => return,
+            () = limit => self.requests().send_now(Request::Halt),
+        }
+        self.leave().await;
+    }
+
+    /// Returns the number of the view that still lists this node, if it has stopped before the others let it go.
+    #[doc(hidden)]
+    pub fn abandoned_view(&self) -> Option<u64> {
+        self.shared().abandoned_view.get().copied()
     }
 
     /// Returns the reason, if this node has stopped by itself.

@@ -82,7 +82,7 @@ pub(crate) enum Request {
     /// Asks whether the join addresses lead only to other groups.
     FindOtherGroup(oneshot::Sender<Option<Contact>>),
     /// Leaves the group, then stops.
-    Leave,
+    Leave { is_patient: bool },
     /// Ends a leave at once.
     Halt,
     /// Stops without leaving.

@@ -70,6 +70,8 @@ pub(crate) struct Shared {
     /// The first group in the history of the current one, or 0.
     pub(crate) origin: AtomicU64,
     pub(crate) stopped: watch::Sender<bool>,
+    /// The view that still lists this node, if its leave has run out of time.
+    pub(crate) abandoned_view: OnceLock<u64>,
     /// The reason, if the node has stopped by itself.
     pub(crate) failure: OnceLock<Failure>,
     /// The files of the data directory, if there is one.
@@ -132,6 +134,7 @@ impl Shared {
             plan: watch::Sender::new(None),
             origin: AtomicU64::new(0),
             stopped: watch::Sender::new(false),
+            abandoned_view: OnceLock::new(),
             failure: OnceLock::new(),
             dir_check,
             tls,

@@ -17,6 +17,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout_at},
 };
+use tracing::debug;
 
 /// The last messages get only this long while holds run out.
 const UNRENEWED_WAIT: Duration = Duration::from_secs(1);
@@ -86,6 +87,7 @@ impl<'a> Stop<'a> {
 
     /// Waits until the group can do without the place and the data of this agent (R10, K8).
     async fn hand_over(&mut self) {
+        debug!("stop: handing over");
         let deadline = self.limit().end_of(StopStep::HandOver);
         if !self.is_for_good() {
             self.node.keep_storage();
@@ -117,6 +119,8 @@ impl<'a> Stop<'a> {
 
     /// Stops the commands whose locks the next instance cannot continue, and waits for them.
     async fn end_locks(&mut self) {
+        debug!("stop: ending the locks");
+
         // The clients of an observer have their holds from the branch that works, even if its node gives way (V12).
         let keeps_group = !self.rejoins()
             || (self.node.observes() && self.winning_branch().is_some())
@@ -137,6 +141,7 @@ impl<'a> Stop<'a> {
 
     /// Refuses further messages, and waits until another agent has those that were published since the hand-over.
     async fn pass_on_last_messages(&mut self) {
+        debug!("stop: passing on the last messages");
         let deadline = if self.has_spared_holders {
             Instant::now() + UNRENEWED_WAIT
         } else {
@@ -161,6 +166,7 @@ impl<'a> Stop<'a> {
 
     /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.
     async fn leave_group(&mut self, args: &Agent) -> anyhow::Result<()> {
+        debug!("stop: leaving the group");
         let limit = *self.limit();
         let node = &self.node;
         let had_others = node.members().await.len() + node.former_members().await.len() > 1;
@@ -170,7 +176,13 @@ impl<'a> Stop<'a> {
         let left = self.context.leave_within(node, limit).await;
         left.inspect_err(|error| self.state.calls.drain.note_loss(&error.to_string()))?;
 
-        if leaves_others && let Some(text) = farewell(node, args) {
+        if let Some(view) = node.abandoned_view().filter(|_| self.is_for_good()) {
+            self.report_loss(&format!(
+                "the agent has stopped, but no majority has confirmed that it leaves view {view}. Keep this machine, and \
+                 start its agent again if `roundelay doctor` on another one misses it"
+            ))
+            .await;
+        } else if leaves_others && let Some(text) = farewell(node, args) {
             self.context.output.line(text).await;
         }
         Ok(())
@@ -178,6 +190,7 @@ impl<'a> Stop<'a> {
 
     /// Saves the ids of the ordered messages, including those that the node has delivered while it left.
     async fn save_ids(&self) {
+        debug!("stop: saving the ids");
         let messages = Arc::clone(&self.state.calls.messages);
         let keeps_history = !self.rejoins();
 

@@ -242,6 +242,15 @@ impl ViewChange {
         self.node.leaving >= Leaving::Done
     }
 
+    /// Whether this node can change its view together with others, or a member still needs it to install the next one.
+    pub(crate) fn works_with_others(&self) -> bool {
+        match &self.role {
+            Role::Member(member) => self.node.quorum && !member.mute && !member.peers.is_empty(),
+            Role::Outside(outside) => outside.is_awaited,
+            Role::None => false,
+        }
+    }
+
     /// Whether this node and a quorum could hear each other at the last check.
     pub(crate) fn reaches_quorum(&self) -> bool {
         self.node.quorum

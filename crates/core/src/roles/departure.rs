@@ -23,6 +23,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// A member waits at most this long until its successor has joined and caught up.
 pub const HAND_OVER_TIMEOUT: Duration = STEP_TIMEOUT.saturating_mul(2);
+/// The driver ends a leaving node that has made no progress for this time.
+#[doc(hidden)]
+pub const LEAVE_PATIENCE: Duration = Duration::from_secs(4);
 
 /// The departure of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

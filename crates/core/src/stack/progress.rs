@@ -88,27 +88,27 @@ impl Stack {
 
     /// Returns the part of the progress that says what others still need from this node.
     fn hand_over_progress(&self) -> Progress {
-        let gossip = self.gossip();
-        let values = self.values();
+        let values = self.values().filter(|values| values.hands_over());
+        let Some((values, gossip)) = values.zip(self.gossip()) else { return Progress::default() };
 
-        let remaining = self.remaining_nodes();
-        let owes_values = |node: &NodeId| values.is_some_and(|it| it.owes(*node));
+        let remaining = self.remaining_nodes(values, gossip);
+        let owes_values = |node: &NodeId| values.owes(*node);
         let owes_jobs = |node: &NodeId| self.owes_jobs(*node);
         // For an own change, even a lost link is worth the wait.
-        let has_only_copy = values.is_some_and(Values::has_only_copy);
+        let has_only_copy = values.has_only_copy();
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
         // Nodes that leave can have the last copy of a rumor only if no other one remains.
-        let is_leaving = |node: &NodeId| values.is_some_and(|it| it.is_leaving(*node));
+        let is_leaving = |node: &NodeId| values.is_leaving(*node);
         let all_leave = remaining.iter().all(is_leaving);
-        let unpassed = self.first_owed_rumor(all_leave);
+        let unpassed = self.first_owed_rumor(gossip, all_leave);
         let is_joining = self.view().is_none() && self.plan().is_none();
-        let neighbors = values.into_iter().flat_map(Values::peers).chain(remaining.iter().copied());
+        let neighbors = values.peers().chain(remaining.iter().copied());
         let mut listeners = neighbors.filter(|node| all_leave || !is_leaving(node));
 
         // Rumors that another node has had are not worth the wait for one that is down.
-        let has_values = values.is_some_and(|it| it.table().end() > 0);
-        let has_unconfirmed = gossip.is_some_and(|it| !it.unconfirmed_span().is_empty());
+        let has_values = values.table().end() > 0;
+        let has_unconfirmed = !gossip.unconfirmed_span().is_empty();
         let is_awaited =
             |node, is_patient| self.is_up(node) || (is_patient && self.may_answer(node));
 
@@ -119,15 +119,13 @@ impl Stack {
                 .any(|node| has_only_copy || is_awaited(*node, has_values || owes_jobs(node))),
             owes_rumors: unpassed.is_some(),
             has_listener: is_joining || listeners.any(|node| is_awaited(node, has_unconfirmed)),
-            handed_over: unpassed.unwrap_or(self.owed_rumors.end)
-                + values.map_or(0, Values::served),
+            handed_over: unpassed.unwrap_or(self.owed_rumors.end) + values.served(),
             ..Progress::default()
         }
     }
 
     /// Returns the first own rumor that the hand-over waits for.
-    fn first_owed_rumor(&self, all_leave: bool) -> Option<u64> {
-        let gossip = self.gossip().filter(|_| self.values().is_some_and(Values::hands_over))?;
+    fn first_owed_rumor(&self, gossip: &Gossip, all_leave: bool) -> Option<u64> {
         if gossip.live_count() == 1 && self.view().is_some_and(|view| view.len() == 1) {
             return None;
         }
@@ -137,11 +135,8 @@ impl Stack {
         (first < self.owed_rumors.end).then_some(first)
     }
 
-    /// Returns the nodes that may go on after this one has left, with or without a link. Empty unless it hands over.
-    fn remaining_nodes(&self) -> Vec<NodeId> {
-        let values = self.values().filter(|values| values.hands_over());
-        let Some((values, gossip)) = values.zip(self.gossip()) else { return Vec::new() };
-
+    /// Returns the nodes that may go on after this one has left, with or without a link.
+    fn remaining_nodes(&self, values: &Values, gossip: &Gossip) -> Vec<NodeId> {
         let mut nodes: BTreeSet<NodeId> = self.view_members().collect();
         nodes.extend(values.peers().filter(|peer| self.may_answer(*peer)));
 

@@ -23,7 +23,7 @@ pub enum StopStep {
     Save,
 }
 
-/// The time at which a stop has to be over.
+/// The deadline of a stop.
 #[derive(Clone, Copy, Debug)]
 pub struct StopLimit(Instant);
 

@@ -4,6 +4,7 @@ use super::executor::Executor;
 use crate::{lease::Lease, request::Incoming};
 use roundelay_core::{
     Time,
+    roles::LEAVE_PATIENCE,
     stack::{Command, Stack},
     tokenring,
 };
@@ -11,13 +12,13 @@ use std::time::Duration;
 
 /// How long a leaving node waits for earlier requests of the application.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long leaving may take while no other node is known to need the time.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How far a node has got with leaving.
 #[derive(Default)]
 pub(super) struct Departure {
     phase: Phase,
+    /// Whether the application has a time limit of its own, so that the node may stay as long as it makes progress.
+    pub(super) is_patient: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl Departure {
         match self.phase {
             Phase::Staying => None,
             Phase::Finishing(since) => Some(since + FINISH_TIMEOUT),
-            Phase::HandingOver(since) => Some(since + LEAVE_TIMEOUT),
+            Phase::HandingOver(since) => Some(since + LEAVE_PATIENCE),
         }
     }
 
@@ -74,13 +75,16 @@ impl Departure {
             Phase::Finishing(since) if is_overdue || has_finished_requests(incoming, executor) => {
                 self.hand_over(since, executor);
             }
-            // The time limit begins when the view can change.
-            Phase::HandingOver(_) if executor.stack().has_slow_transfers() => {
+            Phase::HandingOver(_) if self.may_wait(executor.stack()) => {
                 self.phase = Phase::HandingOver(now);
             }
             Phase::HandingOver(_) if is_overdue => executor.halt(),
             _ => {}
         }
+    }
+
+    fn may_wait(&self, stack: &Stack) -> bool {
+        if self.is_patient { stack.is_leave_advancing() } else { stack.has_slow_transfers() }
     }
 
     fn hand_over(&mut self, since: Time, executor: &mut Executor) {

@@ -139,6 +139,9 @@ impl Executor {
         self.command(Command::Halt);
         if !self.has_stopped {
             tracing::warn!("left before the others had confirmed it");
+            if let Some(view) = self.stack().view() {
+                self.shared.abandoned_view.get_or_init(|| view.number);
+            }
         }
         self.stop();
     }

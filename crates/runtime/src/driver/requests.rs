@@ -217,7 +217,8 @@ impl RequestHandler {
             // The node itself.
             Request::Inspect(read) => read(executor.stack()),
             Request::Links(reply) => drop(reply.send(link_statuses(executor))),
-            Request::Leave => {
+            Request::Leave { is_patient } => {
+                self.departure.is_patient |= is_patient;
                 self.departure.begin(executor.now(), &self.incoming, &self.shared.lease);
             }
             Request::Halt => executor.halt(),
