@@ -50,31 +50,21 @@ excuses! {
         Stranded,
         /// Members with older rules wait for an observer that does not know that they have admitted it.
         UnknownView,
-        /// An orderly stop has left the group to machines without disks, and these have stopped, too.
-        LostInStop,
         /// Backups have replaced all records of the newest view.
         LostInRestore,
     }
     Waived {
-        /// The group went on only when machines returned that had left it.
+        /// A member missed the view without a leaver during the faults, and went on only when that machine returned.
         WaitForLeaver,
         /// A majority of the disks waited for the others, because a member has older rules.
         WaitBesideOldMember,
         /// A majority of the disks waited for the others, because a fixed member without a log counts as durable.
         WaitBesideFixedMember,
-        /// The time limit ended a node that had begun to leave during the faults.
-        LeaveTimeoutInFaults,
-        /// The time limit ended a node that was leaving on a reliable network.
-        LeaveTimeout,
-        /// A member left before it had a successor, in a fleet with older rules, mixed storage or snapshots.
-        EarlyHandOver,
-        /// All members of such a fleet left, and the observers did not have to take over.
-        MixedDeparture,
-        /// A fleet with older rules did not have to keep its view in a stop, or a power failure or `leave` has left a member without a disk in it.
-        MixedShutdown,
+        /// A stop was like a crash, because a member has older rules: it found no successor, or did not keep the view.
+        StopBesideOldMember,
         /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
         SizeBesideOldMember,
-        /// A hand-over or a replacement in a mixed fleet had no holder that had to go on.
+        /// An incident had no holder that had to go on, because a member with older rules knows no holds.
         NoHolder,
         /// All members had logs, and a view began with a loss after `force` or a lost disk.
         LossWithLogs,

@@ -267,11 +267,6 @@ impl Scenario {
         order.is_some_and(|order| order.durable)
     }
 
-    /// Whether joiners ask for snapshots. All nodes have the same setting.
-    pub(crate) fn has_snapshots(&self) -> bool {
-        self.group_config().and_then(|group| group.order.as_ref()).is_some_and(|it| it.snapshots)
-    }
-
     /// Returns the number of grants in one turn. All nodes of a group have the same setting.
     pub fn turn(&self) -> usize {
         self.group_config().and_then(|group| group.lock.as_ref()).map_or(1, |lock| lock.turn)

@@ -1,12 +1,9 @@
 //! Nodes that leave. In a fleet, they take the steps of an agent, and have its time limits.
 
 use super::{Control, POLL_INTERVAL, Run};
-use crate::{dice::ms, excuse::Excuse, invariant::Instance, system::SystemUnderTest};
+use crate::{dice::ms, invariant::Instance, system::SystemUnderTest};
 use core::time::Duration;
 use roundelay_core::{id::NodeId, roles, stack::Command, time::Time};
-
-/// The driver ends a leaving node after this time without slow transfers.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl<P: SystemUnderTest> Run<'_, P> {
     /// Lets a running node begin to stop, as after SIGTERM.
@@ -44,18 +41,18 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         self.sim.command(who.node, Command::Leave);
         if self.scenario.fleet.is_some() {
-            self.limit_leave(who, self.deadline(who.node, LEAVE_TIMEOUT));
+            self.limit_leave(who, self.deadline(who.node, roles::LEAVE_PATIENCE));
         }
     }
 
-    /// Ends a leaving node whose time is up, or checks it again later.
+    /// Ends a leaving node that makes no progress, or checks it again later.
     pub(super) fn limit_leave(&mut self, who: Instance, mut until: Time) {
         if !self.is_alive(who) || self.goals.has_left(who) {
             return;
         }
 
-        if self.sim.machine(who.node).is_some_and(|it| it.node().has_slow_transfers()) {
-            until = self.deadline(who.node, LEAVE_TIMEOUT);
+        if self.sim.machine(who.node).is_some_and(|it| it.node().is_leave_advancing()) {
+            until = self.deadline(who.node, roles::LEAVE_PATIENCE);
         }
         let now = self.sim.now();
         if now < until {
@@ -63,9 +60,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return;
         }
 
-        let excuse =
-            if self.has_incidents { Excuse::LeaveTimeout } else { Excuse::LeaveTimeoutInFaults };
-        self.excuses.note(excuse);
         self.sim.command(who.node, Command::Halt);
         self.control(now + ms(1), Control::Stop(who));
     }

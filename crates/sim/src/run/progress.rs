@@ -22,7 +22,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         loop {
             let standstill = self.reach_goals(Self::explain_standstill)?;
-            has_waited |= standstill.is_some();
+            has_waited |= standstill.is_some() && !self.lists_leaver();
 
             let needs_leavers = standstill.is_some() || self.running().is_empty();
             if !needs_leavers || !self.restart_leavers() {
@@ -160,6 +160,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     fn has_stopped(&self, node: NodeId) -> bool {
         !self.sim.runs(node) || self.goals.has_left(self.instances[&node])
+    }
+
+    /// Whether a stopped machine is still a member: it was the last one, or has crashed while it left.
+    fn lists_leaver(&self) -> bool {
+        let last = self.goals.views_since(0).last();
+        let mut members = last.iter().flat_map(|view| view.members.iter()).map(Instance::of);
+        members.any(|who| self.leavers.contains(&who) && self.has_stopped(who.node))
     }
 
     /// Starts the machines that have left, with their disks. Returns false if there are none.

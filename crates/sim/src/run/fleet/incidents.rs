@@ -8,7 +8,7 @@ use crate::{
     dice::{Dice, ms},
     excuse::Excuse,
     fault::Fault,
-    goal::{FILLED, Goal, HOLD_ANSWERED, ONE_VIEW, RESIZED, STABLE, SURVIVES},
+    goal::{FILLED, Goal, HOLD_ANSWERED, RESIZED, STABLE, SURVIVES},
     network::Rule,
     run::{Failure, Run},
     scenario::{HoldAction, HoldTask, Incident, Intervention, Machine, Protocols, Usage},
@@ -179,8 +179,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
             run.await_exit(&members)
         };
 
-        if self.is_mixed() {
-            self.excuses.note(Excuse::MixedDeparture);
+        if self.has_old_machine() {
+            self.excuses.note(Excuse::StopBesideOldMember);
             leave(self, dice)?;
             return self.restart_after_stop(&members);
         }
@@ -227,7 +227,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
                     run.excuses.note(Excuse::Crash);
                     run.leave(node);
                 }
-                run.expect(ONE_VIEW, "a machine does not leave", |run| !run.sim.runs(node))?;
+                run.await_exit(&[node])?;
                 run.await_working_group()?;
                 run.goals.counts.replaced += 1;
             }
@@ -373,12 +373,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn skip(&mut self, incident: Excuse) -> Outcome {
         self.excuses.note(incident);
         Ok(())
-    }
-
-    /// Whether a leaver may go without a successor. The remaining members determine which storage that needs (R2), and no
-    /// leaver waits for one that is still looking for a snapshot.
-    pub(super) fn is_mixed(&self) -> bool {
-        self.has_old_machine() || !self.has_equal_storage() || self.scenario.has_snapshots()
     }
 
     pub(super) fn has_old_machine(&self) -> bool {

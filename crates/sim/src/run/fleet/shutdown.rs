@@ -38,22 +38,14 @@ impl<P: SystemUnderTest> Run<'_, P> {
             run.await_exit(&leavers)
         };
 
-        // The first successor may have better storage, which makes the other observers unfit (R2).
-        let kind = |node: &NodeId| self.scenario.machine(*node);
-        let is_mixed =
-            self.is_mixed() || candidates.iter().any(|it| kind(it) != kind(&candidates[0]));
-        if is_mixed {
-            self.excuses.note(Excuse::NoHolder);
+        if self.has_old_machine() {
+            self.excuses.note(Excuse::StopBesideOldMember);
             leave(self, dice)?;
-        } else {
-            self.keeping_state(dice, leave)?;
-        }
-
-        let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
-        if is_mixed && !is_redundant {
-            self.excuses.note(Excuse::EarlyHandOver);
             return self.restart_after_stop(&leavers);
         }
+
+        self.keeping_state(dice, leave)?;
+        let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
     }
 
@@ -67,6 +59,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         let machines = dice.shuffled(self.running().into_iter().map(|who| who.node));
         let has_old_machine = self.has_old_machine();
+        let first = self.view_number();
         self.send_last_messages();
 
         match shutdown {
@@ -76,23 +69,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let last = self.last_saved_view();
-        let is_on_disks = last.members.iter().all(|member| self.has_disk(member.id));
-        let keeps_view = shutdown == Shutdown::Together && !has_old_machine;
-        if keeps_view {
-            self.ensure(
-                STOPS_TOGETHER,
-                "a common stop leaves a member without a disk",
-                is_on_disks,
-            )?;
-        } else if shutdown == Shutdown::Together || !is_on_disks {
-            self.excuses.note(Excuse::MixedShutdown);
+        if shutdown != Shutdown::PowerFailure && has_old_machine {
+            self.excuses.note(Excuse::StopBesideOldMember);
+        } else if shutdown != Shutdown::PowerFailure {
+            self.check_storage(shutdown, first, &last)?;
         }
-        if !is_on_disks {
+        if 2 * self.stopped_disks(&last).len() <= last.len() {
             return self.restart_after_stop(&machines);
         }
 
         self.restart_majority(&last, &machines, dice)?;
-        if keeps_view {
+        if shutdown == Shutdown::Together && !has_old_machine {
             let mut disks = members.iter().filter(|node| self.has_disk(**node));
             let is_whole = disks.all(|node| last.position(*node).is_some());
             self.ensure(STOPS_TOGETHER, "members that stop together leave their view", is_whole)?;
@@ -109,13 +96,21 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Ok(())
     }
 
+    /// A stop must leave the group on disks. Only a majority without disks goes on when a single member stops (R11).
+    fn check_storage(&self, shutdown: Shutdown, first: u64, last: &View) -> Outcome {
+        let disks = |view: &View| view.members.iter().filter(|it| self.has_disk(it.id)).count();
+        let outvotes_disks = |view: &View| disks(view) > 0 && 2 * disks(view) < view.len();
+
+        let may_move =
+            shutdown == Shutdown::OneByOne && self.goals.views_since(first).any(outvotes_disks);
+        let is_kept = disks(last) == last.len();
+        self.ensure(STOPS_TOGETHER, "a stop leaves a member without a disk", is_kept || may_move)
+    }
+
     /// Starts machines that have stopped. The group must continue, unless it depends on some without disks.
     pub(super) fn restart_after_stop(&mut self, machines: &[NodeId]) -> Outcome {
         self.restart_all(machines);
-        self.standstill = match self.reach_goals(Self::explain_standstill)? {
-            Some(Excuse::MajorityLost) => Some(Excuse::LostInStop),
-            other => other,
-        };
+        self.standstill = self.reach_goals(Self::explain_standstill)?;
         Ok(())
     }
 
@@ -156,8 +151,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// Starts a majority of the last view and some other machines, which must continue.
     fn restart_majority(&mut self, last: &View, machines: &[NodeId], dice: &mut Dice) -> Outcome {
-        let mut listed = dice.shuffled(last.members.iter().map(|member| member.id));
-        listed.retain(|node| !self.sim.runs(*node));
+        let mut listed = dice.shuffled(self.stopped_disks(last));
         listed.truncate(last.len() / 2 + 1);
         for node in machines {
             if !self.sim.runs(*node) && (listed.contains(node) || dice.chance(500)) {
@@ -213,7 +207,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             if !self.members().is_empty() {
                 self.await_working_group()?;
             }
-            self.leave(*node);
+            self.terminate(*node);
             self.await_exit(&[*node])?;
         }
         Ok(())
@@ -269,10 +263,22 @@ impl<P: SystemUnderTest> Run<'_, P> {
         Ok(None)
     }
 
+    /// Waits until these machines have ended. Each one that leaves must complete that, since the network is reliable.
     pub(super) fn await_exit(&mut self, nodes: &[NodeId]) -> Outcome {
         self.expect(ONE_VIEW, "a machine does not stop", |run| {
             nodes.iter().all(|node| !run.sim.runs(*node))
-        })
+        })?;
+
+        let instances = nodes.iter().map(|node| self.instances[node]);
+        let mut leavers = instances.filter(|who| self.leavers.contains(who));
+        let have_left = leavers.all(|who| self.goals.has_left(who));
+        self.ensure(ONE_VIEW, "the time limit ends a machine before it has left", have_left)
+    }
+
+    /// Returns the members of a view that do not run, and have a disk.
+    fn stopped_disks(&self, view: &View) -> Vec<NodeId> {
+        let members = view.members.iter().map(|member| member.id);
+        members.filter(|node| self.has_disk(*node) && !self.sim.runs(*node)).collect()
     }
 
     fn has_disk(&self, node: NodeId) -> bool {
