@@ -25,6 +25,15 @@ use std::{
 
 const DNS_NAME: &str = "fleet.test";
 
+/// The steps of a stop that can wait, as an agent logs them.
+pub(crate) const STOP_STEPS: [&str; 5] = [
+    "handing over",
+    "ending the locks",
+    "passing on the last messages",
+    "leaving the group",
+    "saving the ids",
+];
+
 pub(crate) struct Fleet {
     pub(crate) setup: Setup,
     pub(crate) judge: Rc<Judge>,
@@ -44,6 +53,8 @@ struct Host {
     is_gone: bool,
     agent: Option<(Arc<Process>, mpsc::Receiver<String>)>,
     request: Request,
+    /// The index in [`STOP_STEPS`], while its agent stops.
+    step: Option<usize>,
     /// Whether its agent has had a reason to end with an error, such as a full disk.
     may_fail: bool,
     /// The flags and the output of its last agent.
@@ -91,6 +102,7 @@ impl Fleet {
             is_gone: false,
             agent: None,
             request: Request::Run,
+            step: None,
             may_fail: false,
             flags: Vec::new(),
             printed: Vec::new(),
@@ -126,6 +138,13 @@ impl Fleet {
         self.hosts.iter().any(is_stopping) || self.leaves.iter().any(|it| it.ending().is_none())
     }
 
+    /// Waits until an agent that stops has reached this step. Returns whether it is still in it.
+    pub(crate) fn await_step(&mut self, at: usize, step: usize) -> bool {
+        let is_reached = |fleet: &Self| !fleet.is_running(at) || fleet.hosts[at].step >= Some(step);
+        self.run_until(Duration::from_secs(30), is_reached);
+        self.hosts[at].step == Some(step)
+    }
+
     /// Whether the last agent of a machine has printed this text.
     pub(crate) fn has_printed(&self, at: usize, text: &str) -> bool {
         self.hosts[at].printed.iter().any(|line| line.contains(text))
@@ -148,7 +167,7 @@ impl Fleet {
 
     pub(crate) fn terminate(&mut self, at: usize) {
         if let Some(agent) = self.agent(at) {
-            self.note(at, "SIGTERM");
+            self.note_signal(at, "SIGTERM");
             self.ask(at, Request::Stop);
             agent.terminate();
         }
@@ -156,7 +175,7 @@ impl Fleet {
 
     pub(crate) fn kill(&mut self, at: usize) {
         if let Some(agent) = self.agent(at) {
-            self.note(at, "SIGKILL");
+            self.note_signal(at, "SIGKILL");
             self.world.kill(&agent);
             self.supervise(at);
         }
@@ -273,6 +292,11 @@ impl Fleet {
             host.printed.push(line);
         }
 
+        if let Some(step) = trace::take_step(&agent.name) {
+            let index = STOP_STEPS.iter().position(|known| *known == step);
+            host.step = Some(index.expect("STOP_STEPS has all steps"));
+        }
+
         let Some(ending) = agent.ending() else { return };
         trace::note(format!("{name} has ended: {ending:?}"));
         if let Ending::Exit(code) = ending
@@ -287,6 +311,7 @@ impl Fleet {
 
         let variables = lock(&agent.variables).clone();
         host.agent = None;
+        host.step = None;
         if host.storage == Storage::Memory {
             self.judge.record(self.name(at), Fact::LostData);
         }
@@ -372,6 +397,13 @@ impl Fleet {
     fn impair(&self, at: usize, fault: &str) {
         self.note(at, fault);
         self.judge.record(self.name(at), Fact::Impaired);
+    }
+
+    fn note_signal(&self, at: usize, signal: &str) {
+        match self.hosts[at].step {
+            Some(step) => self.note(at, &format!("{signal} while {}", STOP_STEPS[step])),
+            None => self.note(at, signal),
+        }
     }
 
     fn note(&self, at: usize, action: &str) {

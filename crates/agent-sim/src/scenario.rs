@@ -1,6 +1,12 @@
 //! Draws a fleet and its faults from a seed. No fault asks whether the group can bear it.
 
-use crate::{dice::Dice, fleet::Setup, judge::Outcome, secs, trial::Trial};
+use crate::{
+    dice::Dice,
+    fleet::{STOP_STEPS, Setup},
+    judge::Outcome,
+    secs,
+    trial::Trial,
+};
 use std::cmp::min_by_key;
 
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +18,8 @@ enum Fault {
     Leave,
     Kill,
     TerminateOrKill,
+    /// SIGTERM, and another signal in one of the steps of the stop.
+    InterruptStop,
     PowerCut,
     /// A new machine starts, and the old one is discarded as soon as its agent has stopped.
     Replace,
@@ -20,12 +28,13 @@ enum Fault {
     LoseDisk,
     Partition,
     BrokenLink,
+    SlowUplink,
     Freeze,
     SlowDisk,
     FullDisk,
 }
 
-const FAULTS: [Fault; 17] = [
+const FAULTS: [Fault; 19] = [
     Fault::TerminateAll,
     Fault::Terminate,
     Fault::Terminate,
@@ -33,6 +42,7 @@ const FAULTS: [Fault; 17] = [
     Fault::Leave,
     Fault::Kill,
     Fault::TerminateOrKill,
+    Fault::InterruptStop,
     Fault::PowerCut,
     Fault::Replace,
     Fault::Destroy,
@@ -40,6 +50,7 @@ const FAULTS: [Fault; 17] = [
     Fault::Partition,
     Fault::Partition,
     Fault::BrokenLink,
+    Fault::SlowUplink,
     Fault::Freeze,
     Fault::SlowDisk,
     Fault::FullDisk,
@@ -102,10 +113,16 @@ impl Scenario {
         };
         let spacing = self.dice.pick(&[0, 0, 100, 1_000, 4_000]);
 
-        for &at in &victims {
+        for (count, &at) in victims.iter().enumerate() {
             let fleet = &mut self.trial.fleet;
+            if count > 0 {
+                fleet.wait(self.dice.time(&[spacing]));
+            }
+
             match fault {
-                Fault::Terminate | Fault::TerminateAll => fleet.terminate(at),
+                Fault::Terminate | Fault::TerminateAll | Fault::InterruptStop => {
+                    fleet.terminate(at)
+                }
                 Fault::Restart => {
                     self.stop(at);
                     self.trial.start(at);
@@ -131,11 +148,17 @@ impl Scenario {
                     let ends = self.dice.sample(fleet.present(), 2);
                     fleet.cut_link(ends[0], ends[1]);
                 }
+                Fault::SlowUplink => fleet.throttle(at, self.dice.pick(&[10_000, 100_000])),
                 Fault::Freeze => fleet.freeze(at),
                 Fault::SlowDisk => fleet.slow_down_disk(at, self.dice.time(&[500, 6_000])),
                 Fault::FullDisk => fleet.fill_disk(at),
             }
-            self.trial.fleet.wait(self.dice.time(&[spacing]));
+        }
+
+        if let (Fault::InterruptStop, Some(&at)) = (fault, victims.last()) {
+            let fleet = &mut self.trial.fleet;
+            fleet.await_step(at, self.dice.below(STOP_STEPS.len()));
+            if self.dice.one_in(3) { fleet.terminate(at) } else { fleet.kill(at) }
         }
     }
 

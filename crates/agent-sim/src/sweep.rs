@@ -143,7 +143,7 @@ impl Summary {
     fn print(&self) {
         println!();
         for (what, count) in &self.counts {
-            println!("{what:32} {count:7}");
+            println!("{what:44} {count:7}");
         }
 
         println!("\n{:40} {:>7} {:>7}  first seeds", "excuse", "runs", "budget");

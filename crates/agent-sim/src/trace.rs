@@ -1,6 +1,8 @@
 //! The true time of a run, and its log: what the operator does, agents print and clients see.
 
-use std::{cell::RefCell, env, fmt::Display, io, path::Path, time::Duration};
+use std::{
+    cell::RefCell, collections::BTreeMap, env, fmt::Display, io, path::Path, time::Duration,
+};
 use tracing::subscriber::{DefaultGuard, set_default};
 
 #[derive(Default)]
@@ -12,6 +14,8 @@ struct Trace {
     /// The directory of the run, which differs each time.
     root: String,
     lines: Vec<String>,
+    /// The step of a stop that each process has logged last.
+    steps: BTreeMap<String, String>,
 }
 
 thread_local! {
@@ -23,12 +27,18 @@ pub(crate) fn begin(root: &Path) -> DefaultGuard {
     TRACE.set(Trace { root: format!("{}/", root.display()), ..Trace::default() });
 
     let filter = env::var("LOG").unwrap_or_else(|_| "warn".into());
+    let filter = format!("{filter},roundelay_agent::lifecycle::stop=debug");
     let lines = tracing_subscriber::fmt().without_time().with_ansi(false).with_target(false);
     set_default(lines.with_env_filter(filter).with_writer(|| LogWriter).finish())
 }
 
 pub(crate) fn lines() -> Vec<String> {
     TRACE.with_borrow(|trace| trace.lines.clone())
+}
+
+/// Returns the step that a stopping agent has entered since the last call.
+pub(crate) fn take_step(process: &str) -> Option<String> {
+    TRACE.with_borrow_mut(|trace| trace.steps.remove(process))
 }
 
 pub(crate) fn now() -> Duration {
@@ -61,6 +71,9 @@ pub(crate) fn note(text: impl Display) -> String {
         let text = text.trim().replace(&trace.root, "");
         let line = format!("{:7.2} {speaker:11} {text}", trace.now.as_secs_f64());
 
+        if let Some(step) = text.strip_prefix("DEBUG stop: ") {
+            trace.steps.insert(speaker.into(), step.into());
+        }
         if !trace.is_muted {
             trace.lines.push(line.clone());
         }

@@ -2,7 +2,7 @@
 
 use super::{on_fleet, under_load};
 use crate::{
-    fleet::{Fleet, List, Program, Setup, Storage, calls},
+    fleet::{Fleet, List, Program, STOP_STEPS, Setup, Storage, calls},
     judge::Excuse,
     millis, secs,
     trial::Trial,
@@ -208,19 +208,61 @@ fn message_from_the_last_moment_is_passed_on() {
 }
 
 #[test]
-fn signals_during_a_common_stop_cost_no_confirmed_data() {
-    let setup = Setup { storage: Storage::Durable, latency: millis(60), ..Setup::of(3) };
+fn signals_in_each_step_cost_no_confirmed_data() {
+    let setup = Setup {
+        storage: Storage::Durable,
+        latency: millis(60),
+        disk_delay: millis(50),
+        ..Setup::of(3)
+    };
+
     let excuses = under_load(setup, |trial| {
-        for (round, delay) in (0..600).step_by(100).enumerate() {
-            let fleet = &mut trial.fleet;
-            (0..3).for_each(|at| fleet.terminate(at));
-            fleet.wait(millis(delay));
-            fleet.kill(round % 3);
-            (0..3).for_each(|at| fleet.terminate(at));
-            assert!(trial.recover());
+        for (step, name) in STOP_STEPS.iter().enumerate() {
+            // A step passes in no time unless the clients happen to give it work.
+            let is_hit = (0..10).any(|attempt| {
+                let fleet = &mut trial.fleet;
+                let stopping = if (step + attempt) % 2 == 0 { 0..3 } else { 0..1 };
+                fleet.wait(secs(1));
+                stopping.for_each(|at| fleet.terminate(at));
+
+                for earlier in 0..step {
+                    fleet.await_step(0, earlier);
+                    fleet.terminate(0);
+                }
+                let is_hit = fleet.await_step(0, step);
+                fleet.kill(0);
+                assert!(trial.recover());
+                is_hit
+            });
+            assert!(is_hit, "the agent was never killed while {name}");
         }
     });
     assert!(!excuses.contains(&Excuse::NeedsForce));
+}
+
+#[test]
+fn stop_waits_for_a_view_change_that_a_failure_delays() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(5) }, |fleet| {
+        // The two that remain are a majority only if the leaver sees the change through.
+        fleet.terminate(4);
+        fleet.wait(millis(900));
+        fleet.freeze(0);
+        fleet.wait(secs(2));
+        fleet.freeze(1);
+
+        fleet.stop(&[4]);
+        fleet.lock(2, "afterwards");
+    });
+}
+
+#[test]
+fn leave_without_a_majority_says_that_the_group_may_need_the_machine() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.cut_off(&[0]);
+
+        let leave = fleet.leave(0);
+        assert!(fleet.join(leave).unwrap_err().to_string().contains("Keep this machine"));
+    });
 }
 
 #[test]

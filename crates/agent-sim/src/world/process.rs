@@ -39,7 +39,7 @@ pub(crate) enum Ending {
 pub(crate) struct Process {
     pub(crate) machine: Arc<Machine>,
     pub(crate) variables: Mutex<BTreeMap<String, String>>,
-    name: String,
+    pub(crate) name: String,
     owner: Owner,
     network: Arc<Mutex<Network>>,
     /// The start, on the clock of the runtime and on the boot clock.
