@@ -98,8 +98,8 @@ impl LockTable {
 
     /// The locks with holds that nobody renews. Every member knows all of them.
     pub(crate) async fn unrenewed(&self) -> v1::LocksResponse {
-        let mut known = self.node.known_holds(Bound::Unbounded, usize::MAX).await;
-        known.retain(|listed| holds::lacks_renewals(&listed.hold, listed.expires_in));
+        let mut known = self.node.holds_where(holds::lacks_renewals).await;
+        known.sort_by(|a, b| a.hold.lock.cmp(&b.hold.lock));
         known.truncate(UNRENEWED_MAX);
         v1::LocksResponse { locks: infos_of_holds(&known), ..Default::default() }
     }

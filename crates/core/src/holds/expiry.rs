@@ -16,7 +16,8 @@ use core::time::Duration;
 /// When each hold expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Expiry {
-    ends: BTreeMap<HoldId, Time>,
+    ends: BTreeMap<HoldId, End>,
+    /// The holds by [`End::queued`].
     by_time: BTreeSet<(Time, HoldId)>,
     /// The holds whose timers have started in full, because this member has missed their last renewal (L10).
     estimates: BTreeSet<HoldId>,
@@ -24,26 +25,45 @@ pub(super) struct Expiry {
     alarm: Option<Time>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct End {
+    time: Time,
+    /// The place in the queue, which is never after `time`. A hold is renewed many times before it gets to the front,
+    /// so it moves only then.
+    queued: Time,
+}
+
 impl Expiry {
     pub(super) fn end_of(&self, id: HoldId) -> Option<Time> {
-        self.ends.get(&id).copied()
+        self.ends.get(&id).map(|end| end.time)
     }
 
-    pub(super) fn set(&mut self, id: HoldId, end: Time) {
+    /// Returns all ends, in the order of their ids.
+    pub(super) fn ends(&self) -> impl Iterator<Item = (HoldId, Time)> {
+        self.ends.iter().map(|(id, end)| (*id, end.time))
+    }
+
+    pub(super) fn set(&mut self, id: HoldId, time: Time) {
+        if let Some(end) = self.ends.get_mut(&id).filter(|end| end.queued <= time) {
+            end.time = time;
+            self.estimates.remove(&id);
+            return;
+        }
+
         self.remove(id);
-        self.ends.insert(id, end);
-        self.by_time.insert((end, id));
+        self.ends.insert(id, End { time, queued: time });
+        self.by_time.insert((time, id));
     }
 
     pub(super) fn remove(&mut self, id: HoldId) {
         if let Some(end) = self.ends.remove(&id) {
-            self.by_time.remove(&(end, id));
+            self.by_time.remove(&(end.queued, id));
             self.estimates.remove(&id);
         }
     }
 
     pub(super) fn remaining(&self, now: Time) -> Vec<(HoldId, Duration)> {
-        self.ends.iter().map(|(id, end)| (*id, end.since(now))).collect()
+        self.ends().map(|(id, end)| (id, end.since(now))).collect()
     }
 
     /// Lets other members shorten this timer, until it is set again.
@@ -68,20 +88,34 @@ impl Expiry {
 
     /// Sets the timer for the first end. A renewal leaves the timer as it is, so it may fire in vain.
     pub(super) fn set_alarm(&mut self, cx: &mut Cx<'_>) {
-        let Some((first, _)) = self.by_time.first() else { return };
-        if self.alarm.is_some_and(|alarm| alarm <= *first) {
-            return;
-        }
+        let alarm = self.alarm;
+        let is_unwatched = |end| alarm.is_none_or(|alarm| end < alarm);
+        let Some((first, _)) = self.first_if(is_unwatched) else { return };
 
-        self.alarm = Some(*first);
+        self.alarm = Some(first);
         // A timer of zero would fire at the end of the batch.
         cx.set_timer(Timer::Expiry, first.since(cx.now()).max(Duration::from_nanos(1)));
     }
 
     fn take_expired(&mut self, now: Time) -> Option<HoldId> {
-        let (_, id) = *self.by_time.first().filter(|(end, _)| *end <= now)?;
+        let (_, id) = self.first_if(|end| end <= now)?;
         self.remove(id);
         Some(id)
+    }
+
+    /// Returns the first end if it `is_early` enough. Renewed holds in front of it move to their places.
+    fn first_if(&mut self, is_early: impl Fn(Time) -> bool) -> Option<(Time, HoldId)> {
+        loop {
+            let (queued, id) = *self.by_time.first().filter(|(queued, _)| is_early(*queued))?;
+            let end = self.ends.get_mut(&id).expect("only timers are in the queue");
+            if end.time == queued {
+                return Some((queued, id));
+            }
+
+            end.queued = end.time;
+            self.by_time.pop_first();
+            self.by_time.insert((end.time, id));
+        }
     }
 
     /// Panics if an invariant is violated, given the number of holds.
@@ -122,6 +156,19 @@ impl Holds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn holds_expire_at_their_last_ends() {
+        let at = Time::from_nanos;
+        let mut expiry = Expiry::default();
+        for (id, end) in [(1, 10), (2, 20), (3, 30), (1, 50), (3, 15), (1, 40)] {
+            expiry.set(HoldId(id), at(end));
+        }
+
+        let expired = (0..60).filter_map(|now| Some((expiry.take_expired(at(now))?.0, now)));
+        assert_eq!(expired.collect::<Vec<_>>(), [(3, 15), (2, 20), (1, 40)]);
+        expiry.check_invariants(0, false);
+    }
 
     /// The answer of another member may be older than the renewal.
     #[test]

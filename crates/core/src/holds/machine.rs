@@ -135,6 +135,19 @@ impl Holds {
         self.table.holds()
     }
 
+    /// Like [`Self::all`], with the [expiry](Self::expiry) of each hold. This is faster than looking them up.
+    pub fn all_with_expiry(&self) -> impl Iterator<Item = (&Hold, Option<Time>)> {
+        let mut ends = self.expiry.ends().peekable();
+
+        self.all().map(move |hold| {
+            debug_assert!(
+                ends.peek().is_none_or(|(id, _)| *id >= hold.id),
+                "only holds have timers"
+            );
+            (hold, ends.next_if(|(id, _)| *id == hold.id).map(|(_, end)| end))
+        })
+    }
+
     /// Returns the number of holds.
     pub fn count(&self) -> usize {
         self.table.len()

@@ -70,8 +70,9 @@ impl Node {
 
         self.list_holds(move |holds| {
             let now = asked + queued.elapsed();
-            let left = |hold: &Hold| holds.expiry(hold.id).unwrap_or(Time::ZERO).since(now);
-            holds.all().filter(|hold| accepts(hold, left(hold))).cloned().collect()
+            let left = |end: Option<Time>| end.unwrap_or(Time::ZERO).since(now);
+            let accepted = holds.all_with_expiry().filter(|(hold, end)| accepts(hold, left(*end)));
+            accepted.map(|(hold, _)| hold.clone()).collect()
         })
         .await
     }
