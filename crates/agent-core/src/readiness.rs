@@ -19,7 +19,7 @@ use roundelay_core::{
 /// A previous group finds an agent within this time, because it dials absent members every two seconds.
 pub const DISCOVERY_TIME: Duration = Duration::from_secs(3);
 /// The longest interval between two calls of [`Readiness::on_progress`].
-pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(1250);
 
 /// A longer interval shows that the agent was suspended.
 const PAUSE_MIN: Duration = Duration::from_secs(3);
@@ -248,7 +248,7 @@ impl Readiness {
         self.progress
     }
 
-    /// Returns the next time at which [`Self::on_progress`] may end a catch-up without any news.
+    /// Returns when to call [`Self::on_progress`] again, because a wait that delays the catch-up ends.
     pub fn next_timer(&self, now: Time) -> Option<Time> {
         self.alone_until.into_iter().chain([self.resumes_until]).filter(|time| now < *time).min()
     }

@@ -49,7 +49,6 @@ mod server;
 mod state;
 mod status;
 mod systemd;
-mod ticks;
 
 pub use self::http::{dashboard, guarded};
 pub use lifecycle::{hosted, reload::ReadSettings, run};

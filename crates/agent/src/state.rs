@@ -153,6 +153,7 @@ impl AgentState {
                 calls.drain.exit_when_done(),
                 calls.status.roster.run(),
                 calls.messages.earlier_ids.run(),
+                calls.group.follow_node(),
                 calls.group.watch_clock(),
                 events::record(&calls.node, &calls.group.events),
                 picture.run()

@@ -168,6 +168,13 @@ impl Node {
         }
     }
 
+    /// Waits until the node reports its [progress](Node::progress). It does so about once per second, but only when it
+    /// runs anyway, so the caller needs a time limit.
+    #[doc(hidden)]
+    pub async fn next_progress_report(&self) -> Progress {
+        self.shared().progress.next_report().await
+    }
+
     /// Reads the values of all neighbors again. After an outage, [`Progress::has_compared`] then tells when this node has them.
     pub fn compare_values(&self) {
         self.requests().send_now(Request::Values(Command::Compare));

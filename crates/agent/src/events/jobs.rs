@@ -1,16 +1,18 @@
 //! Records failed runs. A member finds them in its table of jobs, and an observer knows those of its own clients.
 
-use crate::{event_log::EventLog, ticks};
+use crate::event_log::EventLog;
 use roundelay::{
     LockName, Node,
     host::clock::wall_ms,
     jobs::{Job, Run},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+/// The pause after each reading, so that many changes cause few readings.
+const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
-    let mut ticks = ticks::each_second();
-
     loop {
         node.wait_role(false).await;
         let since_ms = wall_ms();
@@ -28,7 +30,7 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
 
             known = jobs.into_iter().map(|job| (job.name.clone(), job)).collect();
 
-            ticks.tick().await;
+            sleep(PAUSE).await;
             tokio::select! {
                 () = changed => {}
                 () = node.wait_role(true) => {}

@@ -1,7 +1,7 @@
 //! Records lost and broken locks. The agents of the holder and of the person who breaks a lock report it. Every member
 //! also watches the holds, because a dead machine reports nothing.
 
-use crate::{event_log::EventLog, locks::holds::lacks_renewals, ticks};
+use crate::{event_log::EventLog, locks::holds::lacks_renewals};
 use roundelay::{
     Node,
     holds::{Listed, State},
@@ -18,7 +18,6 @@ const PAUSE_PER_HOLD: Duration = Duration::from_micros(200);
 const LAST_MOMENT: Duration = Duration::from_millis(200);
 
 pub(super) async fn record(node: &Node, log: &EventLog) {
-    let mut ticks = ticks::each_second();
     let mut before = Vec::new();
 
     loop {
@@ -33,11 +32,9 @@ pub(super) async fn record(node: &Node, log: &EventLog) {
             holds.clear();
         }
 
+        sleep(pause(&holds)).await;
         if holds.is_empty() {
-            ticks.tick().await;
             node.wait_any_hold().await;
-        } else {
-            sleep(pause(&holds)).await;
         }
         before = if node.observes() { Vec::new() } else { holds };
     }

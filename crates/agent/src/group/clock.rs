@@ -1,7 +1,6 @@
 //! Finds out whether the other agents accept the clock of this machine after it has jumped ahead (A5).
 
 use super::{GroupState, observer::ANSWER_TIMEOUT};
-use crate::ticks;
 use roundelay::host::clock::since_epoch;
 use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::boot;
@@ -16,9 +15,9 @@ pub(super) fn offset() -> Duration {
 impl GroupState {
     /// Checks the clock after each jump. Never returns.
     pub(crate) async fn watch_clock(&self) {
-        let mut ticks = ticks::each_second();
+        let mut changes = self.changes();
         for round in 0.. {
-            ticks.tick().await;
+            let _ = changes.changed().await;
 
             let offset = offset();
             if self.read(Readiness::has_clock_jumped)

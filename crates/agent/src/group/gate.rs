@@ -1,13 +1,16 @@
 //! Gives the facts about this agent to its [`Readiness`], and makes calls wait for the answer.
 
 use super::{GroupState, clock, stray};
-use roundelay::Standing;
+use roundelay::{Standing, core::stack::Progress};
 use roundelay_agent_core::readiness::{
-    Doubt, Facts, JoinCheck, Need, Path, Reaction, Readiness, Reason, Verdict,
+    Doubt, Facts, JoinCheck, Need, PROGRESS_INTERVAL, Path, Reaction, Readiness, Reason, Verdict,
 };
 use roundelay_client::api::{readiness::Subject, refused, unavailable, v1, versions};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tonic::{Code, Status};
 
 impl GroupState {
@@ -25,11 +28,43 @@ impl GroupState {
         read(&self.readiness.borrow(), &facts)
     }
 
+    /// Reports each change of the view, the majority or the catch-up, and each regular report of the node.
+    pub(crate) fn changes(&self) -> watch::Receiver<Readiness> {
+        self.readiness.subscribe()
+    }
+
+    /// Takes the regular reports of the node, and each step of a catch-up. Never returns.
+    pub(crate) async fn follow_node(&self) {
+        let readers_wait = |it: &Readiness| {
+            it.caught_up(self.node.now()).is_err_and(|doubt| doubt.until.is_some())
+        };
+
+        loop {
+            let catch_up = async {
+                drop(self.changes().wait_for(readers_wait).await);
+                Box::pin(self.settle(Need::Values)).await
+            };
+            let report = tokio::select! {
+                report = timeout(PROGRESS_INTERVAL, self.node.next_progress_report()) => report.ok(),
+                _ = catch_up => None,
+            };
+
+            self.refresh_with(report).await;
+            self.readiness.send_modify(|_| {});
+        }
+    }
+
     /// Asks the node for its progress.
     pub(crate) async fn refresh(&self) {
-        // A progress from before the request to compare must not arrive after it.
+        self.refresh_with(None).await;
+    }
+
+    async fn refresh_with(&self, report: Option<Progress>) {
+        // A progress from before the request to compare must not arrive after it. A report may be that old, so it
+        // counts only if it repeats the known progress.
         let _turn = self.refreshing.lock().await;
-        let progress = self.node.progress().await;
+        let known = self.readiness.borrow().progress();
+        let progress = if report == Some(known) { known } else { self.node.progress().await };
         let facts = self.facts();
 
         self.readiness.send_if_modified(|readiness| {
@@ -49,7 +84,7 @@ impl GroupState {
     /// Waits while the doubt about a need is one to wait for, and returns the verdict then.
     pub(crate) async fn settle(&self, need: Need) -> Verdict {
         let needs_progress = matches!(need, Need::Retain | Need::Values | Need::Group | Need::Jobs);
-        let mut changes = self.readiness.subscribe();
+        let mut changes = self.changes();
         let mut member = self.route.upstream().changes();
 
         loop {

@@ -1,6 +1,6 @@
 //! Looks for a second group among the machines that `--join` lists. Both groups would grant the same locks.
 
-use crate::{join_list::JoinList, ticks};
+use crate::join_list::JoinList;
 use futures_util::future::join_all;
 use roundelay::{Node, Standing};
 use roundelay_client::{
@@ -13,9 +13,12 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
-const SECONDS_PER_LOOK: u32 = 5;
+const LOOK_PAUSE: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of unknown machines that one round asks, and the most that are reported.
 const ASKED_MAX: usize = 16;
@@ -40,9 +43,8 @@ impl SecondGroup {
 
     /// Looks again and again while this agent is a member, and logs when it finds a group. Never returns.
     pub(super) async fn watch(&self, output: &Output) {
-        let mut ticks = ticks::each_nth(SECONDS_PER_LOOK);
         loop {
-            ticks.tick().await;
+            sleep(LOOK_PAUSE).await;
             // Observers may be thousands. They report what their members find.
             let grants = self.node.view().is_some() && self.node.standing() == Standing::Clear;
             let found = if grants { self.look().await } else { Vec::new() };

@@ -24,8 +24,8 @@ use tonic::{Code, Status};
 
 /// The most locks that a report names.
 const NAMES_MAX: usize = 100;
-/// The interval between checks for a change to report.
-const POLL: Duration = Duration::from_millis(200);
+/// Locks that end within this time share one report.
+const REPORT_DELAY: Duration = Duration::from_millis(200);
 /// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 
@@ -171,16 +171,20 @@ impl Drain {
     pub(crate) fn changes(self: Arc<Self>) -> impl Stream<Item = v1::Draining> {
         stream::unfold((self, None), |(drain, reported)| async move {
             loop {
+                let mut plans = drain.plan.subscribe();
+                let locks_changed = drain.locks_changed();
+
                 let status = drain.status()?;
-                let deadline = (*drain.plan.borrow())?.deadline;
+                let deadline = (*plans.borrow())?.deadline;
                 let now = Some((status.locks.clone(), deadline, status.left_ms == 0));
                 if now != reported && !status.locks.is_empty() {
                     return Some((status, (drain, now)));
                 }
 
-                match status.left_ms {
-                    0 => sleep(POLL).await,
-                    _ => sleep_until(deadline.min(Instant::now() + POLL)).await,
+                tokio::select! {
+                    _ = plans.changed() => {}
+                    () = locks_changed => {}
+                    () = sleep_until(deadline), if status.left_ms > 0 => {}
                 }
             }
         })
@@ -248,6 +252,20 @@ impl Drain {
     fn forget_refusal(&self) {
         if !self.shutdown.is_requested() {
             self.failure.send_replace(None);
+        }
+    }
+
+    /// Waits until the locks of this machine may differ from those at the time of this call.
+    fn locks_changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut grants = self.grants.changes();
+        let mut orphans = self.holds.watch_orphans();
+
+        async move {
+            tokio::select! {
+                _ = grants.changed() => {}
+                _ = orphans.changed() => {}
+            }
+            sleep(REPORT_DELAY).await;
         }
     }
 

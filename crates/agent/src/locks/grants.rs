@@ -306,6 +306,10 @@ impl Grants {
         self.all.borrow().clients.values().map(|held| held.stop_time).max().unwrap_or_default()
     }
 
+    pub(super) fn changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
+        self.all.subscribe()
+    }
+
     /// Waits until clients hold no locks.
     pub(crate) async fn all_released(&self) {
         let _ = self.all.subscribe().wait_for(|all| all.locks.is_empty()).await;

@@ -215,10 +215,13 @@ impl LocalHolds {
         self.orphans().into_iter().map(|orphan| orphan.lock).collect()
     }
 
+    pub(super) fn watch_orphans(&self) -> watch::Receiver<BTreeSet<HoldId>> {
+        self.table().orphans.subscribe()
+    }
+
     /// Waits until each orphan has ended or has a session again.
     pub(super) async fn no_orphans(&self) {
-        let mut orphans = self.table().orphans.subscribe();
-        let _ = orphans.wait_for(BTreeSet::is_empty).await;
+        let _ = self.watch_orphans().wait_for(BTreeSet::is_empty).await;
     }
 
     fn select<T, C: FromIterator<T>>(&self, pick: impl Fn(HoldId, &Entry) -> Option<T>) -> C {

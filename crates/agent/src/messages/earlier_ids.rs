@@ -6,7 +6,6 @@
 use crate::{
     group::{GroupState, route::GROUP_TIMEOUT},
     message_log::{ID_WINDOW, MessageLog},
-    ticks,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
@@ -82,9 +81,13 @@ impl EarlierIds {
         // Each member has at most one open request, so that repetitions do not compete for a slow link.
         let mut asked = HashSet::new();
         let mut requests = FuturesUnordered::new();
-        let mut ticks = ticks::each_second();
+        let mut changes = self.group.changes();
         loop {
-            let members = self.update_members().await;
+            if self.node.plan().is_none_or(|plan| plan.group_id != self.known().group) {
+                self.note_group().await;
+            }
+
+            let members = self.update_members();
             let due = self.known().survey.take_due(self.node.now());
             for member in members {
                 let instance = member.life;
@@ -98,7 +101,7 @@ impl EarlierIds {
                     asked.remove(&instance);
                 }
                 () = self.wanted.notified() => {}
-                _ = ticks.tick() => {}
+                _ = changes.changed() => {}
             }
         }
     }
@@ -107,7 +110,8 @@ impl EarlierIds {
     pub(super) async fn gather(&self) {
         loop {
             let answer = self.answered.notified();
-            self.update_members().await;
+            self.note_group().await;
+            self.update_members();
             if self.known().survey.wait(self.node.now()).is_none() {
                 return;
             }
@@ -140,8 +144,7 @@ impl EarlierIds {
     }
 
     /// Gives the survey the other members if the log lacks messages whose ids still count, and returns them.
-    async fn update_members(&self) -> Vec<Member> {
-        self.note_group().await;
+    fn update_members(&self) -> Vec<Member> {
         let view = self.node.view().filter(|_| self.log.lacks_ids());
         let members = view.iter().flat_map(|view| view.members.iter());
         let others: Vec<_> = members.filter(|it| it.name != *self.node.name()).cloned().collect();

@@ -7,20 +7,14 @@ pub(crate) use stored::{
     AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp, with_version,
 };
 
-use crate::{group::GroupState, message_log::follows, ticks};
+use crate::{group::GroupState, message_log::follows};
 use futures_util::FutureExt as _;
 use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
-use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::{Mutex, mpsc, oneshot, watch},
-    time::{Instant, sleep_until},
-};
+use std::sync::Arc;
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
-/// An agent that catches up checks whether it is done after this time, and after a quarter more each time. A slow catch-up
-/// often means a busy processor, and frequent checks would prolong it.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 /// A version counts as one from the future if it is this far ahead. Each change within a millisecond adds one.
 const FUTURE_MS: u64 = 600_000;
 const FUTURE_TOPICS_MAX: usize = 100;
@@ -64,17 +58,9 @@ impl RumorLog {
     /// Fills the log until the node stops.
     pub(crate) async fn fill(&self) {
         let inputs = &mut *self.inputs.lock().await;
-        let mut tick = ticks::each_second();
-        let mut pause = CATCH_UP_PAUSE;
-        let mut next_check = Instant::now();
+        let mut changes = self.group.changes();
 
         loop {
-            let catches_up = self.stored.borrow().catch_up == CatchUp::Running;
-            if !catches_up {
-                pause = CATCH_UP_PAUSE;
-                next_check = Instant::now();
-            }
-
             tokio::select! {
                 rumor = inputs.rumors.next() => {
                     let Some(rumor) = rumor else { break };
@@ -83,17 +69,13 @@ impl RumorLog {
                 }
                 () = inputs.values.changed() => self.copy_values(inputs).await,
                 Some(updated) = inputs.requests.recv() => {
+                    self.group.refresh().await;
                     self.check_catch_up(inputs).await;
                     self.settle(inputs).await;
                     // An error means that the subscriber is gone.
                     let _ = updated.send(());
                 }
-                () = sleep_until(next_check), if catches_up => {
-                    self.check_catch_up(inputs).await;
-                    next_check = Instant::now() + pause;
-                    pause += pause / 4;
-                }
-                _ = tick.tick() => self.on_tick(inputs).await,
+                _ = changes.changed() => self.on_readiness(inputs).await,
             }
         }
 
@@ -144,7 +126,7 @@ impl RumorLog {
         self.stored.borrow().values.get(topic).is_some_and(|value| value.payload.is_some())
     }
 
-    async fn on_tick(&self, inputs: &mut Inputs) {
+    async fn on_readiness(&self, inputs: &mut Inputs) {
         self.check_catch_up(inputs).await;
         self.update(|stored| stored.expire(Now::read().boot_ms));
 
@@ -205,7 +187,6 @@ impl RumorLog {
     }
 
     async fn check_catch_up(&self, inputs: &mut Inputs) {
-        self.group.refresh().await;
         let catch_up = match self.group.read(|readiness, facts| readiness.caught_up(facts.now)) {
             Ok(()) => CatchUp::Complete,
             Err(doubt) if doubt.until.is_some() => CatchUp::Running,

@@ -4,8 +4,7 @@ use crate::status::StatusSource;
 use axum::Router;
 use futures_util::stream::{self, BoxStream};
 use roundelay_client::api::{DESCRIPTORS, Reply, v1::agent_server::SERVICE_NAME};
-use std::{sync::Arc, time::Duration};
-use tokio::time::sleep;
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::{
     self, HealthCheckRequest, HealthCheckResponse,
@@ -13,9 +12,6 @@ use tonic_health::pb::{
     health_server::{self, HealthServer},
 };
 use tonic_reflection::server::Builder;
-
-/// How often the health is checked for a `Watch` call.
-const POLL: Duration = Duration::from_millis(500);
 
 pub(crate) fn routes(status: Arc<StatusSource>) -> Router {
     let builder = || {
@@ -65,13 +61,20 @@ impl health_server::Health for Health {
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Reply<Self::WatchStream> {
         let start = (self.clone(), request.into_inner().service, None);
         let changes = stream::unfold(start, |(health, service, reported)| async move {
+            let mut changes = health.0.group.changes();
             loop {
                 let status = health.status(&service).await;
                 if Some(status) != reported {
                     let answer = HealthCheckResponse { status: status.into() };
                     return Some((Ok(answer), (health, service, Some(status))));
                 }
-                sleep(POLL).await;
+
+                let is_serving = status == ServingStatus::Serving;
+                tokio::select! {
+                    _ = changes.changed() => {}
+                    () = health.0.drain.started(), if is_serving => {}
+                    () = health.0.shutdown.requested(), if is_serving => {}
+                }
             }
         });
         Ok(Response::new(Box::pin(changes)))

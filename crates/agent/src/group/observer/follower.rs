@@ -342,8 +342,11 @@ impl Upstream {
 
         if let Some(wait_ms) = status.holds.as_ref().and_then(|holds| holds.wait_ms) {
             let left = Duration::from_millis(wait_ms);
-            self.readiness
-                .send_modify(|it| it.on_wait_of_group(status.group, left, self.node.now()));
+            self.readiness.send_if_modified(|readiness| {
+                readiness.on_wait_of_group(status.group, left, self.node.now());
+                // This changes no verdict before the first view.
+                false
+            });
         }
         self.current.send_replace(Some(member));
     }
