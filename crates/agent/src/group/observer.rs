@@ -99,25 +99,25 @@ impl Upstream {
         self.current()
     }
 
-    /// Asks the current member for its status, and waits briefly for the result. The observer gives up a member that
-    /// no longer works.
+    /// Like [`Self::recheck`], but waits only briefly.
     pub(crate) async fn check(&self) {
-        let mut changes = self.current.subscribe();
+        drop(timeout(CHECK_TIMEOUT, self.recheck()).await);
+    }
+
+    /// Waits until the current member has reported a newer status, or until the observer has given it up.
+    pub(crate) async fn recheck(&self) {
+        let mut changes = self.changes();
         if changes.borrow().is_some() {
             self.check_wanted.notify_one();
-            drop(timeout(CHECK_TIMEOUT, changes.changed()).await);
+            let _ = changes.changed().await;
         }
     }
 
-    /// Waits until this member has reported a newer status, or until the observer has given it up.
-    pub(crate) async fn recheck(&self, member: &UpstreamMember) {
-        let is_unchanged = |now: &Option<UpstreamMember>| {
-            now.as_ref()
-                .is_some_and(|now| member.is_same(Some(now)) && now.checked == member.checked)
-        };
-
-        self.check_wanted.notify_one();
-        let _ = self.current.subscribe().wait_for(|now| !is_unchanged(now)).await;
+    /// Waits before the next attempt of a call that this member has not served. Another member gets it at once.
+    pub(crate) async fn pause_after(&self, member: &UpstreamMember, pause: Duration) {
+        if timeout(pause, self.replaced(member)).await.is_err() {
+            self.refreshed().await;
+        }
     }
 
     /// Waits until the observer is connected to a member, and returns that.

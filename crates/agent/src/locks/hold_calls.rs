@@ -2,7 +2,7 @@
 
 use super::holds::MemberHolds;
 use crate::group::route::{Callee, Route, Timed};
-use roundelay_agent_core::attempt::HoldIds;
+use roundelay_agent_core::{attempt::HoldIds, readiness::Need};
 use roundelay_client::api::{Failure, unavailable, v1};
 use std::{sync::Arc, time::Duration};
 use tonic::Status;
@@ -101,7 +101,7 @@ impl HoldCalls {
 
     /// The own member, unless it would keep the call waiting.
     fn own(&self) -> Result<&MemberHolds, Status> {
-        if self.0.is_ready() {
+        if self.0.group.has(Need::Decide) {
             Ok(&self.0)
         } else {
             Err(unavailable("the agent is not in its group"))

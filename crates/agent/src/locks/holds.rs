@@ -14,8 +14,7 @@ use roundelay::{
     host::clock::wall_ms,
     jobs::{JobError, Outcome},
 };
-use roundelay_agent_core::readiness::Need;
-use roundelay_agent_core::{attempt::HoldIds, timing::is_unrenewed};
+use roundelay_agent_core::{attempt::HoldIds, readiness::Need, timing::is_unrenewed};
 use roundelay_client::{
     api::{
         Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unknown, v1, with_outcome,
@@ -100,16 +99,20 @@ impl MemberHolds {
     }
 
     /// Releases a detached hold, or a broken one.
-    pub(crate) async fn release(&self, request: v1::HoldRequest) -> Result<(), Status> {
+    pub(crate) async fn release(
+        &self,
+        request: v1::HoldRequest,
+    ) -> Result<v1::ReleaseResponse, Status> {
         let (lock, id) = parse(&request)?;
 
         check_in_use(&self.status().await)?;
         let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
         if known.iter().any(|it| it.hold.id == id && is_releasable(&it.hold)) {
-            self.in_group(self.node.end_hold(lock, id)).await
+            self.in_group(self.node.end_hold(lock, id)).await?;
         } else {
-            self.in_group(self.node.unlock(lock, id)).await
+            self.in_group(self.node.unlock(lock, id)).await?;
         }
+        Ok(v1::ReleaseResponse {})
     }
 
     /// Releases holds for the agent that has seen their holder stop, or knows that it never started.
@@ -157,11 +160,6 @@ impl MemberHolds {
         let locks: BTreeSet<String> =
             known.iter().map(|listed| listed.hold.lock.to_string()).collect();
         Ok(v1::SwitchHoldsResponse { remaining, locks: locks.into_iter().collect() })
-    }
-
-    /// Returns whether this member can answer at once.
-    pub(crate) fn is_ready(&self) -> bool {
-        self.group.has(Need::Decide)
     }
 
     /// Ends the holds of a lock that `is_meant` selects. The exchange first brings the table up to date.
@@ -350,6 +348,5 @@ fn to_api(hold: &Hold, asked: Instant) -> v1::Hold {
 
 /// The time since the grant. It compares the wall clocks of two machines.
 fn held_ms(hold: &Hold) -> u64 {
-    let now_ms = wall_ms();
-    now_ms.saturating_sub(hold.terms.since_ms)
+    wall_ms().saturating_sub(hold.terms.since_ms)
 }

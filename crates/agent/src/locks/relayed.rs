@@ -7,12 +7,11 @@
 use super::call::{FirstGrant, LockCall, NotGranted};
 use crate::group::{
     GroupState,
-    observer::{ANSWER_TIMEOUT, UpstreamMember, no_member, relay_error},
-    route::{Dialed, Hop, Policy, RETRY_DELAY, Route, Timed},
+    observer::{ANSWER_TIMEOUT, no_member, relay_error},
+    route::{Dialed, Hop, RETRY_DELAY, Route, Timed},
 };
 use roundelay::Time;
-use roundelay_agent_core::readiness::Need;
-use roundelay_agent_core::{session::Loss, timing::local_deadline};
+use roundelay_agent_core::{readiness::Need, session::Loss, timing::local_deadline};
 use roundelay_client::{
     api::{
         Failure, Reply, refused, unavailable, unknown,
@@ -63,7 +62,6 @@ pub(super) async fn acquire(
     group: &GroupState,
     call: &LockCall,
 ) -> Result<Option<RelayedLock>, NotGranted> {
-    let upstream = group.route.upstream();
     let started = Instant::now();
     if call.wait().is_some() {
         call.announce_delay(SLOW_TIMEOUT);
@@ -89,7 +87,7 @@ pub(super) async fn acquire(
         let limit = time_left(Duration::MAX).saturating_add(ANSWER_TIMEOUT);
 
         let attempt = async {
-            let dialed = dial(&group.route, &member, turn).await?;
+            let dialed = group.route.dial_for_lock(&member, turn).await?;
             let job = call.job_for_member(dialed.status.answer.clock_ns);
             let request = v1::LockRequest { wait_ms, attempt, job, ..relayed_request(call) };
             RelayedLock::attempt(dialed, request, call, || group.has(Need::Majority)).await
@@ -105,15 +103,14 @@ pub(super) async fn acquire(
                 unavailable(SILENT)
             }
             // A member has already made a try wait for the group.
-            failure if Policy::Read.repeats(failure) && !is_try => error,
+            failure if failure.is_temporary() && !is_try => error,
             _ => return Err(error.into()),
         };
 
         if time_left(SLOW_TIMEOUT).is_zero() {
             return Err(error.into());
         }
-        upstream.check().await;
-        drop(timeout(RETRY_DELAY, upstream.replaced(&member)).await);
+        group.route.upstream().pause_after(&member, RETRY_DELAY).await;
         turn += 1;
     }
 }
@@ -138,7 +135,7 @@ impl RelayedLock {
         // A repeated attempt asks another member, if the usual one drains.
         let turn = boot::now().as_secs() as usize;
         let member = route.upstream().refreshed().await.ok_or_else(no_member)?;
-        Self::attempt(dial(route, &member, turn).await?, request, call, || false).await
+        Self::attempt(route.dial_for_lock(&member, turn).await?, request, call, || false).await
     }
 
     /// Asks the member to store the lock as a hold.
@@ -238,14 +235,6 @@ impl RelayedLock {
 
         tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
         if exit_code.is_some() { Err(error) } else { Ok(()) }
-    }
-}
-
-/// Opens the connection for one lock. A shared one would run out of streams.
-async fn dial(route: &Route, usual: &UpstreamMember, turn: usize) -> Result<Box<Dialed>, Status> {
-    match timeout(ANSWER_TIMEOUT, route.dial_for_lock(usual, turn)).await {
-        Ok(dialed) => dialed.map_err(|error| Status::unavailable(error.to_string())),
-        Err(_) => Err(Status::unavailable("no answer")),
     }
 }
 

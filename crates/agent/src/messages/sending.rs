@@ -108,7 +108,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
             match relayed {
                 Err(error) if Failure::of(&error) == Failure::RefusedForNow => {
-                    self.messages.pause_after(&member, RETRY_DELAY).await;
+                    messages.group.route.upstream().pause_after(&member, RETRY_DELAY).await;
                 }
                 Err(error)
                     if self.loses_ids(&member)
@@ -398,15 +398,16 @@ impl Messages {
 
     /// Waits for the own node, or for a member with a majority. A message would be stuck at any other member.
     async fn hop_with_majority(&self, has_paused: bool) -> Result<Hop, Status> {
+        let upstream = self.group.route.upstream();
         let hop = async {
             loop {
                 match self.group.route.next_hop().await {
                     Hop::Member(member) if !member.status.quorum => {
-                        self.pause_after(&member, MAJORITY_POLL).await;
+                        upstream.pause_after(&member, MAJORITY_POLL).await;
                     }
                     // A member that hangs or has lost power keeps its connection open.
                     Hop::Member(member) if has_paused && member.is_stale() => {
-                        self.group.route.upstream().recheck(&member).await;
+                        upstream.recheck().await
                     }
                     hop => return hop,
                 }
@@ -432,20 +433,6 @@ impl Messages {
                 return;
             }
             sleep(FORMER_POLL).await;
-        }
-    }
-
-    /// Waits after a member could not take messages, unless another one is available.
-    async fn pause_after(&self, member: &UpstreamMember, pause: Duration) {
-        let upstream = self.group.route.upstream();
-        let pause = async {
-            sleep(pause).await;
-            upstream.refreshed().await;
-        };
-
-        tokio::select! {
-            () = upstream.replaced(member) => {}
-            () = pause => {}
         }
     }
 }

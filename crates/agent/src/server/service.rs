@@ -27,7 +27,7 @@ use crate::{
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
-    StreamExt as _, TryFutureExt as _,
+    StreamExt as _,
     stream::{self, BoxStream},
 };
 use roundelay::{ForgetError, Name, Node};
@@ -259,11 +259,8 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn release(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
-        let own = |holds, request| {
-            MemberHolds::release(holds, request).map_ok(|()| v1::ReleaseResponse {})
-        };
         let relayed = |mut member: Client, request| async move { member.release(request).await };
-        self.change_at_member(request.into_inner(), own, relayed).await
+        self.change_at_member(request.into_inner(), MemberHolds::release, relayed).await
     }
 
     async fn r#break(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
@@ -409,11 +406,8 @@ impl v1::agent_server::Agent for Service {
             request.machine = self.calls.node.name().to_string();
         }
 
-        let own = |holds, request| {
-            jobs::steering::pause(request, holds).map_ok(|()| v1::PauseJobResponse {})
-        };
         let relayed = |mut member: Client, request| async move { member.pause_job(request).await };
-        self.change_at_member(request, own, relayed).await
+        self.change_at_member(request, jobs::steering::pause, relayed).await
     }
 
     async fn report_leftover(
@@ -426,12 +420,9 @@ impl v1::agent_server::Agent for Service {
             return Ok(Response::new(v1::LeftoverResponse {}));
         }
 
-        let own = |holds, request| {
-            jobs::steering::report_leftover(request, holds).map_ok(|()| v1::LeftoverResponse {})
-        };
         let relayed =
             |mut member: Client, request| async move { member.report_leftover(request).await };
-        self.change_at_member(request.into_inner(), own, relayed).await
+        self.change_at_member(request.into_inner(), jobs::steering::report_leftover, relayed).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {

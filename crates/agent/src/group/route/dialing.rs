@@ -2,12 +2,14 @@
 //! group would grant the same locks and deny the holds. So each connection begins with a check of the group.
 
 use super::{Route, Timed};
-use crate::group::observer::UpstreamMember;
+use crate::group::observer::{ANSWER_TIMEOUT, UpstreamMember};
 use roundelay_client::{
     api::v1,
     boot,
     connection::{Agent, Client, MemberTarget},
 };
+use tokio::time::timeout;
+use tonic::Status;
 
 /// A new connection to a member of the own group.
 pub(crate) struct Dialed {
@@ -29,17 +31,20 @@ impl Route {
     }
 
     /// Connects an observer to a member for one lock: to its usual one, or to the others in turn while that drains.
+    /// A shared connection would run out of streams.
     pub(crate) async fn dial_for_lock(
         &self,
         usual: &UpstreamMember,
         turn: usize,
-    ) -> anyhow::Result<Box<Dialed>> {
+    ) -> Result<Box<Dialed>, Status> {
         let is_draining = usual.status.draining.is_some();
         let others = if is_draining { self.upstream.other_members().await } else { Vec::new() };
 
         let address =
             turn.checked_rem(others.len()).map_or(&usual.target.address, |index| &others[index]);
-        self.dial(address.clone()).await
+        let dialed = timeout(ANSWER_TIMEOUT, self.dial(address.clone())).await;
+        let dialed = dialed.map_err(|_| Status::unavailable("no answer"))?;
+        dialed.map_err(|error| Status::unavailable(error.to_string()))
     }
 
     async fn check_group(

@@ -10,23 +10,25 @@ use roundelay_client::api::{invalid, jobs::job_name, lock_name, unknown, v1};
 use tonic::Status;
 
 pub(crate) async fn pause(
-    request: v1::PauseJobRequest,
     member: &MemberHolds,
-) -> Result<(), Status> {
+    request: v1::PauseJobRequest,
+) -> Result<v1::PauseJobResponse, Status> {
     let job = job_name(&request.name).map_err(invalid)?;
     let machine = Name::new(&request.machine).map_err(invalid)?;
 
-    change(member, member.node.pause_job(job, request.paused, machine)).await
+    change(member, member.node.pause_job(job, request.paused, machine)).await?;
+    Ok(v1::PauseJobResponse {})
 }
 
 pub(crate) async fn report_leftover(
-    request: v1::LeftoverRequest,
     member: &MemberHolds,
-) -> Result<(), Status> {
+    request: v1::LeftoverRequest,
+) -> Result<v1::LeftoverResponse, Status> {
     let lock = lock_name(&request.lock).map_err(invalid)?;
     let report = Report::Leftover(request.process.parse().map_err(invalid)?);
 
-    change(member, member.node.report_run(lock, request.fence, report)).await
+    change(member, member.node.report_run(lock, request.fence, report)).await?;
+    Ok(v1::LeftoverResponse {})
 }
 
 /// Records that the run under a lock is about to be stopped, so that no other machine repeats it (J12).
