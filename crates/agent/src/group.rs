@@ -113,7 +113,7 @@ impl GroupState {
 
     /// Waits for the first view.
     pub(crate) async fn joined(&self) {
-        let _ = self.readiness.subscribe().wait_for(Readiness::has_joined).await;
+        let _ = self.changes().wait_for(Readiness::has_joined).await;
     }
 
     /// The time until the leases of lost members end, and that moment on the wall clock. None if

@@ -2,7 +2,7 @@
 
 use super::{
     call::{FirstGrant, LockCall, NotGranted},
-    grants::slot,
+    grants::{Grants, slot},
     hold_calls::HoldCalls,
     hold_file::HoldFile,
     holds::{self, MemberHolds, check_available, check_versions},
@@ -18,8 +18,7 @@ use roundelay::{
     holds::HoldId,
     jobs::{JobError, Request, Running, Turn},
 };
-use roundelay_agent_core::readiness::Need;
-use roundelay_agent_core::session::Loss;
+use roundelay_agent_core::{readiness::Need, session::Loss};
 use roundelay_client::api::{
     grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
     versions::holds_status,
@@ -130,8 +129,9 @@ impl Grant {
 pub(crate) struct Acquirer {
     pub(crate) node: Node,
     pub(crate) group: Arc<GroupState>,
-    pub(crate) table: Arc<LockTable>,
-    pub(crate) holds: Arc<MemberHolds>,
+    pub(super) grants: Arc<Grants>,
+    table: Arc<LockTable>,
+    holds: Arc<MemberHolds>,
     pub(crate) releaser: Arc<Releaser>,
     /// The last answer of [`Node::advises_hold`], and its time.
     advice: Mutex<Option<(bool, Instant)>>,
@@ -147,7 +147,7 @@ struct Beginning<'a> {
 
 impl Drop for Beginning<'_> {
     fn drop(&mut self) {
-        self.acquirer.table.grants.note_beginning(self.call, self.fence, false);
+        self.acquirer.grants.note_beginning(self.call, self.fence, false);
         if !self.is_answered {
             self.acquirer.releaser.begin_withdrawal(&self.call.request, self.fence);
         }
@@ -160,6 +160,7 @@ impl Acquirer {
         Self {
             node: table.node.clone(),
             group: table.group.clone(),
+            grants: table.grants.clone(),
             table,
             holds,
             releaser,
@@ -329,7 +330,7 @@ impl Acquirer {
         let guard = self.lock_for_job(call, request).await?;
 
         let fence = guard.fence();
-        self.table.grants.note_beginning(call, fence, true);
+        self.grants.note_beginning(call, fence, true);
         let mut beginning = Beginning { acquirer: self, call, fence, is_answered: false };
 
         if call.request.attempt > 0 {
@@ -357,7 +358,7 @@ impl Acquirer {
             return Err(skipped);
         }
 
-        let _waiter = Waiter::new(&self.table.grants.job_waiters);
+        let _waiter = Waiter::new(&self.grants.job_waiters);
         let granted = tokio::select! {
             ended = announcer.until_ended() => return Err(ended),
             granted = self.lock(call) => granted,

@@ -3,9 +3,9 @@
 use super::{
     acquire::{Acquirer, Grant},
     call::{FirstGrant, LockCall},
-    grants::{Grants, Order, Release},
+    grants::{Order, Release},
     holds::is_broken,
-    local_holds::{LocalHolds, RenewedHold, State},
+    local_holds::{RenewedHold, State},
 };
 use crate::group::{route::Timed, stray};
 use futures_util::{
@@ -34,16 +34,8 @@ use tonic::{Code, Status};
 /// The time limit for recording a job. `roundelay lock` waits a little longer.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// The parts of the agent that all sessions use.
-#[derive(Clone, Copy)]
-pub(super) struct Parts<'a> {
-    pub(super) acquirer: &'a Acquirer,
-    pub(super) holds: &'a Arc<LocalHolds>,
-    pub(super) grants: &'a Grants,
-}
-
 pub(super) struct Driver<'a> {
-    parts: Parts<'a>,
+    acquirer: &'a Acquirer,
     call: &'a LockCall,
     session: Session,
     first: FirstGrant,
@@ -76,26 +68,27 @@ pub(super) struct Driver<'a> {
 impl<'a> Driver<'a> {
     /// Prepares the session of a new grant, and returns it with its first input.
     pub(super) fn granted(
-        parts: Parts<'a>,
+        acquirer: &'a Acquirer,
         call: &'a LockCall,
         grant: Grant,
         advises_hold: bool,
     ) -> (Self, Input) {
-        let granted = v1::Granted { advises_hold, ..parts.acquirer.granted(call, &grant) };
+        let granted = v1::Granted { advises_hold, ..acquirer.granted(call, &grant) };
         let first = call.first_grant().unwrap_or_else(|| FirstGrant::before(granted.fence, 0));
 
-        let mut driver = Self::new(parts, call, first, (grant.due(call), granted));
+        let mut driver = Self::new(acquirer, call, first, (grant.due(call), granted));
         let input = driver.on_granted(grant, advises_hold);
         (driver, input)
     }
 
     /// Prepares the session of a hold that has just been renewed, and returns it with its first input.
     pub(super) fn resumed(
-        parts: Parts<'a>,
+        acquirer: &'a Acquirer,
         call: &'a LockCall,
         Timed { asked, answer }: Timed<v1::Hold>,
     ) -> Result<(Self, Input), Status> {
-        let hold = parts
+        let hold = acquirer
+            .releaser
             .holds
             .claim(&answer)
             .ok_or_else(|| unavailable("another call still has this lock"))?;
@@ -105,7 +98,7 @@ impl<'a> Driver<'a> {
         let granted =
             v1::Granted { fence, slot, grace_ms: call.request.grace_ms, ..Default::default() };
         let mut driver =
-            Self::new(parts, call, FirstGrant::before(fence, held_ms), (None, granted));
+            Self::new(acquirer, call, FirstGrant::before(fence, held_ms), (None, granted));
         driver.hold = Some(hold);
         Ok((driver, input))
     }
@@ -116,10 +109,10 @@ impl<'a> Driver<'a> {
         mut input: Input,
         exit: impl Future<Output = Input>,
     ) -> Result<(), Status> {
-        let Self { call, parts, .. } = *self;
+        let Self { call, acquirer, .. } = *self;
         let mut exit = pin!(exit.fuse());
         let mut closed = pin!(call.closed().fuse());
-        let mut stray = pin!(parts.acquirer.group.stray.closed().fuse());
+        let mut stray = pin!(acquirer.group.stray.closed().fuse());
 
         while self.handle(input).await {
             input = tokio::select! {
@@ -139,15 +132,15 @@ impl<'a> Driver<'a> {
     }
 
     fn new(
-        parts: Parts<'a>,
+        acquirer: &'a Acquirer,
         call: &'a LockCall,
         first: FirstGrant,
         greeting: (Option<v1::Due>, v1::Granted),
     ) -> Self {
-        let (ticket, orders) = parts.grants.add(call, first);
+        let (ticket, orders) = acquirer.grants.add(call, first);
 
         Self {
-            parts,
+            acquirer,
             call,
             session: Session::new(call.session_config(), now()),
             first,
@@ -195,8 +188,8 @@ impl Driver<'_> {
     }
 
     fn on_granted(&mut self, grant: Grant, advises_hold: bool) -> Input {
-        let lease = self.parts.acquirer.lease_of(self.call, &grant);
-        self.parts.grants.note_ordinary(self.ticket, grant.fence(), grant.own_guard());
+        let lease = self.acquirer.lease_of(self.call, &grant);
+        self.acquirer.grants.note_ordinary(self.ticket, grant.fence(), grant.own_guard());
 
         self.grant = Some(grant);
         self.is_grant_lost = false;
@@ -208,7 +201,7 @@ impl Driver<'_> {
             Ok(taken) => taken,
             Err(error) => return Input::NotTaken(self.on_not_taken(error)),
         };
-        let Some(hold) = self.parts.holds.claim(&taken.answer) else {
+        let Some(hold) = self.acquirer.releaser.holds.claim(&taken.answer) else {
             return Input::NotTaken(NotTaken::Refused);
         };
 
@@ -223,8 +216,7 @@ impl Driver<'_> {
         } else if Failure::of(&error).is_uncertain() {
             NotTaken::Uncertain
         } else {
-            self.take_error =
-                Some(self.call.explain_no_hold(error, self.parts.acquirer.group.lease()));
+            self.take_error = Some(self.call.explain_no_hold(error, self.acquirer.group.lease()));
             NotTaken::Refused
         }
     }
@@ -257,13 +249,13 @@ impl Driver<'_> {
         let effects = self.session.handle(input, Reading { now, guard_until });
 
         if self.session.is_in_use() != was_in_use {
-            self.parts.grants.note_use(self.ticket, !was_in_use);
+            self.acquirer.grants.note_use(self.ticket, !was_in_use);
         }
         if cfg!(debug_assertions) {
             self.session.check_invariants();
         }
 
-        let Self { call, parts, first, .. } = *self;
+        let Self { call, acquirer, first, .. } = *self;
         for effect in effects {
             match effect {
                 Effect::Start(deadline) => self.start(deadline),
@@ -278,11 +270,9 @@ impl Driver<'_> {
                 Effect::Announce(id) => self.announce(id),
                 Effect::Stop(loss, end) => self.stop(&loss, end),
                 Effect::Take(id) => self.take(id),
-                Effect::Abandon(id) => {
-                    parts.acquirer.releaser.abandon(call.lock.as_str(), id.into());
-                }
+                Effect::Abandon(id) => acquirer.releaser.abandon(call.lock.as_str(), id.into()),
                 Effect::Return(id) => {
-                    self.returning = Some(Box::pin(parts.acquirer.replace(call, id, first)));
+                    self.returning = Some(Box::pin(acquirer.replace(call, id, first)));
                 }
                 Effect::ReleaseGuard => self.release_guard(),
                 Effect::ReleaseHold => {
@@ -293,7 +283,7 @@ impl Driver<'_> {
                     return false;
                 }
                 Effect::Suspend => {
-                    parts.grants.remove(self.ticket);
+                    acquirer.grants.remove(self.ticket);
                     return false;
                 }
             }
@@ -306,7 +296,7 @@ impl Driver<'_> {
         let (due, granted) = self.greeting.take().expect("a client starts once");
         // The client of a resumed hold still uses the lease of its first grant.
         let lease = match (granted.lease_ms, &self.hold) {
-            (0, Some(hold)) => self.parts.acquirer.group.lease().min(hold.ttl),
+            (0, Some(hold)) => self.acquirer.group.lease().min(hold.ttl),
             (ms, _) => Duration::from_millis(ms),
         };
 
@@ -323,13 +313,13 @@ impl Driver<'_> {
     }
 
     fn announce(&self, id: Option<HoldId>) {
-        let Self { call, parts, first, .. } = *self;
+        let Self { call, acquirer, first, .. } = *self;
         let hold = id.map(|id| id.to_string()).unwrap_or_default();
         call.try_send(Kind::Held(v1::Held { hold }));
 
         if let Some(id) = id.filter(|_| !call.is_detached) {
             let state = State::Held { request: call.request.request_id, fence: first.fence };
-            parts.holds.advance(id, call.lock.as_str(), state);
+            acquirer.releaser.holds.advance(id, call.lock.as_str(), state);
         }
     }
 
@@ -357,9 +347,9 @@ impl Driver<'_> {
 
     fn record_loss(&self, loss: &Loss) {
         // An observer may keep the lock of its client as a hold, so only its own session knows of a loss.
-        let Self { call, parts, first, .. } = *self;
+        let Self { call, acquirer, first, .. } = *self;
         if !call.request.relayed {
-            let events = &parts.acquirer.group.events;
+            let events = &acquirer.group.events;
             events.lock_lost(
                 call.lock.as_str(),
                 call.owner.machine.as_str(),
@@ -370,7 +360,7 @@ impl Driver<'_> {
     }
 
     fn take(&mut self, id: HoldId) {
-        let Self { call, parts: Parts { acquirer, .. }, first, .. } = *self;
+        let Self { call, acquirer, first, .. } = *self;
         let grant = self.grant.as_ref().expect("the session has a guard");
 
         let ttl = call.ttl_with(acquirer.lease_of(call, grant)).unwrap_or_default();
@@ -393,7 +383,7 @@ impl Driver<'_> {
         let hold = self.hold.take()?;
         hold.stop_renewing();
 
-        let releaser = Arc::clone(&self.parts.acquirer.releaser);
+        let releaser = Arc::clone(&self.acquirer.releaser);
         let lock = self.call.lock.clone();
         Some(async move {
             releaser.release(lock.as_str(), hold.id).await;
@@ -403,7 +393,7 @@ impl Driver<'_> {
 
     fn release_guard(&mut self) {
         let grant = self.grant.take().expect("the session has a guard");
-        self.parts.grants.note_hold(self.ticket);
+        self.acquirer.grants.note_hold(self.ticket);
 
         // Only the result of a job can fail to be recorded.
         self.releasing = Some(tokio::spawn(async move { drop(grant.release(None).await) }));
@@ -411,12 +401,12 @@ impl Driver<'_> {
 
     /// Releases everything, and answers the client's request for that.
     async fn finish(&mut self) {
-        let Parts { grants, acquirer, .. } = self.parts;
+        let Acquirer { grants, releaser, .. } = self.acquirer;
         let started = Instant::now();
         self.returning = None;
 
         if self.greeting.as_ref().is_some_and(|(due, _)| due.is_some()) {
-            acquirer.releaser.withdraw_run(&self.call.request, self.first.fence).await;
+            releaser.withdraw_run(&self.call.request, self.first.fence).await;
         }
 
         let is_old_member = matches!(&self.grant, Some(Grant::Relayed(lock)) if lock.ignores_ids);
@@ -429,7 +419,7 @@ impl Driver<'_> {
             grants.release_times.observe(started.elapsed().as_secs_f64());
             grants.hold_times.observe(self.first.since.elapsed().as_secs_f64());
         } else if is_old_member {
-            acquirer.releaser.release_by_fence(self.call, self.first.fence).await;
+            releaser.release_by_fence(self.call, self.first.fence).await;
         }
 
         grants.remove(self.ticket);
@@ -443,7 +433,7 @@ impl Driver<'_> {
     async fn record_and_release_grant(&mut self) -> Result<(), Status> {
         let exit_code = self.release.as_ref().and_then(|release| release.exit_code);
         if let (Some(job), Some(code @ 1..)) = (&self.call.job, exit_code) {
-            let events = &self.parts.acquirer.group.events;
+            let events = &self.acquirer.group.events;
             events.job_failed(job.job.as_str(), job.call.machine.as_str(), self.first.fence, code);
         }
 
@@ -471,7 +461,7 @@ impl Driver<'_> {
         };
 
         let finished =
-            timeout(RECORD_TIMEOUT, self.parts.acquirer.releaser.calls.finish_job(&request)).await;
+            timeout(RECORD_TIMEOUT, self.acquirer.releaser.calls.finish_job(&request)).await;
         finished.unwrap_or_else(|_| Err(unknown("the group has not recorded the result in time")))
     }
 }

@@ -140,7 +140,7 @@ impl Grants {
     /// Notes that a lock depends on a guard, with this fencing token.
     pub(super) fn note_ordinary(&self, ticket: u64, group_fence: u64, guard: Weak<Guard>) {
         self.all.send_modify(|all| {
-            let Some(held) = all.get_mut(ticket) else { return };
+            let held = all.of_session(ticket);
             held.group_fence = group_fence;
             held.guard = guard;
             all.ordinary.insert(ticket);
@@ -150,7 +150,7 @@ impl Grants {
     /// Notes that a lock is only a hold.
     pub(super) fn note_hold(&self, ticket: u64) {
         self.all.send_modify(|all| {
-            let Some(held) = all.get_mut(ticket) else { return };
+            let held = all.of_session(ticket);
             held.group_fence = held.fence;
             held.guard = Weak::new();
             all.ordinary.remove(&ticket);
@@ -159,9 +159,7 @@ impl Grants {
 
     pub(super) fn note_use(&self, ticket: u64, is_in_use: bool) {
         self.all.send_if_modified(|all| {
-            if let Some(held) = all.get_mut(ticket) {
-                held.is_in_use = is_in_use;
-            }
+            all.of_session(ticket).is_in_use = is_in_use;
             // Nobody waits for this.
             false
         });
@@ -169,9 +167,8 @@ impl Grants {
 
     pub(super) fn remove(&self, ticket: u64) {
         self.all.send_modify(|all| {
-            if let Some(lock) = all.locks.remove(&ticket) {
-                all.clients.remove(&(lock, ticket));
-            }
+            let lock = all.locks.remove(&ticket).expect("a session ends once");
+            all.clients.remove(&(lock, ticket));
             all.ordinary.remove(&ticket);
             all.leftovers.remove(&ticket);
             all.stopping.remove(&ticket);
@@ -347,8 +344,9 @@ impl All {
         self.clients.get(&(self.locks.get(&ticket)?.clone(), ticket))
     }
 
-    fn get_mut(&mut self, ticket: u64) -> Option<&mut Held> {
-        self.clients.get_mut(&(self.locks.get(&ticket)?.clone(), ticket))
+    fn of_session(&mut self, ticket: u64) -> &mut Held {
+        let lock = self.locks.get(&ticket).expect("a ticket lasts as long as its session");
+        self.clients.get_mut(&(lock.clone(), ticket)).expect("each ticket has a client")
     }
 }
 

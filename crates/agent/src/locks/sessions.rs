@@ -4,7 +4,7 @@ use super::{
     acquire::{Acquirer, Grant},
     call::{LockCall, NotGranted},
     drain::Drain,
-    driver::{Driver, Parts},
+    driver::Driver,
     grants::Grants,
     holds::{check_available, is_broken, with_validity},
     local_holds::LocalHolds,
@@ -123,7 +123,7 @@ impl LockSessions {
 
     /// The longest time that [`Self::end_all`] can take with the present clients.
     ///
-    /// The grace period counts twice: one client may use it to stop by itself, before another one is told to stop.
+    /// This includes two grace periods: one for the clients that stop by themselves, and then one for all others.
     pub(crate) fn stop_time(&self) -> Duration {
         let grace = self.grants.stop_time();
         (SIGNAL_DELAY_MAX + grace) + (grace + CONFIRM_TIMEOUT) + self.extra_time(true)
@@ -213,7 +213,7 @@ impl LockSessions {
             // leaving would cost the majority if several members did so.
             HAND_OVER_TIME + self.acquirer.group.lease()
         } else if spares_holds {
-            // A client is told to stop only after its lock has failed to become a hold.
+            // The agent first tries to turn the lock into a hold, and stops the client only if that fails.
             HAND_OVER_TIME
         } else {
             Duration::ZERO
@@ -227,10 +227,6 @@ impl LockSessions {
     /// Waits until the agent grants no more locks, because it exits.
     async fn closed(&self) {
         let _ = self.phase.subscribe().wait_for(|phase| *phase != Phase::Serving).await;
-    }
-
-    fn parts(&self) -> Parts<'_> {
-        Parts { acquirer: &self.acquirer, holds: &self.holds, grants: &self.grants }
     }
 
     /// Waits until the agent exits, and returns what that means for the session of this call.
@@ -349,7 +345,7 @@ impl LockSessions {
             return Err(error);
         }
 
-        let (mut driver, input) = Driver::granted(self.parts(), call, grant, advises_hold);
+        let (mut driver, input) = Driver::granted(&self.acquirer, call, grant, advises_hold);
         driver.run(input, self.exit(call)).await?;
         Ok(driver.into_detached().map(with_validity))
     }
@@ -386,7 +382,7 @@ impl LockSessions {
             return Err(refused(Code::FailedPrecondition, reason));
         }
 
-        let (mut driver, input) = Driver::resumed(self.parts(), call, renewed)?;
+        let (mut driver, input) = Driver::resumed(&self.acquirer, call, renewed)?;
         driver.run(input, self.exit(call)).await
     }
 

@@ -144,6 +144,8 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
     /// Makes the messages of a batch the unsent ones.
     fn accept(&mut self, batch: v1::SendBatch) -> Result<(), Status> {
+        debug_assert!(self.unsent.is_empty(), "a batch follows only when all messages are sent");
+
         let sender = self.messages.sender(&batch.machine)?;
         if self.has_begun && sender != self.sender {
             return Err(invalid("all batches of a call must name the same machine"));
@@ -407,7 +409,7 @@ impl Messages {
                     }
                     // A member that hangs or has lost power keeps its connection open.
                     Hop::Member(member) if has_paused && member.is_stale() => {
-                        upstream.recheck().await
+                        upstream.recheck().await;
                     }
                     hop => return hop,
                 }

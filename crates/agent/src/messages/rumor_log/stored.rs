@@ -222,7 +222,7 @@ impl Stored {
         self.after_freeze.contains(&entry.arrived.boot_ms)
     }
 
-    /// Drops the oldest entries beyond the limits. The agent calls this at least once per second.
+    /// Drops the oldest entries beyond the limits. The agent calls this about once per second.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         if self.running_ms.replace(now_ms).is_some_and(|last| now_ms >= last + FREEZE_MS) {
             self.after_freeze = now_ms..now_ms + FREEZE_MS;
