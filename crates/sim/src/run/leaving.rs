@@ -1,4 +1,4 @@
-//! Nodes that leave. In a fleet, they take the steps of an agent, and have its time limits.
+//! Nodes that leave. In a fleet, they take the steps of an agent, without its overall time limit.
 
 use super::{Control, POLL_INTERVAL, Run};
 use crate::{dice::ms, invariant::Instance, system::SystemUnderTest};

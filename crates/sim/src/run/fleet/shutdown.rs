@@ -74,7 +74,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
         } else if shutdown != Shutdown::PowerFailure {
             self.check_storage(shutdown, first, &last)?;
         }
-        if 2 * self.stopped_disks(&last).len() <= last.len() {
+
+        // Members without disks have lost their data, so the others may be too few.
+        let needs_all = self.explain_wait(&last).is_some()
+            && last.members.iter().any(|member| !self.has_disk(member.id));
+        if needs_all || 2 * self.stopped_disks(&last).len() <= last.len() {
             return self.restart_after_stop(&machines);
         }
 
