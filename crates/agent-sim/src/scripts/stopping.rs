@@ -225,10 +225,10 @@ fn signals_in_each_step_cost_no_confirmed_data() {
                 fleet.wait(secs(1));
                 stopping.for_each(|at| fleet.terminate(at));
 
-                for earlier in 0..step {
-                    fleet.await_step(0, earlier);
-                    fleet.terminate(0);
-                }
+                // The agent handles a second SIGTERM in this step, and is then killed in it.
+                fleet.await_step(0, step);
+                fleet.terminate(0);
+                fleet.wait(millis(1));
                 let is_hit = fleet.await_step(0, step);
                 fleet.kill(0);
                 assert!(trial.recover());

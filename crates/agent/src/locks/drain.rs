@@ -105,6 +105,12 @@ impl Drain {
 
     /// Notes that the agent exits, although the others lack some of its data.
     pub(crate) fn note_loss(&self, text: &str) {
+        let text = match self.result() {
+            Err(earlier) if earlier.code() == Code::DataLoss => {
+                format!("{}; {text}", earlier.message())
+            }
+            _ => text.into(),
+        };
         self.failure.send_replace(Some(with_outcome(Code::DataLoss, text, UNKNOWN)));
     }
 

@@ -136,6 +136,7 @@ impl Holds {
     }
 
     /// Like [`Self::all`], with the [expiry](Self::expiry) of each hold. This is faster than looking them up.
+    #[doc(hidden)]
     pub fn all_with_expiry(&self) -> impl Iterator<Item = (&Hold, Option<Time>)> {
         let mut ends = self.expiry.ends().peekable();
 

@@ -23,7 +23,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// A member waits at most this long until its successor has joined and caught up.
 pub const HAND_OVER_TIMEOUT: Duration = STEP_TIMEOUT.saturating_mul(2);
-/// The driver ends a leaving node that has made no progress for this time.
+/// The driver ends a leaving node that no other one has worked with for this time.
 #[doc(hidden)]
 pub const LEAVE_PATIENCE: Duration = Duration::from_secs(4);
 
@@ -150,32 +150,32 @@ impl Departure {
     ) -> Option<Exit> {
         let now = cx.now();
         let since = self.since?;
-        if let Some(Situation { plan, .. }) = situation
-            && plan.view != self.view
-        {
-            self.view = plan.view;
+        let Some(situation) = situation else {
+            self.begin_wait(None, cx);
+            return Some(Exit::Leave);
+        };
+        if situation.plan.view != self.view {
+            self.view = situation.plan.view;
             self.view_since = now;
         }
 
-        self.wait = situation.and_then(|situation| {
-            let wait = self.next_wait(situation, now.since(since), cx)?;
-            (now < self.deadline(wait, since, situation.progress)).then_some(wait)
-        });
-        if self.wait == Some(Wait::CommonEnd) && situation.is_some_and(|it| it.progress.is_leaving)
-        {
-            self.ending_since.get_or_insert(now);
-        }
+        let wait = self.next_wait(situation, now.since(since), cx);
+        let wait = wait.filter(|wait| now < self.deadline(*wait, since, situation.progress));
+        self.begin_wait(wait, cx);
 
-        let may_drain = matches!(self.wait, None | Some(Wait::CommonEnd));
-        if may_drain && take(&mut self.owes_answer) {
-            cx.emit(Event::HandedOver);
-        }
-
-        match self.wait.zip(situation) {
-            None if situation.is_some_and(|it| self.has_to_stay(it)) => Some(Exit::Abandon),
+        match wait {
+            None if self.has_to_stay(situation) => Some(Exit::Abandon),
             None => Some(Exit::Leave),
-            Some((Wait::CommonEnd, situation)) => self.agree_on_end(situation, cx),
+            Some(Wait::CommonEnd) => self.agree_on_end(situation, cx),
             Some(_) => None,
+        }
+    }
+
+    /// The application can finish as soon as the place of this member is settled.
+    fn begin_wait(&mut self, wait: Option<Wait>, cx: &mut Cx<'_>) {
+        self.wait = wait;
+        if matches!(wait, None | Some(Wait::CommonEnd)) && take(&mut self.owes_answer) {
+            cx.emit(Event::HandedOver);
         }
     }
 
@@ -262,6 +262,10 @@ impl Departure {
     /// memory of any of them (T7).
     fn agree_on_end(&mut self, situation: Situation<'_>, cx: &mut Cx<'_>) -> Option<Exit> {
         let Situation { me, progress, plan, .. } = situation;
+        if progress.is_leaving {
+            self.ending_since.get_or_insert(cx.now());
+        }
+
         let position = progress.end?;
         let end = (plan.view, position);
         if progress.hears_all {

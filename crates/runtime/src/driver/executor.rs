@@ -139,7 +139,7 @@ impl Executor {
         self.command(Command::Halt);
         if !self.has_stopped {
             tracing::warn!("left before the others had confirmed it");
-            if let Some(view) = self.stack().view() {
+            if let Some(view) = self.stack().brief_status().change.and_then(|it| it.view) {
                 self.shared.abandoned_view.get_or_init(|| view.number);
             }
         }
