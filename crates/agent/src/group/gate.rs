@@ -13,6 +13,9 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
+/// The longest time for which a waiting call collects the progress of the node.
+const NEWS_PAUSE_MAX: Duration = Duration::from_millis(200);
+
 impl GroupState {
     /// Returns whether this agent vouches for a need, with the last progress of the node.
     pub(crate) fn check(&self, need: Need) -> Verdict {
@@ -69,7 +72,9 @@ impl GroupState {
 
         self.readiness.send_if_modified(|readiness| {
             let was_stale = readiness.is_stale();
-            let had_caught_up = readiness.caught_up(facts.now).is_ok();
+            let stage =
+                |it: &Readiness| it.caught_up(facts.now).map_err(|doubt| doubt.until.is_some());
+            let before = stage(readiness);
 
             if readiness.on_progress(progress, &facts) {
                 self.node.compare_values();
@@ -77,7 +82,7 @@ impl GroupState {
             if readiness.is_stale() != was_stale {
                 self.node.mark_values_stale(readiness.is_stale());
             }
-            readiness.caught_up(facts.now).is_ok() != had_caught_up
+            stage(readiness) != before
         });
     }
 
@@ -86,6 +91,7 @@ impl GroupState {
         let needs_progress = matches!(need, Need::Retain | Need::Values | Need::Group | Need::Jobs);
         let mut changes = self.changes();
         let mut member = self.route.upstream().changes();
+        let began = self.node.now();
 
         loop {
             let standing = self.node.standing();
@@ -103,12 +109,18 @@ impl GroupState {
             let until = doubt.until.into_iter().chain(timer).min();
             let left = until.map_or(Duration::MAX, |until| until.since(self.node.now()));
             let progress = self.readiness.borrow().progress();
+            let news = async {
+                // A long catch-up makes progress with each batch, and would keep a busy processor even busier.
+                sleep(NEWS_PAUSE_MAX.min(self.node.now().since(began) / 2)).await;
+                self.node.wait_progress(|now| *now != progress).await
+            };
+
             tokio::select! {
                 () = sleep(left) => {}
                 _ = changes.changed() => {}
                 _ = member.changed() => {}
                 () = self.node.wait_role(!observes) => {}
-                Some(_) = self.node.wait_progress(|now| *now != progress), if needs_progress => {}
+                Some(_) = news, if needs_progress => {}
                 _ = self.node.wait_standing(|now| *now != standing) => {}
             }
         }

@@ -110,6 +110,7 @@ pub(super) async fn acquire(
         if time_left(SLOW_TIMEOUT).is_zero() {
             return Err(error.into());
         }
+        group.route.upstream().check().await;
         group.route.upstream().pause_after(&member, RETRY_DELAY).await;
         turn += 1;
     }
