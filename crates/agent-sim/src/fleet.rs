@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-const DNS_NAME: &str = "fleet.test";
+pub(crate) const DNS_NAME: &str = "fleet.test";
 
 /// The steps of a stop that can wait, as an agent logs them.
 pub(crate) const STOP_STEPS: [&str; 5] = [
@@ -152,6 +152,11 @@ impl Fleet {
 
     /// Starts the agent, unless it runs.
     pub(crate) fn start(&mut self, at: usize) {
+        self.start_with(at, &[]);
+    }
+
+    /// Like [`Self::start`], with further flags. They override the usual ones.
+    pub(crate) fn start_with(&mut self, at: usize, flags: &[&str]) {
         if self.is_running(at) {
             return;
         }
@@ -159,6 +164,7 @@ impl Fleet {
         self.note(at, "start");
         self.hosts[at].flags = self.flags(at);
         let host = &mut self.hosts[at];
+        host.flags.extend(flags.iter().map(ToString::to_string));
         host.request = Request::Run;
         host.may_fail = host.machine.disk().is_full;
         host.printed.clear();
@@ -224,6 +230,13 @@ impl Fleet {
         self.impair(one, "broken link");
         self.impair(other, "broken link");
         self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
+    }
+
+    /// Changes the addresses of a name. Without any, it does not resolve.
+    pub(crate) fn set_dns(&mut self, name: &str, addresses: &[&str]) {
+        self.world
+            .network()
+            .set_name(name, addresses.iter().map(|ip| ip.parse().unwrap()).collect());
     }
 
     pub(crate) fn throttle(&mut self, at: usize, bytes_per_second: u32) {

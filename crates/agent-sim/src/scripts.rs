@@ -1,6 +1,7 @@
 //! Scenarios with fixed steps. A script that fails prints its trace.
 
 mod holds;
+mod identity;
 mod joining;
 mod known_faults;
 mod observers;

@@ -60,9 +60,10 @@ async fn run_until_exit(
     server::raise_file_limit();
 
     let mut entrance = Entrance::open(&args)?;
-    let list = JoinList::new(&args.join, identity::own_name(args.name.as_deref())?.as_str());
+    let name = identity::own_name(&args)?;
+    let list = JoinList::new(&args.join, name.as_str());
     let prepared = tokio::select! {
-        prepared = Startup::prepare(&args, &context, &mut entrance) => prepared?,
+        prepared = Startup::prepare(&args, name, &context, &mut entrance) => prepared?,
         // The search by DNS follows its names by itself.
         () = list.changed(), if list.file().is_some() => None,
     };

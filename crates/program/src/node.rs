@@ -129,7 +129,7 @@ pub fn with_record(builder: Builder, file: Option<&Path>) -> Builder {
 }
 
 /// The address to listen on: that of the file, or of `--listen`.
-fn listen_address(own: &Peer, flag: Option<&str>) -> Result<Address, Usage> {
+pub fn listen_address(own: &Peer, flag: Option<&str>) -> Result<Address, Usage> {
     let Some(text) = flag else { return Ok(own.address.clone()) };
     Address::parse_with_default(text, own.address.port)
         .map_err(|reason| Usage(format!("--listen: {reason}")))

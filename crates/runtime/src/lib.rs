@@ -138,6 +138,9 @@ pub use security::Credentials;
 pub use storage::StorageError;
 #[cfg(feature = "disk")]
 pub use storage::{forget_group, remembers_group, set_group_aside};
+#[cfg(feature = "disk")]
+#[doc(hidden)]
+pub use storage::{other_owner, saved_addresses};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 

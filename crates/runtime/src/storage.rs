@@ -367,6 +367,20 @@ pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
     Ok(was_member || dir.join(OBSERVED).exists())
 }
 
+/// Returns the node that a data directory belongs to, if that is another one. Creates nothing.
+pub fn other_owner(dir: &Path, node: &Name) -> Option<Name> {
+    match dir.join(FILE).exists().then(|| Storage::open(dir, node))? {
+        Err(StorageError::OtherNode { owner, .. }) => Some(owner),
+        _ => None,
+    }
+}
+
+/// Returns the addresses of the members and former members that a data directory remembers.
+pub fn saved_addresses(dir: &Path) -> Vec<String> {
+    let members = members::load(dir).contacts.into_iter().map(|(_, address)| address);
+    members.chain(addresses::load(dir).unwrap_or_default().own).collect()
+}
+
 /// Removes the group from the data directory of a node that is not running. The next start then begins without
 /// a group.
 ///

@@ -20,7 +20,8 @@ static LEVEL: LazyLock<Level> = LazyLock::new(|| log::start(Some("off"), None).u
 
 /// Runs `roundelay agent`, and returns its exit code. `printed` gets its lines.
 pub(super) async fn main(flags: Vec<String>, printed: mpsc::Sender<String>) -> i32 {
-    let command = Agent::augment_args(Command::new("agent")).no_binary_name(true);
+    let command =
+        Agent::augment_args(Command::new("agent").args_override_self(true)).no_binary_name(true);
     let args = Agent::from_arg_matches(&command.try_get_matches_from(flags).unwrap()).unwrap();
 
     let output = Output::to(Format::Human, move |line| {

@@ -96,7 +96,7 @@ impl Network {
 
         let (name, port) = address.rsplit_once(':').ok_or(ErrorKind::InvalidInput)?;
         let port = port.parse().map_err(io::Error::other)?;
-        let ips = self.names.get(name).ok_or(ErrorKind::NotFound)?;
+        let ips = self.names.get(name).filter(|ips| !ips.is_empty()).ok_or(ErrorKind::NotFound)?;
         Ok(ips.iter().map(|ip| SocketAddr::new(*ip, port)).collect())
     }
 

@@ -8,7 +8,11 @@
 
 mod survey;
 
-use super::{decision::Machines, fleet::FOUNDERS, identity::usable_credentials};
+use super::{
+    decision::Machines,
+    fleet::FOUNDERS,
+    identity::{ip_towards, usable_credentials},
+};
 use crate::{
     args::Agent,
     join_list::resolve,
@@ -24,9 +28,10 @@ use roundelay::{
     Name,
     core::view::MEMBERS_MAX,
     host::net::{Port, lookup_host},
+    saved_addresses,
 };
 use roundelay_client::{
-    address::{Address, Host},
+    address::{Address, Host, is_loopback},
     web,
 };
 use roundelay_program::{
@@ -117,10 +122,27 @@ impl DnsBootstrap {
         let listener = port.listener()?;
         Ok(tokio::select! {
             found = self.wait(own, survey, context, &reason) => Some(found),
+            Some(found) = self.without_dns(args, listen.port()) => Some(found),
             () = forward_http(listener, entrance.guests.clone()) => None,
             () = context.shutdown.requested() => None,
             () = systemd::watchdog(async || Ok(())) => None,
         })
+    }
+
+    /// Lets an agent return to its group while DNS fails or hangs. Its node dials the addresses in the data directory.
+    async fn without_dns(&self, args: &Agent, port: u16) -> Option<Found> {
+        let dir = args.data_dir.as_ref().filter(|_| self.knows_group)?;
+        let resolved = timeout(ANSWER_TIMEOUT, resolve(&self.names)).await;
+        if resolved.is_ok_and(|(_, unresolved)| unresolved.is_empty()) {
+            return None;
+        }
+
+        let own_address = if self.needs_own_address {
+            Some(Address { host: Host::Ip(ip_towards(&saved_addresses(dir)).await?), port })
+        } else {
+            None
+        };
+        Some(Found { group_exists: true, machines: Machines::Contacts(Vec::new()), own_address })
     }
 
     async fn wait(
@@ -135,6 +157,8 @@ impl DnsBootstrap {
             // A group that began with a few agents may have grown into a fleet.
             let is_large = self.expected > FOUNDERS || addresses.len() > MEMBERS_MAX;
             let is_fleet = self.is_automatic && is_large;
+            let is_unreachable = own.address.ip().is_some_and(is_loopback)
+                && addresses.iter().any(|address| !is_loopback(address.ip()));
 
             let looked = if is_fleet {
                 survey.look(addresses).await
@@ -145,6 +169,12 @@ impl DnsBootstrap {
                 Ok(found) if found.group_exists || unresolved.is_empty() => return found,
                 // Their machines may be in a group.
                 Ok(_) => format!("waiting for DNS to resolve {}", first_names(&unresolved)),
+                Err(text) if !unresolved.is_empty() => {
+                    format!("{text}; DNS cannot resolve {}", first_names(&unresolved))
+                }
+                Err(text) if is_unreachable => {
+                    format!("{text}; this agent listens only on loopback, so add --listen 0.0.0.0")
+                }
                 Err(text) => text,
             };
 
@@ -226,7 +256,10 @@ impl DnsBootstrap {
     }
 
     fn not_listed(&self) -> String {
-        format!("waiting for {} to list the address of this agent", self.list)
+        format!(
+            "waiting for {} to list the address of this agent, or for --advertise to name it",
+            self.list
+        )
     }
 }
 

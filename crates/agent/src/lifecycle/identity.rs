@@ -8,24 +8,28 @@ use roundelay::{
         net::{lookup_host, source_ip},
         process::host_name,
     },
+    other_owner,
 };
-use roundelay_client::address::Address;
+use roundelay_client::address::{Address, Host, is_loopback};
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
 };
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The number of machines whose addresses are resolved to find a route to them.
 const ROUTES_MAX: usize = 16;
 
-/// Returns the name of `--name`, or else the host name.
-pub(super) fn own_name(flag: Option<&str>) -> Result<Name, Usage> {
-    if let Some(name) = flag {
+/// Returns the name of `--name`, or else the host name. If that has only gained or lost its domain, the agent keeps the
+/// name in its data directory.
+pub(super) fn own_name(args: &Agent) -> Result<Name, Usage> {
+    if let Some(name) = &args.name {
         return Name::new(name).map_err(|error| Usage(format!("--name: {error}")));
     }
 
-    name_of_host(&host_name())
+    let host = name_of_host(&host_name())?;
+    let former = args.data_dir.as_ref().and_then(|dir| other_owner(dir, &host));
+    Ok(former.filter(|former| is_same_host(former.as_str(), host.as_str())).unwrap_or(host))
 }
 
 /// Returns the credentials, if there are any. Fails if a node with this name would refuse them.
@@ -63,15 +67,37 @@ pub(super) async fn line_of_address(peers: &Peers) -> Option<&Peer> {
     lines.next().filter(|_| lines.next().is_none()).map(|(peer, _)| peer)
 }
 
-/// Returns the address of this machine on the route to the first of these machines that has one.
-pub(super) async fn ip_towards(machines: &[Address]) -> Option<IpAddr> {
+/// Returns the address of this machine on the route to the first of these machines that has one. Loopback comes last.
+pub(super) async fn ip_towards(machines: &[impl ToString]) -> Option<IpAddr> {
+    let mut loopback = None;
     for machine in machines.iter().take(ROUTES_MAX) {
         let Ok(mut found) = lookup_host(machine.to_string()).await else { continue };
-        if let Some(ip) = found.find_map(source_ip) {
-            return Some(ip);
+        match found.find_map(source_ip) {
+            Some(ip) if !is_loopback(ip) => return Some(ip),
+            ip => loopback = loopback.or(ip),
         }
     }
-    None
+    loopback
+}
+
+/// Returns the address to listen on, so that the `others` reach this agent at `own`.
+///
+/// Debian resolves the name of a machine to 127.0.1.1, but only there. With `--insecure`, any further network would be a
+/// risk, so the agent listens on all addresses only if it knows no route to the others.
+pub(super) async fn reachable(args: &Agent, own: &Address, others: &[impl ToString]) -> Address {
+    let may_use_network = args.security.insecure || args.security.keys.credentials().is_some();
+    let means_loopback = own.host.to_string().to_lowercase().contains("localhost");
+    if !may_use_network || means_loopback || own.ip().is_some() {
+        return own.clone();
+    }
+
+    let first = lookup_host(own.to_string()).await.ok().and_then(|mut found| found.next());
+    if !first.is_some_and(|address| is_loopback(address.ip())) {
+        return own.clone();
+    }
+
+    let ip = ip_towards(others).await.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+    if is_loopback(ip) { own.clone() } else { Address { host: Host::Ip(ip), port: own.port } }
 }
 
 /// A host name that is too long loses its domain.

@@ -10,13 +10,13 @@ use crate::{
     args::{Agent, DNS_PREFIX, is_file},
     server::entrance::Entrance,
 };
-use roundelay::{Name, core::view::MEMBERS_MAX, host::net::Port, remembers_group};
+use roundelay::{Name, StorageError, core::view::MEMBERS_MAX, host::net::Port, remembers_group};
 use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
     node::Context,
-    output::Output,
+    output::{Output, shell_word},
 };
 use std::path::Path;
 
@@ -61,10 +61,10 @@ impl Source {
 
         let listen = args.listen.as_deref().unwrap_or("127.0.0.1");
         let own = Peer { name, address: address_of_flag("--listen", listen)? };
-        Ok(match dns_bootstrap(args, &own)? {
-            Some(dns) => Self::Search(own, dns),
-            None => Self::Addresses(own),
-        })
+        match expected_by_dns(args)? {
+            Some(expected) => search(args, own, join_targets(args)?, expected, "DNS".into()).await,
+            None => Ok(Self::Addresses(own)),
+        }
     }
 
     async fn of_file(args: &Agent, mut name: Name, file: &str) -> Result<Self, Usage> {
@@ -99,9 +99,12 @@ impl Source {
             (None, None) => unlisted_address(args, &peers).await?,
         };
         let own = Peer { name, address };
-        let addresses = peers.list.iter().map(|peer| peer.address.clone()).collect();
-        let dns = search(args, &own, addresses, peers.list.len(), peers.file)?;
-        Ok(Self::Search(own, dns))
+        let mut addresses: Vec<_> = peers.list.iter().map(|peer| peer.address.clone()).collect();
+        // The agent has to find itself at the address where the others find it.
+        if let Some(at) = peers.list.iter().position(|peer| Some(peer) == line) {
+            addresses[at] = identity::reachable(args, &addresses[at], &addresses).await;
+        }
+        search(args, own, addresses, peers.list.len(), peers.file).await
     }
 }
 
@@ -122,6 +125,7 @@ impl Listing {
     /// Reads the list, or searches for the other agents. Returns None if the exit is requested first.
     pub(super) async fn read(
         args: &Agent,
+        name: Name,
         context: &Context,
         entrance: &mut Entrance,
     ) -> anyhow::Result<Option<Self>> {
@@ -132,7 +136,11 @@ impl Listing {
             return Err(Usage(text.into()).into());
         }
 
-        let name = identity::own_name(args.name.as_deref())?;
+        for host in args.join.iter().filter(|it| !is_file(it) && Path::new(it).is_file()) {
+            let text = format!("warning: --join {host} names a host; for the file, write ./{host}");
+            context.output.stderr_line(text).await;
+        }
+
         let mut listing = match Source::of(args, name, file).await? {
             Source::File(name, peers) => {
                 Self::from_file(args, name, peers, &context.output).await?
@@ -280,33 +288,33 @@ pub(super) fn texts(addresses: &[Address]) -> Vec<String> {
     addresses.iter().map(ToString::to_string).collect()
 }
 
-/// The search for other agents by DNS, if the arguments ask for one.
-fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage> {
+/// The number of agents to find by DNS, if the arguments ask for such a search.
+fn expected_by_dns(args: &Agent) -> Result<Option<usize>, Usage> {
     let dns_names = args.join.iter().filter(|target| target.starts_with(DNS_PREFIX)).count();
     if dns_names == 0 || args.observer {
         return Ok(None);
     }
 
-    let expected = match args.expect {
-        Some(expected) if dns_names == args.join.len() => expected,
+    match args.expect {
+        Some(expected) if dns_names == args.join.len() => Ok(Some(expected)),
         _ => {
             let text = "--join dns:NAME also needs --expect N, the number of agents that create the group, and \
                         accepts only other dns: names beside it";
-            return Err(Usage(text.into()));
+            Err(Usage(text.into()))
         }
-    };
-
-    search(args, own, join_targets(args)?, expected, "DNS".into()).map(Some)
+    }
 }
 
 /// Prepares a search for `expected` agents at these hosts. Messages call their source `list`.
-fn search(
+async fn search(
     args: &Agent,
-    own: &Peer,
+    mut own: Peer,
     names: Vec<Address>,
     expected: usize,
     list: String,
-) -> Result<DnsBootstrap, Usage> {
+) -> Result<Source, Usage> {
+    own.address = identity::reachable(args, &own.address, &names).await;
+
     let is_automatic = can_observe(args, &own.address);
     if !is_automatic && expected > MEMBERS_MAX {
         let limit = format!("a group without a key can have at most {MEMBERS_MAX} machines");
@@ -319,7 +327,8 @@ fn search(
     // Other agents cannot dial a wildcard address.
     let is_wildcard = own.address.ip().is_some_and(|ip| ip.is_unspecified());
     let needs_own_address = is_wildcard && args.advertise.is_none();
-    Ok(DnsBootstrap { names, list, expected, knows_group, needs_own_address, is_automatic })
+    let dns = DnsBootstrap { names, list, expected, knows_group, needs_own_address, is_automatic };
+    Ok(Source::Search(own, dns))
 }
 
 fn join_targets(args: &Agent) -> Result<Vec<Address>, Usage> {
@@ -340,7 +349,13 @@ pub(super) fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
 
     // Opening a new directory ties it to this name, although the start may yet fail for a missing key.
     identity::usable_credentials(args, name)?;
-    remembers_group(dir, name).map_err(|error| Usage(error.to_string()))
+    remembers_group(dir, name).map_err(|error| match &error {
+        StorageError::OtherNode { owner, .. } => Usage(format!(
+            "{error}. Only if this is the machine of {owner}, and not a clone of it, start the agent with --name {}",
+            shell_word(owner.as_str())
+        )),
+        _ => Usage(error.to_string()),
+    })
 }
 
 /// Refuses a `--join` target that is this agent, or that could not reach it at `own`.

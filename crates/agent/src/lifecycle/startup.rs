@@ -3,6 +3,7 @@
 use super::{
     decision::{Decision, Machines, decide},
     fleet::Fleet,
+    identity::reachable,
     listing::{Listing, can_observe, knows_group, texts},
     rejoin,
 };
@@ -18,7 +19,7 @@ use roundelay_agent_core::readiness::DISCOVERY_TIME;
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
-    node::{Context, launch, with_data_dir, with_record},
+    node::{Context, launch, listen_address, with_data_dir, with_record},
 };
 use std::path::PathBuf;
 use tokio::sync::mpsc;
@@ -43,10 +44,13 @@ impl Startup {
     /// With `--join dns:NAME`, this waits for the other agents, and returns None if the exit is requested first.
     pub(super) async fn prepare(
         args: &Agent,
+        name: Name,
         context: &Context,
         entrance: &mut Entrance,
     ) -> anyhow::Result<Option<Self>> {
-        let Some(listing) = Listing::read(args, context, entrance).await? else { return Ok(None) };
+        let Some(listing) = Listing::read(args, name, context, entrance).await? else {
+            return Ok(None);
+        };
 
         let knows_group = !args.observer && knows_group(args, &listing.own.name)?;
         Ok(Some(Self::new(args, listing, knows_group)))
@@ -76,6 +80,13 @@ impl Startup {
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         let listener = self.listing.listener.take();
 
+        let routes = self.routes.as_ref().unwrap_or(&self.peers);
+        let written = listen_address(routes.named(self.name().as_str())?, args.listen.as_deref())?;
+        let listen = reachable(args, &written, &self.listing.joins).await;
+        if listen != written {
+            self.listing.advertise.get_or_insert(written);
+        }
+
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.port(listener);
@@ -97,8 +108,7 @@ impl Startup {
             with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
         };
 
-        let routes = self.routes.as_ref().unwrap_or(&self.peers);
-        launch(routes, self.name().as_str(), args.listen.as_deref(), &args.security, configure)
+        launch(routes, self.name().as_str(), Some(&listen.to_string()), &args.security, configure)
             .await
     }
 

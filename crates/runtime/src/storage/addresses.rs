@@ -23,7 +23,7 @@ pub(crate) struct AddressFile {
 impl AddressFile {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         let path = dir.join(FILE);
-        let memory = fs::read(&path).ok().map(|bytes| parse(&String::from_utf8_lossy(&bytes)));
+        let memory = load(dir);
 
         let what = path.display().to_string();
         let saver = Saver::start(what, move |text: &String| file::replace(&path, text.as_bytes()))?;
@@ -41,6 +41,10 @@ impl AddressFile {
             self.memory = Some(memory.clone());
         }
     }
+}
+
+pub(super) fn load(dir: &Path) -> Option<Memory> {
+    fs::read(dir.join(FILE)).ok().map(|bytes| parse(&String::from_utf8_lossy(&bytes)))
 }
 
 fn parse(text: &str) -> Memory {

@@ -67,7 +67,7 @@ impl Members {
     }
 }
 
-fn load(dir: &Path) -> Roster {
+pub(super) fn load(dir: &Path) -> Roster {
     let contacts = read(&dir.join(ADDRESSES), "`name host:port`", parse_contact);
     let names = read(&dir.join(NAMES), "a name", parse_name);
 

@@ -1,0 +1,78 @@
+//! An agent finds its name and its address.
+
+use super::{before_start, on_fleet};
+use crate::{
+    fleet::{DNS_NAME, List, Setup},
+    secs,
+};
+
+fn by_dns() -> Setup {
+    Setup { list: List::Dns, ..Setup::of(3) }
+}
+
+#[test]
+fn members_return_without_dns() {
+    on_fleet(by_dns(), |fleet| {
+        let holder = fleet.hold(2, "backup");
+        fleet.set_dns(DNS_NAME, &[]);
+
+        fleet.stop(&[2]);
+        fleet.start_all(&[2]);
+        fleet.wait(secs(15));
+        assert!(holder.is_running());
+        assert_eq!(fleet.doctor(0).unwrap(), [""; 0]);
+
+        (0..3).for_each(|at| fleet.stop(&[at]));
+        fleet.start_all(&[0, 1, 2]);
+    });
+}
+
+#[test]
+fn new_agent_says_why_it_finds_nobody() {
+    before_start(by_dns(), |fleet| {
+        fleet.start_with(0, &["--listen=127.0.0.1"]);
+        fleet.wait(secs(5));
+        assert!(fleet.doctor(0).unwrap().concat().contains("add --listen 0.0.0.0"));
+
+        fleet.set_dns(DNS_NAME, &[]);
+        fleet.wait(secs(5));
+        assert!(fleet.doctor(0).unwrap().concat().contains("DNS cannot resolve fleet.test"));
+    });
+}
+
+#[test]
+fn name_survives_only_a_change_of_the_domain() {
+    before_start(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        fleet.start_all(&[0]);
+        for (at, name) in [(1, "--name=n1.example.org"), (2, "--name=original")] {
+            fleet.start_with(at, &[name]);
+            fleet.lock(at, "ready");
+            fleet.stop(&[at]);
+        }
+
+        fleet.start_all(&[1]);
+        assert!(fleet.has_printed(1, "n1.example.org"));
+
+        fleet.start(2);
+        fleet.expect_failure(2);
+        assert!(fleet.run_until(secs(5), |fleet| !fleet.is_running(2)));
+        assert!(fleet.has_printed(2, "not a clone of it, start the agent with --name original"));
+    });
+}
+
+#[test]
+fn own_name_on_loopback_does_not_hide_an_agent() {
+    for list in [List::File, List::Dns, List::Addresses] {
+        before_start(Setup { list, ..Setup::of(2) }, |fleet| {
+            // Only the agent itself gets this answer.
+            fleet.set_dns("n0", &["127.0.1.1"]);
+            fleet.start_with(0, if list == List::File { &[] } else { &["--listen=n0"] });
+            fleet.wait(secs(1));
+            fleet.set_dns("n0", &["10.0.0.1"]);
+
+            fleet.start_all(&[1]);
+            fleet.wait(secs(5));
+            assert_eq!(fleet.doctor(1).unwrap(), [""; 0]);
+        });
+    }
+}
