@@ -1,5 +1,6 @@
 //! Scenarios with fixed steps. A script that fails prints its trace.
 
+mod doctor;
 mod holds;
 mod identity;
 mod joining;

@@ -7,7 +7,6 @@ use crate::{
     secs, trace,
     workload::Workload,
 };
-use roundelay_client::api::v1::ForceRequest;
 use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
 
 /// A repaired fleet has to serve all of its machines within this time.
@@ -113,44 +112,20 @@ impl Trial {
         let present = self.fleet.present();
         let machines = self.dice.sample(present.clone(), present.len());
         let advice = machines.into_iter().find_map(|at| self.fleet.advised_force(at));
-        let Some((at, request)) = advice else { return self.force_unadvised() };
+        let Some((at, request)) = advice else {
+            let excuse = judge.has(Fact::MembersLostData).then_some(Excuse::GroupForgotten);
+            judge.fail_unless(excuse, "the group waits, and `doctor` prints no `force` line");
+            return false;
+        };
 
         let lost = judge.machines(&[Fact::LostData]);
         let excuse =
             request.dead.iter().all(|name| lost.contains(name)).then_some(Excuse::NeedsForce);
         judge.fail_unless(excuse, format!("the group waits for {}", request.dead.join(", ")));
 
-        let names_all = judge.missed_members().iter().all(|name| request.dead.contains(name));
         let Err(error) = self.fleet.force(at, request) else { return true };
-        if !names_all {
-            trace::note(error);
-            return self.force_unadvised();
-        }
-
-        let excuse = judge.has(Fact::MembersLostData).then_some(Excuse::AdvisedForceFails);
-        judge.fail_unless(excuse, format!("the `force` line of `doctor` fails: {error}"));
+        judge.fail(format!("the `force` line of `doctor` fails: {error}"));
         false
-    }
-
-    /// Declares those members dead that have lost their data, at the first machine that accepts this.
-    fn force_unadvised(&mut self) -> bool {
-        let judge = Rc::clone(&self.fleet.judge);
-        let request =
-            ForceRequest { dead: judge.missed_members().into_iter().collect(), ..<_>::default() };
-        let is_forced = self
-            .fleet
-            .present()
-            .into_iter()
-            .any(|at| self.fleet.force(at, request.clone()).is_ok());
-
-        let excuse = if is_forced {
-            Some(Excuse::DoctorMissesForce)
-        } else {
-            judge.has(Fact::MembersLostData).then_some(Excuse::GroupForgotten)
-        };
-        judge
-            .fail_unless(excuse, "the group waits, and `doctor` prints no `force` line that works");
-        is_forced
     }
 
     fn spawn_everywhere<F: Future<Output = ()> + 'static>(

@@ -4,6 +4,7 @@ mod clock;
 mod gate;
 mod hand_over;
 pub(crate) mod observer;
+pub(crate) mod probe;
 pub(crate) mod recovery;
 pub(crate) mod route;
 mod second_group;

@@ -15,9 +15,10 @@ mod locks;
 mod majority;
 pub(crate) mod metric;
 mod nodes;
-mod probe;
 pub(crate) mod subscribers;
 mod summary;
+
+use crate::group::probe;
 
 pub use causes::sort_by_urgency;
 pub use doctor::{Doctor, diagnose};

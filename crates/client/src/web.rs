@@ -25,6 +25,8 @@ pub struct Introduction {
     pub version: String,
     /// The number of its view, or 0 outside a group.
     pub view: u64,
+    /// Its last view as a member, or 0 if it has no data of one. Earlier versions do not say.
+    pub stored: Option<u64>,
     /// Whether it can reach a majority of the members.
     pub quorum: bool,
     /// Whether it says that it is an observer. Earlier versions do not.
@@ -39,7 +41,12 @@ pub struct Introduction {
 
 /// Identifies the agent at `address`.
 pub async fn introduction(address: &str) -> io::Result<Introduction> {
-    let answer = get(address, None, &format!("/metrics?{WITHOUT_FINDINGS}")).await?;
+    introduction_over(TcpStream::connect(address).await?).await
+}
+
+/// Identifies the agent at the other end of a new connection.
+pub async fn introduction_over(stream: TcpStream) -> io::Result<Introduction> {
+    let answer = request(stream, &format!("/metrics?{WITHOUT_FINDINGS}")).await?;
     let body = Limited::new(answer.into_body(), TEXT_BYTES_MAX).collect().await;
     let metrics = body.map_err(io::Error::other)?.to_bytes();
 
@@ -61,6 +68,7 @@ fn parse(text: &str) -> Option<Introduction> {
         name: label(agent, "node")?,
         version: label(agent, "version")?,
         view,
+        stored: samples("roundelay_last_member_view ").find_map(|view| view.trim().parse().ok()),
         quorum: samples("roundelay_quorum 1").next().is_some(),
         observes: samples("roundelay_observer 1").next().is_some(),
         connected: links.filter_map(|link| label(link, "peer")).collect(),

@@ -42,10 +42,6 @@ pub(crate) enum Excuse {
     MessagesBeforeForceVanish,
     /// Known fault: after `force`, a former member names its old group for a moment, and its readers start again.
     ForceResetsReaders,
-    /// Known fault: the group waits for a member that runs without its data, and `doctor` names it in no `force` line.
-    DoctorMissesForce,
-    /// Known fault: no member is left, and `doctor` prints a `force` line that is refused.
-    AdvisedForceFails,
 }
 
 impl Excuse {
@@ -61,10 +57,9 @@ impl Excuse {
             Self::GroupForgotten => 25,
             Self::NeedsForce | Self::DisksLost | Self::AnnouncedLoss => 20,
             Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
-            Self::DoctorMissesForce | Self::NotYetAHold => 4,
+            Self::NotYetAHold => 4,
             Self::MessagesBeforeForceVanish
             | Self::ForceResetsReaders
-            | Self::AdvisedForceFails
             | Self::SecondFailure
             | Self::IdsNeedKey
             | Self::HolderForgotten

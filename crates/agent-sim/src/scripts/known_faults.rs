@@ -35,14 +35,6 @@ fn power_cut_follows_force() {
 }
 
 #[test]
-fn one_member_restarts_while_another_loses_its_disk() {
-    needs(Excuse::DoctorMissesForce, Setup::of(3), |Trial { fleet, .. }| {
-        fleet.kill(1);
-        fleet.erase(2);
-    });
-}
-
-#[test]
 fn former_member_observes_during_force() {
     let setup = Setup { has_records: false, latency: millis(60), ..Setup::of(8) };
     needs(Excuse::ForceResetsReaders, setup, |Trial { fleet, .. }| {

@@ -1,9 +1,13 @@
 //! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
 
-use super::{route::RETRY_DELAY, stray::refusal};
-use futures_util::{StreamExt as _, stream};
+use super::{
+    probe::{Failure, Life, probe},
+    route::RETRY_DELAY,
+    stray::refusal,
+};
+use futures_util::{StreamExt as _, future::join_all, stream};
 use roundelay::{
-    FailedLink, ForceError, Group, Name, Node,
+    ForceError, Group, Name, Node,
     core::{change, gossip::Member},
     roles::storage_of,
 };
@@ -11,7 +15,7 @@ use roundelay_client::{
     api::{invalid, v1},
     connection::{Agent, Client, MemberTarget},
 };
-use roundelay_program::{node::refusing_link, output::first_names};
+use roundelay_program::output::first_names;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -148,16 +152,24 @@ impl Inquiry {
 
     async fn ask_all(&mut self, node: &Node, agents: Vec<Member>) {
         let asking = agents.into_iter().map(|Member { name, address, .. }| async move {
-            let answer = timeout(ANSWER_TIMEOUT, ask(MemberTarget::new(node, address))).await;
-            (name, answer.ok().flatten())
+            let (probed, answer) = tokio::join!(
+                timeout(ANSWER_TIMEOUT, probe(name.as_str(), &address)),
+                timeout(ANSWER_TIMEOUT, ask(MemberTarget::new(node, address.clone()))),
+            );
+            (name, probed.ok(), answer.ok().flatten())
         });
         let mut answers = stream::iter(asking.collect::<Vec<_>>()).buffer_unordered(ASKED_AT_ONCE);
 
-        while let Some((name, answer)) = answers.next().await {
-            if let Some((calls, last)) = answer {
-                self.add(Source::new(name, &last, Some(calls)), last);
-            } else {
-                self.has_silent |= self.unknown.contains(&name) && !self.lists(&name);
+        while let Some((name, probed, answer)) = answers.next().await {
+            match (probed, answer) {
+                (Some(Err(Failure::Stranger(_))), _) => self.unknown.retain(|it| *it != name),
+                (_, Some((calls, last))) => self.add(Source::new(name, &last, Some(calls)), last),
+                // An agent says this even without a key, and before its node runs.
+                (Some(Ok(probe)), None) if probe.stored == Some(0) => {
+                    self.unknown.retain(|it| *it != name);
+                    self.stored.insert(name, 0);
+                }
+                (_, None) => self.has_silent |= self.unknown.contains(&name) && !self.lists(&name),
             }
         }
     }
@@ -201,10 +213,11 @@ pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
     }
 }
 
-/// Recovers the group, at this agent or at one with newer data.
+/// Recovers the group, at this agent or at one with newer data. `addresses` has those of the members to declare dead.
 pub(crate) async fn force(
     node: &Node,
     request: v1::ForceRequest,
+    mut addresses: BTreeMap<String, String>,
 ) -> Result<v1::ForceResponse, Status> {
     if request.fence_above > Group::FENCES_ABOVE_MAX {
         return Err(invalid(format!(
@@ -212,29 +225,47 @@ pub(crate) async fn force(
             Group::FENCES_ABOVE_MAX
         )));
     }
+
+    addresses.retain(|name, _| !request.anyway && name != node.name().as_str());
     if request.relayed {
+        check_dead(node, &addresses).await?;
         return force_here(node, request).await;
     }
 
     let inquiry = Inquiry::run(node, usize::MAX).await;
     inquiry.check(node.name(), &request).map_err(refusal)?;
 
+    let blank = inquiry.blank_members();
+    addresses.retain(|name, _| !blank.contains(name));
+    check_dead(node, &addresses).await?;
+
     let Some(mut calls) = inquiry.best.calls else { return force_here(node, request).await };
     Ok(calls.force(v1::ForceRequest { relayed: true, ..request }).await?.into_inner())
+}
+
+/// Fails if one of these members may be alive. The core knows only of those that have a link.
+async fn check_dead(node: &Node, addresses: &BTreeMap<String, String>) -> Result<(), Status> {
+    let last = last_view(node).await;
+    let probes = join_all(addresses.iter().map(|(name, address)| probe(name, address))).await;
+
+    for ((name, address), probe) in addresses.iter().zip(probes) {
+        let sign = match Life::of(&probe, node.name().as_str(), last.view) {
+            Life::Gone | Life::Blank | Life::Outdated => continue,
+            Life::Running => format!("is running: something answers at {address} under its name"),
+            Life::Unidentified => {
+                format!("may be alive: something accepts connections at {address}")
+            }
+        };
+        return Err(refusal(format!(
+            "{name} {sign}; `roundelay doctor` says what to do. Add --anyway only if another machine has that address now"
+        )));
+    }
+    Ok(())
 }
 
 async fn force_here(node: &Node, request: v1::ForceRequest) -> Result<v1::ForceResponse, Status> {
     let dead: Result<Vec<_>, _> = request.dead.iter().map(|name| Name::new(name)).collect();
     let dead = dead.map_err(invalid)?;
-
-    if !request.anyway
-        && let Some(FailedLink { address, reason, .. }) = refusing_link(node, &dead)
-    {
-        return Err(refusal(format!(
-            "a member to be declared dead may be alive: something answers at {address}, but {reason}; fix that \
-             link, or add --anyway only if another machine has that address now"
-        )));
-    }
 
     let had_left = node.last_view().await.is_some_and(|last| last.has_left);
     let deadline = Instant::now() + DECISION_TIME;

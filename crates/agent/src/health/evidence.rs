@@ -1,7 +1,7 @@
 //! The observations of the agent and of its probes: which nodes run, and which are connected.
 
 use super::{
-    probe::{Failure, Probe},
+    probe::{Failure, Life, Probe},
     summary::is_observer,
 };
 use roundelay_client::api::v1::{self, member::State};
@@ -13,6 +13,8 @@ pub struct Facts {
     pub status: v1::StatusResponse,
     pub list: v1::MembersResponse,
     pub examined: v1::ExamineResponse,
+    /// The number of the newest view that the agent has heard of.
+    pub last_view: u64,
     /// The jobs, or the reason why they are unknown.
     pub jobs: Result<Vec<v1::JobInfo>, String>,
     /// The locks that are stuck, each with the reason.
@@ -29,6 +31,7 @@ impl Facts {
         examined: v1::ExamineResponse,
     ) -> Self {
         Self {
+            last_view: status.view,
             status,
             list,
             examined,
@@ -46,6 +49,7 @@ pub(super) struct Evidence<'a> {
     pub(super) status: &'a v1::StatusResponse,
     pub(super) nodes: &'a [v1::Member],
     pub(super) examined: &'a v1::ExamineResponse,
+    pub(super) last_view: u64,
     pub(super) probes: &'a Probes,
 }
 
@@ -60,9 +64,9 @@ impl Evidence<'_> {
         if is_former { &[] } else { &self.status.waiting_for }
     }
 
-    /// The members that show no sign of life.
-    pub(super) fn dead(&self) -> Vec<&str> {
-        self.unheard().filter(|name| !self.is_running(name)).collect()
+    /// The members that the agent misses, and that are in one of these states.
+    pub(super) fn unheard_as(&self, lives: &[Life]) -> Vec<&str> {
+        self.unheard().filter(|name| lives.contains(&self.life(name))).collect()
     }
 
     /// The members, sorted by name. Without a majority, other agents may know of a later view than this one.
@@ -86,29 +90,37 @@ impl Evidence<'_> {
             let is_awaited = self.awaited().iter().any(|it| it == name);
             is_missing
                 || is_awaited
-                || self.examined.blank_members.iter().any(|it| it == name)
+                || self.life(name) == Life::Blank
                 || (is_outside && !self.is_running(name))
         })
     }
 
-    /// Whether a member that the agent misses is connected, but knows nothing of its place in the view.
-    pub(super) fn has_lost_data(&self, name: &str) -> bool {
+    /// Judges a member as `force` does. Other agents may add a sign of life.
+    pub(super) fn life(&self, name: &str) -> Life {
         if self.examined.blank_members.iter().any(|it| it == name) {
-            return true;
+            return Life::Blank;
         }
         if name == self.status.node {
-            return self.is_observer();
+            return match (self.is_observer(), self.status.quorum) {
+                (false, _) => Life::Running,
+                // Only an agent without a majority lists the blank members.
+                (true, true) => Life::Blank,
+                (true, false) => Life::Outdated,
+            };
         }
 
-        let is_blank =
-            |it: &Probe| it.observes || (it.reaches(&self.status.node) && !self.is_observer());
-        self.answers().any(|it| it.name == name && !it.in_group && !it.has_quorum && is_blank(it))
+        let probed =
+            self.probes.get(name).map(|it| Life::of(it, &self.status.node, self.last_view));
+        match probed.unwrap_or(Life::Gone) {
+            Life::Gone | Life::Unidentified if self.answers().any(|it| it.reaches(name)) => {
+                Life::Running
+            }
+            life => life,
+        }
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {
-        name == self.status.node
-            || self.refusal(name).is_some()
-            || self.answers().any(|answer| answer.name == name || answer.reaches(name))
+        !matches!(self.life(name), Life::Gone | Life::Unidentified)
     }
 
     pub(super) fn is_observer(&self) -> bool {

@@ -3,7 +3,7 @@
 use super::{
     evidence::Evidence,
     finding::Verdict,
-    probe::Failure,
+    probe::Life,
     summary::{stray_problem, unanswered},
 };
 use roundelay_client::api::spare_members;
@@ -34,9 +34,10 @@ impl Evidence<'_> {
             return Err(self.without_majority());
         }
 
-        let dead = self.dead();
-        if status.changing && !dead.is_empty() {
-            return Err(self.stalled(&dead));
+        if status.changing
+            && let Some(problem) = self.stalled()
+        {
+            return Err(problem);
         }
         if let Some(drain) = status.draining.clone().map(DrainLine::from) {
             return Err(format!("{drain}; start the agent again when it has left"));
@@ -50,14 +51,16 @@ impl Evidence<'_> {
         ))
     }
 
-    /// Explains why a majority waits for these members (V5).
-    fn stalled(&self, dead: &[&str]) -> String {
-        let names = dead.join(", ");
-        format!(
-            "locks and messages wait until the group has removed {names}. If this lasts, too many other members \
-             have restarted: start {names}. {}",
-            self.recovery(dead)
-        )
+    /// Explains why a majority waits, if it misses members (V5).
+    fn stalled(&self) -> Option<String> {
+        let lost = self.unheard_as(&[Life::Gone, Life::Blank, Life::Outdated, Life::Unidentified]);
+        let remedy = self.remedy().filter(|_| !lost.is_empty())?;
+
+        Some(format!(
+            "locks and messages wait until the group has removed {}. If this lasts, too many other members have \
+             restarted. {remedy}",
+            lost.join(", ")
+        ))
     }
 
     /// Explains why the agent has no view.
@@ -66,15 +69,16 @@ impl Evidence<'_> {
         let names = first_names(awaited);
         let knows_members = !self.examined.last_members.is_empty();
 
-        let is_cut_off =
-            |name: &String| self.is_running(name) && !(knows_members && self.has_lost_data(name));
+        let is_cut_off = |name: &String| match self.life(name) {
+            Life::Gone => false,
+            Life::Blank | Life::Outdated | Life::Unidentified => !knows_members,
+            Life::Running => true,
+        };
         if awaited.iter().any(is_cut_off) {
             format!("waiting for {names}; the lines below show why they are not connected")
         } else if self.answers().any(|answer| answer.has_quorum) {
-            if awaited.is_empty() || self.examined.blank || self.dead().is_empty() {
-                return "not in a group; its log shows why".into();
-            }
-            self.stalled(&self.dead())
+            let stalled = self.stalled().filter(|_| !awaited.is_empty() && !self.examined.blank);
+            stalled.unwrap_or_else(|| "not in a group; its log shows why".into())
         } else if knows_members {
             self.without_majority()
         } else if awaited.is_empty() {
@@ -120,31 +124,38 @@ impl Evidence<'_> {
             );
         }
 
+        match self.remedy() {
+            Some(remedy) if self.is_isolated() => format!(
+                "reaches no other machine, so it {NO_MAJORITY}. {CHECK_THIS_MACHINE}. {remedy}"
+            ),
+            Some(remedy) => format!("{NO_MAJORITY}. {remedy}"),
+            None => NO_MAJORITY.into(),
+        }
+    }
+
+    /// Says what to do about the members that the agent misses.
+    fn remedy(&self) -> Option<String> {
         // Declaring a working member dead would divide the group.
-        let dead = self.dead();
-        let blank: Vec<&str> = self.unheard().filter(|name| self.has_lost_data(name)).collect();
-        if dead.len() + blank.len() < self.unheard().count() {
-            return format!(
-                "{NO_MAJORITY}. Some members run, but are cut off; check the network between them"
+        if !self.unheard_as(&[Life::Running]).is_empty() {
+            return Some(
+                "Some members run, but are cut off; check the network between them".into(),
             );
         }
-
-        if !blank.is_empty() {
-            format!("{NO_MAJORITY}. {}", self.recovery_without_data(&dead, &blank))
-        } else if dead.is_empty() {
-            NO_MAJORITY.into()
-        } else if self.is_isolated() {
-            format!(
-                "reaches no other machine, so it {NO_MAJORITY}. {CHECK_THIS_MACHINE}. Start {} if they are down. {}",
-                dead.join(", "),
-                self.recovery(&dead)
-            )
-        } else {
-            let is_frozen =
-                |name: &&str| matches!(self.probes.get(*name), Some(Err(Failure::Frozen(_))));
-            let start = if dead.iter().any(is_frozen) { "Resume or restart" } else { "Start" };
-            format!("{NO_MAJORITY}. {start} {}. {}", dead.join(", "), self.recovery(&dead))
+        let unidentified = self.unheard_as(&[Life::Unidentified]);
+        if !unidentified.is_empty() {
+            return Some(format!(
+                "These members may be alive, because their ports are open: {}. Run `roundelay doctor` there. Resume \
+                 or restart an agent that hangs; otherwise check the network and its MTU",
+                unidentified.join(", ")
+            ));
         }
+
+        let dead = self.unheard_as(&[Life::Gone]);
+        let blank = self.unheard_as(&[Life::Blank, Life::Outdated]);
+        if !blank.is_empty() {
+            return Some(self.recovery_without_data(&dead, &blank));
+        }
+        (!dead.is_empty()).then(|| format!("Start {}. {}", dead.join(", "), self.recovery(&dead)))
     }
 
     /// Says how the group can continue if the `blank` members have returned without their data.

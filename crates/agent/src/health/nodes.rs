@@ -16,7 +16,8 @@ pub(super) async fn probe_all(Facts { status, list, examined, .. }: &Facts) -> P
     let last_members = if status.quorum { &[][..] } else { &examined.last_members };
 
     let chosen = choose(&list.members, &status.node, last_members);
-    let probes = chosen.into_iter().map(async |it| (it.name.clone(), probe(it).await));
+    let probes =
+        chosen.into_iter().map(async |it| (it.name.clone(), probe(&it.name, &it.address).await));
     join_all(probes).await.into_iter().collect()
 }
 

@@ -62,6 +62,7 @@ impl Metrics {
 
         let status = self.node.status().await;
         self.group(registry, &status);
+        last_member_view(registry, self.node.last_view().await.map_or(0, |last| last.stored));
         self.fleet(registry).await;
         self.lock(registry, &status);
         self.holds(registry).await;
@@ -273,9 +274,12 @@ impl Metrics {
 }
 
 /// The metrics that identify this agent (see `roundelay_client::web`), for the time before its node runs.
-pub(crate) fn introduction(node: &Name) -> String {
+pub(crate) fn introduction(node: &Name, knows_group: bool) -> String {
     let mut registry = Registry::with_prefix("roundelay");
     agent(&mut registry, node, 0);
+    if !knows_group {
+        last_member_view(&mut registry, 0);
+    }
     encoded(&registry)
 }
 
@@ -286,6 +290,11 @@ fn agent(registry: &mut Registry, node: &Name, view: u64) {
 
     let time = ConstGauge::new(since_epoch().as_secs_f64());
     registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
+}
+
+fn last_member_view(registry: &mut Registry, view: u64) {
+    let help = "Last view in which the agent was a member, or 0 if it has no data of one";
+    gauge(registry, "last_member_view", help, view);
 }
 
 fn gossip(registry: &mut Registry, status: &Status) {

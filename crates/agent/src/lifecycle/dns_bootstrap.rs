@@ -105,6 +105,7 @@ impl DnsBootstrap {
             name: own.name.clone(),
             listen,
             join: args.join.join(","),
+            knows_group: self.knows_group,
             data_dir: args.data_dir.clone(),
             credentials: credentials.clone(),
             shutdown: context.shutdown.clone(),

@@ -563,7 +563,9 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {
-        recovery::force(&self.calls.node, request.into_inner()).await.map(Response::new)
+        let request = request.into_inner();
+        let addresses = self.calls.status.roster.locate(&request.dead).await;
+        recovery::force(&self.calls.node, request, addresses).await.map(Response::new)
     }
 
     async fn sent_ids(&self, _: Request<v1::SentIdsRequest>) -> Reply<v1::SentIdsResponse> {

@@ -46,6 +46,7 @@ pub(crate) struct Waiting {
     pub(crate) listen: SocketAddr,
     /// The value of `--join`.
     pub(crate) join: String,
+    pub(crate) knows_group: bool,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) credentials: Option<Credentials>,
     pub(crate) shutdown: Shutdown,
@@ -56,7 +57,7 @@ pub(crate) struct Waiting {
 impl Waiting {
     /// The probes and metrics. Other agents read the name of this one from the metrics.
     pub(crate) fn pages(&self) -> Router {
-        let introduction = metrics::introduction(&self.name);
+        let introduction = metrics::introduction(&self.name, self.knows_group);
         let not_ready = (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", self.explanation()));
 
         let pages = Router::new()

@@ -179,6 +179,20 @@ impl Roster {
         voter.map_or_else(|| self.node.name_of(id), |voter| voter.name.to_string())
     }
 
+    /// Returns those of these nodes whose addresses are known, with the addresses.
+    pub(crate) async fn locate(&self, names: &[String]) -> BTreeMap<String, String> {
+        let records = self.records().await;
+        let locate = |name: &String| {
+            Some((name.clone(), self.address_of(Name::new(name).ok()?.id(), &records)?))
+        };
+        names.iter().filter_map(locate).collect()
+    }
+
+    fn address_of(&self, id: NodeId, records: &Records) -> Option<String> {
+        let recorded = records.get(&id).map(|record| &record.address);
+        recorded.filter(|address| !address.is_empty()).or(self.addresses.get(&id)).cloned()
+    }
+
     /// Whether this agent can become a member, if it observes.
     pub(crate) async fn own_promotion(&self) -> Promotion {
         if !self.node.observes() {
@@ -282,7 +296,6 @@ impl<'a> Census<'a> {
     fn line(&self, id: NodeId, state: State, is_missing: bool, roster: &Roster) -> v1::Member {
         let record = self.records.get(&id);
         let announced = record.filter(|record| record.is_announced());
-        let address = record.map(|record| &record.address).filter(|address| !address.is_empty());
         let member = self.is_member(id);
         let plan = self.plan.filter(|_| member);
         let voter = plan.and_then(|plan| plan.voters.iter().find(|voter| voter.name.id() == id));
@@ -297,7 +310,7 @@ impl<'a> Census<'a> {
             name: record.map_or_else(|| roster.name_of(id), |record| record.name.to_string()),
             member,
             state: state.into(),
-            address: address.or(roster.addresses.get(&id)).cloned().unwrap_or_default(),
+            address: roster.address_of(id, self.records).unwrap_or_default(),
             observer: observer.is_some(),
             promotion: promotion.into(),
             zone: voter.and_then(|it| Some(it.zone.as_ref()?.to_string())).unwrap_or_default(),

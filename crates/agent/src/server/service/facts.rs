@@ -24,6 +24,7 @@ impl Service {
         facts.list =
             if lacks_member { self.listed_without_member().await } else { self.listed().await };
         facts.examined = self.calls.examiner.add_group(facts.examined).await;
+        facts.last_view = self.calls.node.last_view().await.map_or(0, |last| last.number);
 
         if status.quorum {
             let answer = self.jobs(Request::new(v1::JobsRequest::default())).await;
@@ -80,12 +81,10 @@ impl Service {
 
     /// An agent outside of its group may not list the last members, but the checks have to probe them.
     async fn add_last_members(&self, list: &mut Vec<v1::Member>, last_members: &[String]) {
-        for record in self.calls.node.members().await {
-            let name = record.name.to_string();
-
-            if last_members.contains(&name) && list.iter().all(|node| node.name != name) {
+        for (name, address) in self.calls.status.roster.locate(last_members).await {
+            if list.iter().all(|node| node.name != name) {
                 let state = v1::member::State::Down.into();
-                list.push(v1::Member { name, address: record.address, state, ..<_>::default() });
+                list.push(v1::Member { name, address, state, ..<_>::default() });
             }
         }
     }

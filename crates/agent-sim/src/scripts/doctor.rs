@@ -1,0 +1,82 @@
+//! `doctor` knows the state of the other members, and `force` agrees with it.
+
+use super::{on_fleet, under_load};
+use crate::{
+    fleet::{Fleet, List, Setup},
+    judge::Excuse,
+    secs,
+    trial::Trial,
+};
+use roundelay_client::api::v1::ForceRequest;
+
+fn without(names: [&str; 2]) -> ForceRequest {
+    ForceRequest { dead: names.map(String::from).into(), ..<_>::default() }
+}
+
+impl Fleet {
+    fn follow_doctor(&mut self, asked: usize) {
+        let (at, request) = self.advised_force(asked).expect("`doctor` prints a command");
+        self.force(at, request).unwrap();
+        self.lock(at, "recovered");
+    }
+}
+
+#[test]
+fn one_member_restarts_while_another_loses_its_disk() {
+    for has_key in [true, false] {
+        let excuses = under_load(Setup { has_key, ..Setup::of(3) }, |Trial { fleet, .. }| {
+            fleet.kill(1);
+            fleet.erase(2);
+        });
+        assert!(excuses.contains(&Excuse::NeedsForce), "{excuses:?}");
+    }
+}
+
+#[test]
+fn advice_works_if_the_last_member_returns_without_its_disk() {
+    for list in [List::File, List::Dns, List::Addresses] {
+        for (has_key, asked) in [(true, 0), (true, 2), (false, 0), (false, 2)] {
+            on_fleet(Setup { list, has_key, ..Setup::of(3) }, |fleet| {
+                (0..2).for_each(|at| fleet.stop(&[at]));
+                fleet.erase(2);
+                (0..3).for_each(|at| fleet.start(at));
+                fleet.wait(secs(20));
+
+                let asked = if fleet.advised_force(asked).is_some() { asked } else { 1 };
+                fleet.follow_doctor(asked);
+            });
+        }
+    }
+}
+
+#[test]
+fn open_port_needs_anyway_even_right_after_a_start() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.freeze(1);
+        fleet.cut_power(2);
+        fleet.kill(0);
+        fleet.start(0);
+        fleet.call(0, async |_| ());
+
+        let refusal = fleet.force(0, without(["n1", "n2"])).unwrap_err().to_string();
+        assert!(refusal.starts_with("n1 may be alive"), "{refusal}");
+        let report = fleet.doctor(0).unwrap().concat();
+        assert!(report.contains("ports are open: n1.") && !report.contains("force"));
+
+        fleet.force(0, ForceRequest { anyway: true, ..without(["n1", "n2"]) }).unwrap();
+    });
+}
+
+#[test]
+fn successor_at_the_same_address_is_not_the_member() {
+    for asked in [0, 1] {
+        on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+            (1..3).for_each(|at| fleet.erase(at));
+            (1..3).for_each(|at| fleet.start_with(at, &[&format!("--name=new{at}")]));
+            fleet.wait(secs(20));
+
+            assert_eq!(fleet.advised_force(asked), Some((asked, without(["n1", "n2"]))));
+            fleet.follow_doctor(asked);
+        });
+    }
+}

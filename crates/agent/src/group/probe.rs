@@ -1,0 +1,167 @@
+//! Asks a member for its state, at the address that its peers use. `doctor` and `force` both judge by this whether it is alive.
+
+use roundelay::host::{clock::wall_time, net::TcpStream};
+use roundelay_client::web;
+use roundelay_program::output::without_codes;
+use std::{
+    io,
+    time::{Duration, SystemTime},
+};
+use tokio::time::{Instant, timeout_at};
+
+/// The time limit for the answer of another member.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The answer of a member.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the observations are independent")]
+pub(crate) struct Probe {
+    pub(crate) name: String,
+    pub(crate) took: Duration,
+    pub(crate) version: String,
+    /// The peers that it is connected to.
+    pub(crate) connected: Vec<String>,
+    /// Whether it has a view of its own.
+    pub(crate) in_group: bool,
+    /// Its last view as a member, if it says so.
+    pub(crate) stored: Option<u64>,
+    pub(crate) observes: bool,
+    pub(crate) has_quorum: bool,
+    pub(crate) drains: bool,
+    /// The minimum difference between its clock and the local one.
+    pub(crate) skew: Duration,
+}
+
+/// The reason why a member has not answered, for people.
+pub(crate) enum Failure {
+    /// Its machine shows no sign of life.
+    Silent(String),
+    /// Nothing points to the network: its port is closed, or its address is unknown.
+    Absent(String),
+    /// Its port accepts connections, but no agent answers.
+    Unidentified(String),
+    /// Another agent answers.
+    Stranger(String),
+}
+
+/// What has become of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Life {
+    /// Nothing accepts connections at its address, or another agent has that address.
+    Gone,
+    /// It runs without the data of any view.
+    Blank,
+    /// It runs outside the last view, and may lack its data. The core knows, because it hears the members that have it.
+    Outdated,
+    /// Its port is open. It may be frozen, or work behind a faulty network.
+    Unidentified,
+    Running,
+}
+
+impl Life {
+    /// Judges a probe by the agent `from`, which knows of views up to `last_view`.
+    pub(crate) fn of(probe: &Result<Probe, Failure>, from: &str, last_view: u64) -> Self {
+        let is_behind = |probe: &Probe| probe.stored.is_none_or(|stored| stored < last_view);
+
+        match probe {
+            Ok(probe) if probe.in_group => Self::Running,
+            Ok(probe) if probe.stored == Some(0) => Self::Blank,
+            Ok(probe) if probe.observes || (is_behind(probe) && probe.reaches(from)) => {
+                Self::Outdated
+            }
+            Ok(_) => Self::Running,
+            Err(Failure::Unidentified(_)) => Self::Unidentified,
+            Err(Failure::Silent(_) | Failure::Absent(_) | Failure::Stranger(_)) => Self::Gone,
+        }
+    }
+}
+
+impl Probe {
+    pub(crate) fn reaches(&self, name: &str) -> bool {
+        self.connected.iter().any(|peer| peer == name)
+    }
+}
+
+impl Failure {
+    pub(crate) fn text(&self) -> &str {
+        let (Self::Silent(text)
+        | Self::Absent(text)
+        | Self::Unidentified(text)
+        | Self::Stranger(text)) = self;
+        text
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        let text = without_codes(error.to_string());
+
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => Self::Absent(text),
+            _ => Self::Silent(text),
+        }
+    }
+}
+
+pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
+    if address.is_empty() {
+        return Err(Failure::Absent("its address is unknown".into()));
+    }
+
+    let started = Instant::now();
+    let clock = wall_time();
+    let deadline = started + PROBE_TIMEOUT;
+    let silence = format!("no answer within {PROBE_TIMEOUT:?}");
+    let Ok(stream) = timeout_at(deadline, TcpStream::connect(address)).await else {
+        return Err(Failure::Silent(silence));
+    };
+
+    let answer = match timeout_at(deadline, web::introduction_over(stream?)).await {
+        Ok(answer) => answer.map_err(|error| without_codes(error.to_string())),
+        Err(_) => Err(format!("{silence}, although its port is open")),
+    };
+    let answer = answer.map_err(Failure::Unidentified)?;
+    let took = started.elapsed();
+    if answer.name != name {
+        return Err(Failure::Stranger(format!("another agent answers there: {}", answer.name)));
+    }
+
+    Ok(Probe {
+        name: answer.name,
+        took,
+        version: answer.version,
+        connected: answer.connected,
+        in_group: answer.view > 0 && !answer.observes,
+        stored: answer.stored,
+        observes: answer.observes,
+        has_quorum: answer.quorum,
+        drains: answer.drains,
+        skew: skew(answer.time, clock, took),
+    })
+}
+
+/// The minimum difference between two clocks, given that the remote one was read at some time
+/// during the call.
+fn skew(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
+    let ahead = read.duration_since(asked + took).unwrap_or_default();
+    let behind = asked.duration_since(read).unwrap_or_default();
+    ahead.max(behind)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn uncertain_clock_difference_is_ignored() {
+        let asked = at(1000);
+        let took = Duration::from_secs(2);
+        for (read, least) in [(995, 5), (1000, 0), (1002, 0), (1010, 8)] {
+            assert_eq!(skew(at(read), asked, took), Duration::from_secs(least), "{read}");
+        }
+    }
+}
