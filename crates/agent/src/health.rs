@@ -15,6 +15,7 @@ mod locks;
 mod majority;
 pub(crate) mod metric;
 mod nodes;
+mod others;
 pub(crate) mod subscribers;
 mod summary;
 
@@ -25,5 +26,6 @@ pub use doctor::{Doctor, diagnose};
 pub use evidence::Facts;
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub(crate) use locks::ignored_lease;
+pub use others::Inspector;
 pub(crate) use summary::way_in;
 pub use summary::{doubt, embargo, lease_wait, obstacle};

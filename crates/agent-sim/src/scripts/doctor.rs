@@ -1,12 +1,13 @@
 //! `doctor` knows the state of the other members, and `force` agrees with it.
 
-use super::{on_fleet, under_load};
+use super::{before_start, on_fleet, under_load};
 use crate::{
     fleet::{Fleet, List, Setup},
     judge::Excuse,
     secs,
     trial::Trial,
 };
+use roundelay::{Credentials, file};
 use roundelay_client::api::v1::ForceRequest;
 
 fn without(names: [&str; 2]) -> ForceRequest {
@@ -79,4 +80,41 @@ fn successor_at_the_same_address_is_not_the_member() {
             fleet.follow_doctor(asked);
         });
     }
+}
+
+#[test]
+fn every_machine_names_the_member_with_a_failing_disk() {
+    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+        fleet.wait(secs(5));
+        fleet.fill_disk(2);
+
+        for at in [0, 3] {
+            assert!(fleet.doctor(at).unwrap().concat().starts_with("disk: on n2: cannot write"));
+        }
+    });
+}
+
+#[test]
+fn member_that_misses_a_new_key_is_named_while_its_links_work() {
+    before_start(Setup::of(2), |fleet| {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = ["0.key", "1.key"].map(|name| dir.path().join(name));
+        let [old, new] = [(); 2].map(|()| Credentials::new_group_key().unwrap());
+        for (at, path) in paths.iter().enumerate() {
+            file::replace(path, old.as_bytes()).unwrap();
+            fleet.start_with(at, &[&format!("--group-key={}", path.display())]);
+        }
+        fleet.lock(0, "ready");
+
+        for (keys, differ) in [(old.clone() + &new, false), (new.clone() + &old, true), (new, true)]
+        {
+            file::replace(&paths[0], keys.as_bytes()).unwrap();
+            fleet.wait(secs(11));
+
+            for at in 0..2 {
+                let text = format!("to n{} fail, because the keys differ", 1 - at);
+                assert_eq!(fleet.doctor(at).unwrap().concat().contains(&text), differ);
+            }
+        }
+    });
 }

@@ -1,7 +1,7 @@
 //! Asks a member for its state, at the address that its peers use. `doctor` and `force` both judge by this whether it is alive.
 
 use roundelay::host::{clock::wall_time, net::TcpStream};
-use roundelay_client::web;
+use roundelay_client::{api::v1, web};
 use roundelay_program::output::without_codes;
 use std::{
     io,
@@ -10,7 +10,7 @@ use std::{
 use tokio::time::{Instant, timeout_at};
 
 /// The time limit for the answer of another member.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The answer of a member.
 #[derive(Default)]
@@ -30,6 +30,10 @@ pub(crate) struct Probe {
     pub(crate) drains: bool,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
+    /// Whether a connection with credentials fails. Only `doctor` tries that.
+    pub(crate) has_other_key: bool,
+    /// The state of its disk and its files, if `doctor` has asked for it.
+    pub(crate) examined: Option<v1::ExamineResponse>,
 }
 
 /// The reason why a member has not answered, for people.
@@ -137,6 +141,7 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
         has_quorum: answer.quorum,
         drains: answer.drains,
         skew: skew(answer.time, clock, took),
+        ..Probe::default()
     })
 }
 

@@ -6,7 +6,7 @@ use super::{
     data,
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, Verdict, finding},
-    fleet, jobs, locks, nodes,
+    fleet, jobs, locks, nodes, others,
     probe::Probe,
 };
 use roundelay::host::clock::wall_time;
@@ -48,6 +48,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
         finding(Check::Certificate, "", certificate),
         finding(Check::Disk, "", disk(examined.disk.as_ref())),
     ]);
+    findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
     findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
@@ -88,7 +89,7 @@ fn clocks(answers: &[&Probe]) -> Verdict {
     }
 }
 
-fn disk(disk: Option<&v1::Disk>) -> Verdict {
+pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
         return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
     };

@@ -1,6 +1,7 @@
 //! The observations of the agent and of its probes: which nodes run, and which are connected.
 
 use super::{
+    others::Inspector,
     probe::{Failure, Life, Probe},
     summary::is_observer,
 };
@@ -15,6 +16,8 @@ pub struct Facts {
     pub examined: v1::ExamineResponse,
     /// The number of the newest view that the agent has heard of.
     pub last_view: u64,
+    /// Only an agent can call the other members.
+    pub inspector: Option<Inspector>,
     /// The jobs, or the reason why they are unknown.
     pub jobs: Result<Vec<v1::JobInfo>, String>,
     /// The locks that are stuck, each with the reason.
@@ -35,6 +38,7 @@ impl Facts {
             status,
             list,
             examined,
+            inspector: None,
             jobs: Ok(Vec::new()),
             stuck: Vec::new(),
             subscribers: Vec::new(),

@@ -12,12 +12,19 @@ use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
 /// The most nodes outside the view that are probed.
 const OUTSIDERS_MAX: usize = 64;
 
-pub(super) async fn probe_all(Facts { status, list, examined, .. }: &Facts) -> Probes {
+pub(super) async fn probe_all(Facts { status, list, examined, inspector, .. }: &Facts) -> Probes {
     let last_members = if status.quorum { &[][..] } else { &examined.last_members };
 
     let chosen = choose(&list.members, &status.node, last_members);
-    let probes =
-        chosen.into_iter().map(async |it| (it.name.clone(), probe(&it.name, &it.address).await));
+    let probes = chosen.into_iter().map(async |node| {
+        let mut probed = probe(&node.name, &node.address).await;
+        if let (Ok(answer), Some(inspector)) = (&mut probed, inspector)
+            && answer.in_group
+        {
+            inspector.inspect(&node.address, answer).await;
+        }
+        (node.name.clone(), probed)
+    });
     join_all(probes).await.into_iter().collect()
 }
 

@@ -1,7 +1,7 @@
 //! Collects the facts that the checks of `health` start from.
 
 use super::Service;
-use crate::health::{Facts, causes::explain_job, subscribers};
+use crate::health::{Facts, Inspector, causes::explain_job, subscribers};
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
@@ -18,6 +18,7 @@ impl Service {
     /// Reads the facts about this machine and its group.
     pub(super) async fn facts(self) -> Facts {
         let mut facts = self.local_facts().await;
+        facts.inspector = Some(self.inspector(true));
         let status = &facts.status;
 
         let lacks_member = status.observer && status.through.is_empty();
@@ -43,8 +44,17 @@ impl Service {
 
     /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
     pub(crate) async fn facts_for_metrics(self) -> Facts {
-        let is_member = self.calls.node.view().is_some();
-        if is_member { self.facts().await } else { self.local_facts().await }
+        if self.calls.node.view().is_none() {
+            return self.local_facts().await;
+        }
+
+        // Each member reports its own disk.
+        let inspector = Some(self.inspector(false));
+        Facts { inspector, ..self.facts().await }
+    }
+
+    fn inspector(&self, is_thorough: bool) -> Inspector {
+        Inspector { credentials: self.calls.node.credentials(), is_thorough }
     }
 
     /// Reads only the facts about this machine, whose cost does not grow with the fleet.
