@@ -72,7 +72,7 @@ groups:
           description: >-
             On a full disk, the agent exits at the next change of its members, its holds or its durable messages. Until then, it
             confirms no changes of values. Pauses and results of jobs fail if half of the members cannot save them. Free some space.
-      # The other rules cover the majority, members, the size and jobs.
+      # These findings concern one machine. RoundelayProblem covers all other checks.
       - alert: RoundelayFinding
         expr: sum without (severity) (roundelay_findings{check=~"certificate|clocks|disk|lock|network|subscriber|values"}) > 0
         for: 15m
@@ -80,6 +80,16 @@ groups:
         annotations:
           summary: The check {{ $labels.check }} has a finding on {{ $labels.instance }}
           description: "`roundelay doctor` on that machine shows the cause and the remedy."
+      # Many agents report the same problem of their group, so one alert stands for all. The specific rules fire sooner.
+      - alert: RoundelayProblem
+        expr: >-
+          count by (check)
+          (roundelay_findings{severity="problem", check!~"certificate|clocks|disk|lock|network|subscriber|values"} > 0)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The check {{ $labels.check }} fails on {{ $value }} agents
+          description: "The metric `roundelay_findings` names them, and `roundelay doctor` there shows the cause and the remedy."
       - alert: RoundelayViewsApart
         expr: max(roundelay_view_number > 0) - min(roundelay_view_number > 0) > 0
         for: 5m

@@ -185,10 +185,14 @@ fn unavailable(why: impl Display) -> Response {
 }
 
 async fn metrics(State(front): State<Arc<FrontEnd>>, uri: Uri) -> Response {
-    const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
     let with_findings = uri.query() != Some(WITHOUT_FINDINGS);
-    ([(header::CONTENT_TYPE, TEXT)], front.metrics.text(with_findings).await).into_response()
+    metrics_page(front.metrics.text(with_findings).await)
+}
+
+/// Prometheus rejects the metrics without their content type.
+pub(crate) fn metrics_page(text: String) -> Response {
+    const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    ([(header::CONTENT_TYPE, TYPE)], text).into_response()
 }
 
 /// A file of the dashboard.

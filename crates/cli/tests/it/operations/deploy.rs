@@ -1,6 +1,8 @@
 //! The files in `deploy/` are valid, use existing flags and metrics, and work as they say.
 
-use crate::harness::{Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available};
+use crate::harness::{
+    Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available, wait_until,
+};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::{
@@ -146,6 +148,62 @@ fn alerts_fire_when_they_should() {
     dir.write("prometheus-rules.yaml", read("prometheus-rules.yaml"));
     dir.write("alerts.yaml", include_str!("alerts.yaml"));
     dir.start_other("promtool", "test rules alerts.yaml").pipe("").prints(0, "SUCCESS");
+}
+
+#[test]
+fn every_problem_of_doctor_raises_an_alert() {
+    if !is_available("promtool, a part of Prometheus,", "promtool --version") {
+        return;
+    }
+    let group = Group::joined(2, "");
+    let metrics = group.all_metrics(0);
+
+    // An agent has a series for every check, whether or not that finds anything.
+    let problem = Regex::new(r#"roundelay_findings\{.*severity="problem"\}"#).unwrap();
+    let test = |series: regex::Match<'_>| {
+        let expr = r#"count(ALERTS{alertstate="firing", check!=""})"#;
+        json!({
+            "name": series.as_str(),
+            "interval": "1m",
+            "input_series": [{"series": series.as_str(), "values": "0x35 1x35"}],
+            "promql_expr_test": [
+                {"expr": expr, "eval_time": "35m", "exp_samples": []},
+                {"expr": expr, "eval_time": "70m", "exp_samples": [{"labels": "{}", "value": 1}]},
+            ],
+        })
+    };
+    let tests: Vec<Value> = problem.find_iter(&metrics).map(test).collect();
+    assert!(tests.len() > 1, "{metrics}");
+
+    let file = json!({"rule_files": [path("prometheus-rules.yaml")], "tests": tests});
+    group.dir.write("alerts.json", file.to_string());
+    group.dir.start_other("promtool", "test rules alerts.json").pipe("").prints(0, "SUCCESS");
+}
+
+#[test]
+fn prometheus_scrapes_agents_in_every_state() {
+    if !is_available("Prometheus", "prometheus --version") {
+        return;
+    }
+    // A member, an observer, an agent that searches for others, and one that finds no group.
+    let mut group = Group::new(6);
+    let [nobody, server] = [4, 5].map(|index| group.address(index));
+    group.join(0, "--data-dir $NAME");
+    group.start(1, &format!("--observer --join {}", group.address(0)));
+    group.start(2, &format!("--join dns:{nobody} --expect 2"));
+    group.start(3, &format!("--join {nobody}"));
+
+    let targets: Vec<String> = (0..4).map(|index| group.address(index)).collect();
+    let job = json!({"job_name": "agents", "static_configs": [{"targets": targets}]});
+    let config = json!({"global": {"scrape_interval": "2s"}, "scrape_configs": [job]});
+    group.dir.write("prometheus.json", config.to_string());
+    let flags = "--config.file=prometheus.json --storage.tsdb.path=series --web.listen-address";
+    let _prometheus = group.dir.start_other("prometheus", &format!("{flags}={server}"));
+
+    let query = format!("query instant http://{server} sum(max_over_time(up[1h]))");
+    wait_until("a scrape of each agent", || {
+        group.dir.start_other("promtool", &query).pipe("").stdout.contains("=> 4 ")
+    });
 }
 
 /// Runs the job of a crontab as cron does, on a machine whose files are below the group's directory.
