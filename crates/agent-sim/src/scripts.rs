@@ -8,6 +8,7 @@ mod known_faults;
 mod observers;
 mod stopping;
 mod storage;
+mod ttl;
 mod values;
 
 use crate::{

@@ -26,6 +26,7 @@ pub use doctor::{Doctor, diagnose};
 pub use evidence::Facts;
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub(crate) use locks::ignored_lease;
+pub use locks::short_ttl;
 pub use others::Inspector;
 pub(crate) use summary::way_in;
 pub use summary::{doubt, embargo, lease_wait, obstacle};

@@ -9,7 +9,7 @@ use crate::{
     args::client::Lock,
     failure::{error_text, exit_code},
 };
-use roundelay_agent::health::{embargo, lease_wait, obstacle};
+use roundelay_agent::health::{embargo, lease_wait, obstacle, short_ttl};
 use roundelay_client::{
     api::v1,
     connection::Agent,
@@ -60,8 +60,13 @@ pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request
 }
 
 impl Waiter for Explainer<'_> {
-    /// A stray that cannot reach this group, or runs an earlier version, grants the same lock.
     fn on_status(&self, status: v1::StatusResponse) {
+        let ttl = self.args.ttl.filter(|_| !self.args.detach);
+        if let Some(risk) = ttl.and_then(|ttl| short_ttl(ttl, self.args.grace, status.lease_ms)) {
+            self.reporter.waiting(&format!("warning: {risk}"));
+        }
+
+        // A stray that cannot reach this group, or runs an earlier version, grants the same lock.
         for stray in status.strays {
             self.reporter.waiting(&format!("warning: {}", OtherGroup::from(stray).calls()));
         }

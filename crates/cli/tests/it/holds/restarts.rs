@@ -84,6 +84,7 @@ fn command_ends_before_next_holder_if_agent_stays_away() {
     let mut holder =
         group.spawn(1, "lock backup --ttl 5s -- sh -c trap '' TERM; echo $$; read line");
     let command = holder.line();
+    holder.wait_stderr("warning: with this --ttl, the command can be stopped");
     let mut next = group.spawn(0, "lock backup -- echo mine");
 
     group.kill(&[1]);
