@@ -117,10 +117,6 @@ impl Judge {
         if self.has(Fact::HalfAway) { self.members.borrow().blank() } else { BTreeSet::new() }
     }
 
-    pub(crate) fn last_member(&self) -> Option<String> {
-        self.members.borrow().last()
-    }
-
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {
         self.has(Fact::Forgotten).then_some(Excuse::GroupForgotten)
     }

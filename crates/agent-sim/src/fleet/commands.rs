@@ -119,8 +119,6 @@ impl Fleet {
         let request =
             v1::ForceRequest { dead, anyway: line.contains("--anyway"), ..<_>::default() };
 
-        let last = self.judge.last_member().unwrap_or_default();
-        let line = line.replace("the machine that was a member last", &last);
         let is_named = |other: &usize| line.contains(&format!("(run it on {})", self.name(*other)));
         Some((self.present().into_iter().find(is_named).unwrap_or(at), request))
     }

@@ -1,7 +1,7 @@
 //! The members of the newest view that an agent has printed, and what has really become of them.
 
 use super::Fact;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub(super) struct Members {
@@ -11,8 +11,6 @@ pub(super) struct Members {
     running: BTreeSet<String>,
     /// The machines that have been members, and have not lost their data since.
     with_data: BTreeSet<String>,
-    /// The last view that each machine has printed.
-    last_views: BTreeMap<String, u64>,
     started: BTreeSet<String>,
     impaired: BTreeSet<String>,
     /// The machines that had the data of a member at a `force`, and were none any more.
@@ -21,8 +19,6 @@ pub(super) struct Members {
 
 impl Members {
     pub(super) fn on_view(&mut self, machine: &str, view: u64, names: BTreeSet<String>) {
-        self.last_views.insert(machine.into(), view);
-
         let mut joined = BTreeSet::from([machine.to_owned()]);
         if view > self.view {
             // A new member prints the view a moment later, unless it has ended.
@@ -57,11 +53,6 @@ impl Members {
     /// Returns the members that have lost their data.
     pub(super) fn blank(&self) -> BTreeSet<String> {
         &self.names - &self.with_data
-    }
-
-    /// Returns the machine that was a member last, among those with data.
-    pub(super) fn last(&self) -> Option<String> {
-        self.with_data.iter().max_by_key(|machine| self.last_views.get(*machine)).cloned()
     }
 
     /// Whether a machine had to give way after `force`. Its readers may notice that only when it is a member again.

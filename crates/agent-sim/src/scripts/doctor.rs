@@ -17,6 +17,7 @@ fn without(names: [&str; 2]) -> ForceRequest {
 impl Fleet {
     fn follow_doctor(&mut self, asked: usize) {
         let (at, request) = self.advised_force(asked).expect("`doctor` prints a command");
+        assert!(!request.anyway);
         self.force(at, request).unwrap();
         self.lock(at, "recovered");
     }
@@ -35,18 +36,17 @@ fn one_member_restarts_while_another_loses_its_disk() {
 
 #[test]
 fn advice_works_if_the_last_member_returns_without_its_disk() {
-    for list in [List::File, List::Dns, List::Addresses] {
-        for (has_key, asked) in [(true, 0), (true, 2), (false, 0), (false, 2)] {
-            on_fleet(Setup { list, has_key, ..Setup::of(3) }, |fleet| {
-                (0..2).for_each(|at| fleet.stop(&[at]));
-                fleet.erase(2);
-                (0..3).for_each(|at| fleet.start(at));
-                fleet.wait(secs(20));
+    for (list, has_key) in [(List::File, false), (List::Dns, true), (List::Addresses, false)] {
+        on_fleet(Setup { list, has_key, ..Setup::of(3) }, |fleet| {
+            (0..2).for_each(|at| fleet.stop(&[at]));
+            fleet.erase(2);
+            (0..3).for_each(|at| fleet.start(at));
+            fleet.wait(secs(20));
 
-                let asked = if fleet.advised_force(asked).is_some() { asked } else { 1 };
-                fleet.follow_doctor(asked);
-            });
-        }
+            let is_referred = fleet.doctor(0).unwrap()[0].ends_with("on n1 for the command");
+            assert_eq!(is_referred, !has_key);
+            fleet.follow_doctor(is_referred.into());
+        });
     }
 }
 

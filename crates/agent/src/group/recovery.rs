@@ -1,7 +1,7 @@
 //! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
 
 use super::{
-    probe::{Failure, Life, probe},
+    probe::{Failure, Life, Probe, probe},
     route::RETRY_DELAY,
     stray::refusal,
 };
@@ -42,6 +42,8 @@ pub(crate) struct Inquiry {
     unknown: Vec<Name>,
     /// Whether one of those has not answered.
     has_silent: bool,
+    /// The best of those that wait with newer data, with its last view as a member.
+    unaskable: Option<(u64, Reverse<Name>)>,
 }
 
 /// An agent whose data could continue the group.
@@ -59,6 +61,11 @@ impl Source {
     fn new(name: Name, last: &v1::LastViewResponse, calls: Option<Client>) -> Self {
         Self { name, stored: last.stored, has_left: last.has_left, calls }
     }
+
+    /// The name decides among equals, so that two operators choose the same agent.
+    fn rank(&self) -> (u64, Reverse<Name>) {
+        (self.stored, Reverse(self.name.clone()))
+    }
 }
 
 impl Inquiry {
@@ -74,7 +81,7 @@ impl Inquiry {
         let heard = unasked.iter().filter(|agent| agent.is_announced());
         let may_vote = |agent: &&Member| agent.in_group || storage_of(agent.life).is_some();
         let unknown = heard.filter(may_vote).map(|agent| agent.name.clone()).collect();
-        let mut inquiry = Self { last, best, stored, unknown, has_silent: false };
+        let mut inquiry = Self { last, best, stored, unknown, has_silent: false, unaskable: None };
 
         // An answer may name a later view, with other members.
         while !inquiry.has_member() {
@@ -105,6 +112,12 @@ impl Inquiry {
     /// Whether only the operator can tell which former member has the newest data.
     pub(crate) fn needs_choice(&self) -> bool {
         self.has_silent && !self.has_member()
+    }
+
+    /// Returns the agent with the newest data, if this one cannot ask it for the last members.
+    pub(crate) fn better_informed(&self) -> Option<String> {
+        let (_, Reverse(name)) = self.unaskable.as_ref().filter(|it| **it > self.best.rank())?;
+        Some(name.to_string())
     }
 
     /// Whether the best agent had left the group before it stopped.
@@ -164,14 +177,23 @@ impl Inquiry {
             match (probed, answer) {
                 (Some(Err(Failure::Stranger(_))), _) => self.unknown.retain(|it| *it != name),
                 (_, Some((calls, last))) => self.add(Source::new(name, &last, Some(calls)), last),
-                // An agent says this even without a key, and before its node runs.
-                (Some(Ok(probe)), None) if probe.stored == Some(0) => {
-                    self.unknown.retain(|it| *it != name);
-                    self.stored.insert(name, 0);
-                }
-                (_, None) => self.has_silent |= self.unknown.contains(&name) && !self.lists(&name),
+                (probed, None) => self.add_unasked(name, probed.and_then(Result::ok).as_ref()),
             }
         }
+    }
+
+    /// An agent states the age of its data even without a key, and before its node runs.
+    fn add_unasked(&mut self, name: Name, probe: Option<&Probe>) {
+        if let Some(&Probe { stored: Some(stored), in_group: false, .. }) = probe {
+            let rank = (stored, Reverse(name.clone()));
+            if stored == 0 || rank < self.best.rank() {
+                self.unknown.retain(|it| *it != name);
+                self.stored.insert(name, stored);
+                return;
+            }
+            self.unaskable = self.unaskable.take().max(Some(rank));
+        }
+        self.has_silent |= self.unknown.contains(&name) && !self.lists(&name);
     }
 
     fn add(&mut self, source: Source, last: v1::LastViewResponse) {
@@ -183,8 +205,7 @@ impl Inquiry {
         }
         self.stored.insert(source.name.clone(), source.stored);
 
-        // The name decides among equals, so that two operators choose the same agent.
-        if (source.stored, Reverse(&source.name)) > (self.best.stored, Reverse(&self.best.name)) {
+        if source.rank() > self.best.rank() {
             self.best = source;
         }
         if last.view > self.last.view {

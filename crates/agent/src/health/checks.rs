@@ -25,8 +25,14 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 /// Runs all checks. A brief result fits a screen, whatever the number of agents.
 pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<Finding> {
     let Facts { status, list, examined, jobs, stuck, subscribers, .. } = facts;
-    let evidence =
-        Evidence { status, nodes: &list.members, examined, last_view: facts.last_view, probes };
+    let evidence = Evidence {
+        status,
+        nodes: &list.members,
+        examined,
+        last_view: facts.last_view,
+        better_informed: facts.better_informed.as_deref(),
+        probes,
+    };
     let causes = Causes::find(&evidence);
     let lines_max = is_brief.then_some(LINES_MAX);
 

@@ -16,6 +16,8 @@ pub struct Facts {
     pub examined: v1::ExamineResponse,
     /// The number of the newest view that the agent has heard of.
     pub last_view: u64,
+    /// An agent with newer data that this one cannot ask.
+    pub better_informed: Option<String>,
     /// Only an agent can call the other members.
     pub inspector: Option<Inspector>,
     /// The jobs, or the reason why they are unknown.
@@ -38,6 +40,7 @@ impl Facts {
             status,
             list,
             examined,
+            better_informed: None,
             inspector: None,
             jobs: Ok(Vec::new()),
             stuck: Vec::new(),
@@ -54,6 +57,7 @@ pub(super) struct Evidence<'a> {
     pub(super) nodes: &'a [v1::Member],
     pub(super) examined: &'a v1::ExamineResponse,
     pub(super) last_view: u64,
+    pub(super) better_informed: Option<&'a str>,
     pub(super) probes: &'a Probes,
 }
 

@@ -199,6 +199,10 @@ impl Evidence<'_> {
 
     /// The command that recovers the group without these members, if any data is left.
     fn force(&self, gone: &[&str]) -> Option<String> {
+        if let Some(name) = self.better_informed {
+            return Some(format!("run `roundelay doctor` on {name} for the command"));
+        }
+
         let command = force_command(&gone.join(","));
         match self.members().find(|name| !gone.contains(name)) {
             Some(_) if self.examined.recovers => Some(command),

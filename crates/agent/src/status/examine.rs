@@ -47,7 +47,7 @@ pub(crate) struct Examiner {
 impl Examiner {
     /// Checks the disk, the certificate and the links, and reports what the agent remembers of its group.
     pub(crate) async fn examine(&self) -> v1::ExamineResponse {
-        self.add_group(self.examine_machine().await).await
+        self.add_group(self.examine_machine().await).await.0
     }
 
     /// Runs the checks that ask no other agent.
@@ -74,21 +74,27 @@ impl Examiner {
         }
     }
 
-    /// Adds the last members. Without a majority, it asks the other agents for them and for their data.
-    pub(crate) async fn add_group(&self, machine: v1::ExamineResponse) -> v1::ExamineResponse {
+    /// Adds the last members. Without a majority, it asks the other agents for them and for their data. Also returns
+    /// an agent that knows more, and cannot be asked.
+    pub(crate) async fn add_group(
+        &self,
+        machine: v1::ExamineResponse,
+    ) -> (v1::ExamineResponse, Option<String>) {
         let own = last_view(&self.node).await;
         if self.group.has(Need::Majority) {
             let is_member = self.node.view().is_some();
-            return v1::ExamineResponse {
+            let examined = v1::ExamineResponse {
                 last_members: own.members,
                 blank: !is_member,
                 recovers: is_member,
                 ..machine
             };
+            return (examined, None);
         }
 
         let inquiry = Inquiry::run(&self.node, ASKED_AT_ONCE).await;
-        v1::ExamineResponse {
+        let better_informed = inquiry.better_informed();
+        let examined = v1::ExamineResponse {
             blank: own.stored == 0 || own.stored < inquiry.last.view,
             recovers: inquiry.has_member(),
             has_former_data: inquiry.has_only_former_data(),
@@ -96,7 +102,8 @@ impl Examiner {
             blank_members: inquiry.blank_members(),
             last_members: inquiry.last.members,
             ..machine
-        }
+        };
+        (examined, better_informed)
     }
 
     /// Tests the disk on another thread, because this one serves all clients.

@@ -24,7 +24,8 @@ impl Service {
         let lacks_member = status.observer && status.through.is_empty();
         facts.list =
             if lacks_member { self.listed_without_member().await } else { self.listed().await };
-        facts.examined = self.calls.examiner.add_group(facts.examined).await;
+        (facts.examined, facts.better_informed) =
+            self.calls.examiner.add_group(facts.examined).await;
         facts.last_view = self.calls.node.last_view().await.map_or(0, |last| last.number);
 
         if status.quorum {
