@@ -41,7 +41,7 @@ use roundelay_program::{
     output::first_names,
 };
 use sd_notify::NotifyState;
-use std::{io, net::SocketAddr, slice, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, path::Path, slice, sync::Arc, time::Duration};
 use survey::Survey;
 use tokio::{
     sync::watch,
@@ -133,6 +133,17 @@ impl DnsBootstrap {
     /// Lets an agent return to its group while DNS fails or hangs. Its node dials the addresses in the data directory.
     async fn without_dns(&self, args: &Agent, port: u16) -> Option<Found> {
         let dir = args.data_dir.as_ref().filter(|_| self.knows_group)?;
+
+        // At boot, the route may come later. DNS may also fail only after its first answer.
+        loop {
+            if let Some(found) = self.try_without_dns(dir, port).await {
+                return Some(found);
+            }
+            sleep(FLEET_POLL).await;
+        }
+    }
+
+    async fn try_without_dns(&self, dir: &Path, port: u16) -> Option<Found> {
         let resolved = timeout(ANSWER_TIMEOUT, resolve(&self.names)).await;
         if resolved.is_ok_and(|(_, unresolved)| unresolved.is_empty()) {
             return None;

@@ -1,7 +1,7 @@
 //! The name, the address and the credentials of an agent.
 
 use crate::args::Agent;
-use futures_util::future::join_all;
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesOrdered};
 use roundelay::{
     Credentials, Name,
     host::{
@@ -15,10 +15,18 @@ use roundelay_program::{
     Usage,
     files::{Peer, Peers},
 };
-use std::net::{IpAddr, Ipv4Addr};
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
+use tokio::time::timeout;
 
 /// The number of machines whose addresses are resolved to find a route to them.
 const ROUTES_MAX: usize = 16;
+/// This leaves a resolver the time to try its third server.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+/// Debian reserves this address for the name of the machine.
+const DEBIAN_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 /// Returns the name of `--name`, or else the host name. If that has only gained or lost its domain, the agent keeps the
 /// name in its data directory.
@@ -69,10 +77,12 @@ pub(super) async fn line_of_address(peers: &Peers) -> Option<&Peer> {
 
 /// Returns the address of this machine on the route to the first of these machines that has one. Loopback comes last.
 pub(super) async fn ip_towards(machines: &[impl ToString]) -> Option<IpAddr> {
+    let mut lookups: FuturesOrdered<_> =
+        machines.iter().take(ROUTES_MAX).map(ToString::to_string).map(look_up).collect();
+
     let mut loopback = None;
-    for machine in machines.iter().take(ROUTES_MAX) {
-        let Ok(mut found) = lookup_host(machine.to_string()).await else { continue };
-        match found.find_map(source_ip) {
+    while let Some(found) = lookups.next().await {
+        match found.into_iter().find_map(source_ip) {
             Some(ip) if !is_loopback(ip) => return Some(ip),
             ip => loopback = loopback.or(ip),
         }
@@ -80,24 +90,56 @@ pub(super) async fn ip_towards(machines: &[impl ToString]) -> Option<IpAddr> {
     loopback
 }
 
+async fn look_up(address: String) -> Vec<SocketAddr> {
+    timeout(LOOKUP_TIMEOUT, lookup_host(address)).await.into_iter().flatten().flatten().collect()
+}
+
 /// Returns the address to listen on, so that the `others` reach this agent at `own`.
 ///
-/// Debian resolves the name of a machine to 127.0.1.1, but only there. With `--insecure`, any further network would be a
-/// risk, so the agent listens on all addresses only if it knows no route to the others.
+/// Debian resolves the name of a machine to 127.0.1.1, but only there.
 pub(super) async fn reachable(args: &Agent, own: &Address, others: &[impl ToString]) -> Address {
-    let may_use_network = args.security.insecure || args.security.keys.credentials().is_some();
-    let means_loopback = own.host.to_string().to_lowercase().contains("localhost");
-    if !may_use_network || means_loopback || own.ip().is_some() {
+    let has_key = args.security.keys.credentials().is_some();
+    if !(has_key || args.security.insecure) || !is_host_name_on_loopback(own).await {
         return own.clone();
     }
 
-    let first = lookup_host(own.to_string()).await.ok().and_then(|mut found| found.next());
-    if !first.is_some_and(|address| is_loopback(address.ip())) {
+    let mut others: Vec<String> = others.iter().map(ToString::to_string).collect();
+    others.retain(|other| *other != own.to_string());
+    let route = ip_towards(&others).await;
+    if route.is_some_and(is_loopback) {
         return own.clone();
     }
 
-    let ip = ip_towards(others).await.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-    if is_loopback(ip) { own.clone() } else { Address { host: Host::Ip(ip), port: own.port } }
+    let Some(ip) = network_ip(route, has_key) else {
+        tracing::warn!(
+            "{own} is a loopback address here; to let other machines connect, add --listen with an IP address"
+        );
+        return own.clone();
+    };
+    Address { host: Host::Ip(ip), port: own.port }
+}
+
+/// Any other name for loopback is deliberate.
+async fn is_host_name_on_loopback(own: &Address) -> bool {
+    let host = own.host.to_string().to_lowercase();
+    if own.ip().is_some() || host.contains("localhost") {
+        return false;
+    }
+
+    let ip = look_up(own.to_string()).await.first().map(SocketAddr::ip);
+    ip.is_some_and(|ip| ip == DEBIAN_HOST || (is_loopback(ip) && is_same_host(&host, &host_name())))
+}
+
+/// Chooses the address that replaces loopback. A key makes all addresses safe, so the `route` to the others may still
+/// change, as when a VPN starts. Without a key, anyone who connects can join, so only a private address will do.
+fn network_ip(route: Option<IpAddr>, has_key: bool) -> Option<IpAddr> {
+    match route {
+        Some(IpAddr::V6(_)) if has_key => Some(Ipv6Addr::UNSPECIFIED.into()),
+        _ if has_key => Some(Ipv4Addr::UNSPECIFIED.into()),
+        Some(IpAddr::V4(ip)) if ip.is_private() => route,
+        Some(IpAddr::V6(ip)) if ip.is_unique_local() => route,
+        _ => None,
+    }
 }
 
 /// A host name that is too long loses its domain.
@@ -121,6 +163,17 @@ fn without_domain(host: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_key_opens_public_addresses() {
+        let ip = |text: &str| text.parse().ok();
+
+        assert_eq!(network_ip(ip("10.0.0.1"), false), ip("10.0.0.1"));
+        assert_eq!(network_ip(ip("10.0.0.1"), true), ip("0.0.0.0"));
+        for route in [None, ip("192.0.2.1"), ip("2001:db8::1")] {
+            assert_eq!(network_ip(route, false), None);
+        }
+    }
 
     #[test]
     fn host_name_becomes_a_name() {

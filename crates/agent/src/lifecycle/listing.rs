@@ -101,8 +101,11 @@ impl Source {
         let own = Peer { name, address };
         let mut addresses: Vec<_> = peers.list.iter().map(|peer| peer.address.clone()).collect();
         // The agent has to find itself at the address where the others find it.
-        if let Some(at) = peers.list.iter().position(|peer| Some(peer) == line) {
-            addresses[at] = identity::reachable(args, &addresses[at], &addresses).await;
+        if let Some(at) = peers.list.iter().position(|peer| Some(peer) == line)
+            && identity::reachable(args, &addresses[at], &addresses).await != addresses[at]
+            && let Some(ip) = identity::ip_towards(&addresses).await
+        {
+            addresses[at].host = Host::Ip(ip);
         }
         search(args, own, addresses, peers.list.len(), peers.file).await
     }
