@@ -461,7 +461,9 @@ impl v1::agent_server::Agent for Service {
                 .recent(&self.calls.status.agent().await, async { Some(facts.await) })
                 .await
         } else {
-            health::diagnose(&facts.await, brief).await
+            // This costs each member a handshake and a sync, which is too much for callers that poll.
+            let inspector = Some(self.inspector(true));
+            health::diagnose(&health::Facts { inspector, ..facts.await }, brief).await
         }))
     }
 

@@ -18,7 +18,6 @@ impl Service {
     /// Reads the facts about this machine and its group.
     pub(super) async fn facts(self) -> Facts {
         let mut facts = self.local_facts().await;
-        facts.inspector = Some(self.inspector(true));
         let status = &facts.status;
 
         let lacks_member = status.observer && status.through.is_empty();
@@ -54,7 +53,7 @@ impl Service {
         Facts { inspector, ..self.facts().await }
     }
 
-    fn inspector(&self, is_thorough: bool) -> Inspector {
+    pub(super) fn inspector(&self, is_thorough: bool) -> Inspector {
         Inspector { credentials: self.calls.node.credentials(), is_thorough }
     }
 
