@@ -95,6 +95,16 @@ fn every_machine_names_the_member_with_a_failing_disk() {
 }
 
 #[test]
+fn member_with_a_hanging_disk_is_named() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.wait(secs(5));
+        fleet.slow_down_disk(2, secs(20));
+
+        assert!(fleet.doctor(0).unwrap().concat().contains("disk: on n2: "));
+    });
+}
+
+#[test]
 fn member_that_misses_a_new_key_is_named_while_its_links_work() {
     before_start(Setup::of(2), |fleet| {
         let dir = tempfile::tempdir().unwrap();

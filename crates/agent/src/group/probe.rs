@@ -1,6 +1,9 @@
 //! Asks a member for its state, at the address that its peers use. `doctor` and `force` both judge by this whether it is alive.
 
-use roundelay::host::{clock::wall_time, net::TcpStream};
+use roundelay::host::{
+    clock::wall_time,
+    net::{TcpStream, lookup_host},
+};
 use roundelay_client::{api::v1, web};
 use roundelay_program::output::without_codes;
 use std::{
@@ -23,6 +26,8 @@ pub(crate) struct Probe {
     pub(crate) connected: Vec<String>,
     /// Whether it has a view of its own.
     pub(crate) in_group: bool,
+    /// The view that it is in or observes, or 0.
+    pub(crate) view: u64,
     /// Its last view as a member, if it says so.
     pub(crate) stored: Option<u64>,
     pub(crate) observes: bool,
@@ -30,10 +35,10 @@ pub(crate) struct Probe {
     pub(crate) drains: bool,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
-    /// Whether a connection with credentials fails. Only `doctor` tries that.
+    /// Whether one side refuses the credentials of the other. Only `doctor` tries that.
     pub(crate) has_other_key: bool,
     /// The state of its disk and its files, if `doctor` has asked for it.
-    pub(crate) examined: Option<v1::ExamineResponse>,
+    pub(crate) examined: Option<Result<v1::ExamineResponse, String>>,
 }
 
 /// The reason why a member has not answered, for people.
@@ -44,6 +49,8 @@ pub(crate) enum Failure {
     Absent(String),
     /// Its port accepts connections, but no agent answers.
     Unidentified(String),
+    /// DNS fails, so the probe has not reached its machine.
+    Unresolved(String),
     /// Another agent answers.
     Stranger(String),
 }
@@ -57,7 +64,7 @@ pub(crate) enum Life {
     Blank,
     /// It runs outside the last view, and may lack its data. The core knows, because it hears the members that have it.
     Outdated,
-    /// Its port is open. It may be frozen, or work behind a faulty network.
+    /// Its port is open, or DNS fails. It may be frozen, or work behind a faulty network.
     Unidentified,
     Running,
 }
@@ -68,29 +75,53 @@ impl Life {
         let is_behind = |probe: &Probe| probe.stored.is_none_or(|stored| stored < last_view);
 
         match probe {
-            Ok(probe) if probe.in_group => Self::Running,
+            Ok(probe) if probe.in_group || probe.has_other_majority(last_view) => Self::Running,
+            Ok(probe) if probe.stored > Some(last_view) => Self::Running,
             Ok(probe) if probe.stored == Some(0) => Self::Blank,
             Ok(probe) if probe.observes || (is_behind(probe) && probe.reaches(from)) => {
                 Self::Outdated
             }
             Ok(_) => Self::Running,
-            Err(Failure::Unidentified(_)) => Self::Unidentified,
+            Err(Failure::Unidentified(_) | Failure::Unresolved(_)) => Self::Unidentified,
             Err(Failure::Silent(_) | Failure::Absent(_) | Failure::Stranger(_)) => Self::Gone,
         }
     }
 }
 
 impl Probe {
+    /// Whether it reaches a group that works in another view than `last_view`. Then `force` would create a second group.
+    /// A majority of `last_view` itself proves nothing, because it may be waiting for this very member (V5).
+    pub(crate) fn has_other_majority(&self, last_view: u64) -> bool {
+        self.has_quorum && self.view != last_view
+    }
+
     pub(crate) fn reaches(&self, name: &str) -> bool {
         self.connected.iter().any(|peer| peer == name)
     }
 }
 
 impl Failure {
+    /// Only the answer that a name does not exist says anything about its machine.
+    fn of_lookup(error: &io::Error) -> Self {
+        // The standard library passes on only the text of the resolver. These are from glibc, musl and macOS.
+        const NO_SUCH_NAME: [&str; 4] =
+            ["not known", "No address associated", "does not resolve", "no usable address"];
+
+        let text = without_codes(error.to_string());
+        if error.kind() == io::ErrorKind::NotFound
+            || NO_SUCH_NAME.iter().any(|it| text.contains(it))
+        {
+            Self::Silent(text)
+        } else {
+            Self::Unresolved(text)
+        }
+    }
+
     pub(crate) fn text(&self) -> &str {
         let (Self::Silent(text)
         | Self::Absent(text)
         | Self::Unidentified(text)
+        | Self::Unresolved(text)
         | Self::Stranger(text)) = self;
         text
     }
@@ -115,14 +146,11 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
     let started = Instant::now();
     let clock = wall_time();
     let deadline = started + PROBE_TIMEOUT;
-    let silence = format!("no answer within {PROBE_TIMEOUT:?}");
-    let Ok(stream) = timeout_at(deadline, TcpStream::connect(address)).await else {
-        return Err(Failure::Silent(silence));
-    };
+    let stream = connect(address, deadline).await?;
 
-    let answer = match timeout_at(deadline, web::introduction_over(stream?)).await {
+    let answer = match timeout_at(deadline, web::introduction_over(stream)).await {
         Ok(answer) => answer.map_err(|error| without_codes(error.to_string())),
-        Err(_) => Err(format!("{silence}, although its port is open")),
+        Err(_) => Err(format!("no answer within {PROBE_TIMEOUT:?}, although its port is open")),
     };
     let answer = answer.map_err(Failure::Unidentified)?;
     let took = started.elapsed();
@@ -136,6 +164,7 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
         version: answer.version,
         connected: answer.connected,
         in_group: answer.view > 0 && !answer.observes,
+        view: answer.view,
         stored: answer.stored,
         observes: answer.observes,
         has_quorum: answer.quorum,
@@ -143,6 +172,22 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
         skew: skew(answer.time, clock, took),
         ..Probe::default()
     })
+}
+
+async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Failure> {
+    let Ok(found) = timeout_at(deadline, lookup_host(address)).await else {
+        return Err(Failure::Unresolved(format!("no answer from DNS within {PROBE_TIMEOUT:?}")));
+    };
+
+    let mut failure = Failure::Absent("its name has no address".into());
+    for address in found.map_err(|error| Failure::of_lookup(&error))? {
+        match timeout_at(deadline, TcpStream::connect(&address.to_string())).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => failure = error.into(),
+            Err(_) => return Err(Failure::Silent(format!("no answer within {PROBE_TIMEOUT:?}"))),
+        }
+    }
+    Err(failure)
 }
 
 /// The minimum difference between two clocks, given that the remote one was read at some time
@@ -159,6 +204,29 @@ mod tests {
 
     fn at(seconds: u64) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn observer_of_a_later_view_is_running() {
+        for (stored, view, has_quorum, life) in [
+            (0, 7, true, Life::Running),
+            (5, 7, true, Life::Running),
+            (6, 0, false, Life::Running),
+            (0, 5, true, Life::Blank),
+            (4, 0, false, Life::Outdated),
+        ] {
+            let probe =
+                Probe { stored: Some(stored), view, has_quorum, observes: true, ..<_>::default() };
+            assert_eq!(Life::of(&Ok(probe), "web1", 5), life, "{stored} {view}");
+        }
+    }
+
+    #[test]
+    fn failing_resolver_is_no_sign_of_death() {
+        let life = |text| Life::of(&Err(Failure::of_lookup(&io::Error::other(text))), "web1", 1);
+
+        assert_eq!(life("Temporary failure in name resolution"), Life::Unidentified);
+        assert_eq!(life("Name or service not known"), Life::Gone);
     }
 
     #[test]

@@ -133,6 +133,15 @@ impl Inquiry {
 
     /// Fails if the request would give up a running member, or data that may be newer than the best known.
     fn check(&self, me: &Name, request: &v1::ForceRequest) -> Result<(), String> {
+        if let Some((stored, Reverse(name))) = &self.unaskable
+            && *stored > self.best.stored
+            && !request.anyway
+        {
+            return Err(format!(
+                "this agent cannot ask {name}, which has newer data; run the command on {name}"
+            ));
+        }
+
         let is_dead = |name: &Name| request.dead.iter().any(|dead| dead == name.as_str());
         if self.has_member() {
             let mut members = self.stored.iter().filter(|(_, stored)| **stored >= self.last.view);
@@ -184,6 +193,7 @@ impl Inquiry {
 
     /// An agent states the age of its data even without a key, and before its node runs.
     fn add_unasked(&mut self, name: Name, probe: Option<&Probe>) {
+        let probe = probe.filter(|it| !it.has_other_majority(self.last.view));
         if let Some(&Probe { stored: Some(stored), in_group: false, .. }) = probe {
             let rank = (stored, Reverse(name.clone()));
             if stored == 0 || rank < self.best.rank() {
@@ -270,16 +280,22 @@ async fn check_dead(node: &Node, addresses: &BTreeMap<String, String>) -> Result
     let probes = join_all(addresses.iter().map(|(name, address)| probe(name, address))).await;
 
     for ((name, address), probe) in addresses.iter().zip(probes) {
-        let sign = match Life::of(&probe, node.name().as_str(), last.view) {
+        let text = match Life::of(&probe, node.name().as_str(), last.view) {
             Life::Gone | Life::Blank | Life::Outdated => continue,
-            Life::Running => format!("is running: something answers at {address} under its name"),
-            Life::Unidentified => {
-                format!("may be alive: something accepts connections at {address}")
-            }
+            Life::Running => format!(
+                "{name} is running: something answers at {address} under its name. Repair the link to it, or stop it \
+                 first; `roundelay doctor` shows the cause"
+            ),
+            Life::Unidentified if matches!(probe, Err(Failure::Unresolved(_))) => format!(
+                "{name} may be alive: DNS fails for {address}. Repair DNS, or add --anyway only if {name} is switched \
+                 off for good"
+            ),
+            Life::Unidentified => format!(
+                "{name} may be alive: something accepts connections at {address}; `roundelay doctor` says what to do. \
+                 Add --anyway only if another machine has that address now"
+            ),
         };
-        return Err(refusal(format!(
-            "{name} {sign}; `roundelay doctor` says what to do. Add --anyway only if another machine has that address now"
-        )));
+        return Err(refusal(text));
     }
     Ok(())
 }
@@ -304,4 +320,28 @@ async fn force_here(node: &Node, request: v1::ForceRequest) -> Result<v1::ForceR
 
     let former_member = if had_left { node.name().to_string() } else { String::new() };
     Ok(v1::ForceResponse { view: view.number, former_member })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newer_data_elsewhere_needs_anyway() {
+        let [me, other] = ["web1", "web2"].map(|name| Name::new(name).unwrap());
+        let last = v1::LastViewResponse { view: 5, stored: 3, ..<_>::default() };
+        let mut inquiry = Inquiry {
+            best: Source::new(me.clone(), &last, None),
+            last,
+            stored: BTreeMap::new(),
+            unknown: Vec::new(),
+            has_silent: false,
+            unaskable: None,
+        };
+        inquiry.add_unasked(other, Some(&Probe { stored: Some(4), ..<_>::default() }));
+
+        let check = |anyway| inquiry.check(&me, &v1::ForceRequest { anyway, ..<_>::default() });
+        assert!(check(false).unwrap_err().ends_with("run the command on web2"));
+        assert_eq!(check(true), Ok(()));
+    }
 }

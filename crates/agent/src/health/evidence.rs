@@ -145,7 +145,10 @@ impl Evidence<'_> {
     pub(super) fn is_isolated(&self) -> bool {
         let has_link =
             self.nodes.iter().any(|it| it.name != self.status.node && it.state() == State::Up);
-        let are_silent = self.probes.values().all(|probe| matches!(probe, Err(Failure::Silent(_))));
+        let are_silent = self
+            .probes
+            .values()
+            .all(|probe| matches!(probe, Err(Failure::Silent(_) | Failure::Unresolved(_))));
 
         are_silent && self.probes.len() > 1 && !has_link && self.examined.failed_links.is_empty()
     }

@@ -3,7 +3,7 @@
 use super::{
     evidence::Evidence,
     finding::Verdict,
-    probe::Life,
+    probe::{Failure, Life},
     summary::{stray_problem, unanswered},
 };
 use roundelay_client::api::spare_members;
@@ -142,6 +142,13 @@ impl Evidence<'_> {
             );
         }
         let unidentified = self.unheard_as(&[Life::Unidentified]);
+        let is_unresolved =
+            |name: &&&str| matches!(self.probes.get(**name), Some(Err(Failure::Unresolved(_))));
+        if let Some(name) = unidentified.iter().find(is_unresolved) {
+            return Some(format!(
+                "DNS fails for {name}, which may be alive; check the resolver of this machine"
+            ));
+        }
         if !unidentified.is_empty() {
             return Some(format!(
                 "These members may be alive, because their ports are open: {}. Run `roundelay doctor` there. Resume \

@@ -9,12 +9,16 @@ use super::{
 };
 use roundelay::{Credentials, host::clock::wall_time};
 use roundelay_client::{
-    api::v1::{self, Finding},
+    api::{
+        Failure,
+        v1::{self, Finding},
+    },
     connection::{Agent, Client, MemberTarget},
 };
 use roundelay_program::output::first_names;
 use std::time::Duration;
 use tokio::time::timeout;
+use tonic::{Code, Status};
 
 /// A member gives up on its own disk before this time.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(9);
@@ -27,32 +31,80 @@ pub struct Inspector {
     pub(crate) is_thorough: bool,
 }
 
+/// The reason why a member has not been examined.
+enum Obstacle {
+    /// It does not offer the call to this agent, which is no fault.
+    NotOffered,
+    Credentials,
+    Other(String),
+}
+
+impl From<Status> for Obstacle {
+    fn from(status: Status) -> Self {
+        match status.code() {
+            Code::Unimplemented | Code::PermissionDenied => Self::NotOffered,
+            _ => Self::Other(status.message().into()),
+        }
+    }
+}
+
 impl Inspector {
     /// Completes the answer of a member. Links outlive their keys, so only a new connection shows whether those match.
     pub(super) async fn inspect(&self, address: &str, answer: &mut Probe) {
-        match timeout(PROBE_TIMEOUT, self.connect(address)).await {
-            Ok(Some(mut calls)) if self.is_thorough => {
-                let reply = timeout(EXAMINE_TIMEOUT, calls.examine(v1::ExamineRequest {})).await;
-                answer.examined = reply.ok().and_then(Result::ok).map(tonic::Response::into_inner);
-            }
-            Ok(None) if self.credentials.is_some() => {
+        let mut connected = within(PROBE_TIMEOUT, self.connect(address)).await;
+        if matches!(connected, Err(Obstacle::Credentials)) {
+            // A connection that breaks by chance looks like a refusal, but only once.
+            connected = within(PROBE_TIMEOUT, self.connect(address)).await;
+        }
+        if !self.is_thorough && !matches!(connected, Err(Obstacle::Credentials)) {
+            return;
+        }
+
+        let examine = async { Ok(connected?.examine(v1::ExamineRequest {}).await?.into_inner()) };
+        match within(EXAMINE_TIMEOUT, examine).await {
+            Ok(examined) => answer.examined = Some(Ok(examined)),
+            Err(Obstacle::NotOffered) => {}
+            Err(Obstacle::Credentials) => {
                 // The member may just have stopped.
                 answer.has_other_key =
                     probe(&answer.name, address).await.is_ok_and(|it| it.in_group);
             }
-            _ => {}
+            Err(Obstacle::Other(text)) => answer.examined = Some(Err(text)),
         }
     }
 
-    async fn connect(&self, address: &str) -> Option<Client> {
+    async fn connect(&self, address: &str) -> Result<Client, Obstacle> {
+        let has_key = self.credentials.is_some();
         let target =
             MemberTarget { address: address.into(), credentials: self.credentials.clone() };
-        let mut calls = Box::pin(Agent::reach_member(&target)).await.ok()?.calls;
+        let mut calls = match Box::pin(Agent::reach_member(&target)).await {
+            Ok(agent) => agent.calls,
+            Err(_) if !has_key => return Err(Obstacle::NotOffered),
+            Err(error) => {
+                let text = error.to_string();
+                let is_refused = [" key ", " certificate"].iter().any(|word| text.contains(word));
+                return Err(if is_refused { Obstacle::Credentials } else { Obstacle::Other(text) });
+            }
+        };
 
-        // With TLS 1.3, only the first call shows whether the member trusts this agent.
-        calls.status(v1::StatusRequest { local: true }).await.ok()?;
-        Some(calls)
+        // With TLS 1.3, a member that does not trust this agent disconnects only after the handshake.
+        match calls.status(v1::StatusRequest { local: true }).await {
+            Ok(_) => Ok(calls),
+            Err(status) if has_key && matches!(Failure::of(&status), Failure::Disconnected) => {
+                Err(Obstacle::Credentials)
+            }
+            Err(status) => Err(status.into()),
+        }
     }
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Obstacle>>,
+) -> Result<T, Obstacle> {
+    timeout(limit, call)
+        .await
+        .map_err(|_| Obstacle::Other(format!("no answer within {limit:?}")))?
 }
 
 /// Returns the problems of the other members.
@@ -60,7 +112,19 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(other_keys(evidence));
 
     for Probe { name, examined, .. } in evidence.answers() {
-        let Some(examined) = examined else { continue };
+        let examined = match examined {
+            Some(Ok(examined)) => examined,
+            // A link that fails has its finding already.
+            Some(Err(cause)) if evidence.refusal(name).is_none() => {
+                let text = format!(
+                    "on {name}: the check has failed: {cause}; run `roundelay doctor` there"
+                );
+                findings.push(finding(Check::Disk, name, Err(text)));
+                continue;
+            }
+            _ => continue,
+        };
+
         for (check, verdict) in [
             (Check::Certificate, certificate(examined.certificate.as_ref(), wall_time())),
             (Check::Disk, disk(examined.disk.as_ref())),
