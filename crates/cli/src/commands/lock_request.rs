@@ -61,9 +61,9 @@ pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request
 
 impl Waiter for Explainer<'_> {
     fn on_status(&self, status: v1::StatusResponse) {
-        let ttl = self.args.ttl.filter(|_| !self.args.detach);
+        let ttl = self.args.ttl.filter(|_| !self.args.detach && !self.args.job.quiet);
         if let Some(risk) = ttl.and_then(|ttl| short_ttl(ttl, self.args.grace, status.lease_ms)) {
-            self.reporter.waiting(&format!("warning: {risk}"));
+            self.reporter.advise(&format!("warning: {risk}"));
         }
 
         // A stray that cannot reach this group, or runs an earlier version, grants the same lock.

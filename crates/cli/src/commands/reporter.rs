@@ -39,6 +39,13 @@ impl Reporter {
         }
     }
 
+    /// Prints advice only for people. A program could take an error event for a failure.
+    pub(super) fn advise(self, text: &str) {
+        if self.format == Format::Human {
+            let _ = writeln!(io::stderr(), "{}", log::note(text));
+        }
+    }
+
     /// Explains a wait. In JSON, released versions print this as an error event.
     pub(super) fn waiting(self, text: &str) {
         match self.format {
