@@ -59,6 +59,9 @@ pub const SAVED_JOBS: u8 = 8;
 /// The first rules under which members exchange their [`values`](crate::values) on request (K10).
 pub const EXCHANGES: u8 = 9;
 
+/// The first rules under which a neighbour in a joined network gets an answer to its first equal hash.
+pub(crate) const ANSWERED_HASH: u8 = 9;
+
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 

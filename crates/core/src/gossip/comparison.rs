@@ -15,7 +15,7 @@ use super::{
     shared::Shared,
     store::Store,
 };
-use crate::{id::NodeId, time::Time};
+use crate::{id::NodeId, rules, time::Time};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -84,6 +84,26 @@ pub(super) fn on_hash(
     let interval = shared.config.anti_entropy / 2;
     if before.is_some_and(|before| cx.now().since(before) < interval) {
         confirm_rumors_of(from, &shared.store, cx);
+    }
+}
+
+/// Answers the first equal hash of a neighbour in a joined network. A node that never had anything new for it has sent
+/// it no digest, and a watcher may send no hashes either. The neighbour could then never tell that it has caught up.
+pub(super) fn answer_first_agreement(
+    from: NodeId,
+    hash: u64,
+    membership: &Membership,
+    shared: &mut Shared,
+    cx: &mut Cx<'_>,
+) {
+    let is_first = shared.neighbors.get(from).is_some_and(|neighbor| !neighbor.had_equal_hash());
+    if !is_first || hash != shared.store.hash() {
+        return;
+    }
+
+    let known = membership.members().get(from);
+    if known.is_some_and(|it| rules::known_to(it.life) >= rules::ANSWERED_HASH) {
+        cx.send(from, Message::Hash(hash));
     }
 }
 

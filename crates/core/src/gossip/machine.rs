@@ -101,6 +101,9 @@ impl Gossip {
                 let is_report = watch_me == Some(true);
                 comparison::on_table(from, hash, is_report, membership.as_mut(), shared, cx);
                 if let Some(hash) = rumors {
+                    if let Some(membership) = membership {
+                        comparison::answer_first_agreement(from, hash, membership, shared, cx);
+                    }
                     comparison::on_hash(from, hash, is_report, repair, shared, cx);
                 }
             }

@@ -263,7 +263,11 @@ impl Neighbor {
 
     /// Whether it has shown which rumors it has, by a digest or an equal hash.
     pub(super) fn has_compared(&self) -> bool {
-        self.common_hash.is_some() || self.is_synced()
+        self.had_equal_hash() || self.is_synced()
+    }
+
+    pub(super) fn had_equal_hash(&self) -> bool {
+        self.common_hash.is_some()
     }
 
     pub(super) fn note_equal_hash(&mut self, hash: u64, own_end: u64) {

@@ -170,3 +170,18 @@ fn full_network_compares_rarely() {
 
     assert_eq!([0, 20, 20, 30].map(sends_table_after), [true, false, false, true]);
 }
+
+#[test]
+fn watcher_without_news_lets_a_neighbor_catch_up() {
+    let current = Member { life: crate::rules::current(instance_id(1)), ..member(1) };
+    let mut watcher = TestNode::new(joined(name(0)), &[]);
+    watcher.link_up(1);
+    watcher.receive(1, Message::greeting(7, false));
+    watcher.receive(1, records(&[current]));
+
+    let hash = watcher.hash();
+    let report = Message::Table { hash: 0, rumors: Some(hash), whole: false, watch_me: Some(true) };
+    let mut is_answered =
+        || sent_to(1, watcher.receive(1, report.clone())).any(|it| it == Message::Hash(hash));
+    assert_eq!([is_answered(), is_answered()], [true, false]);
+}
