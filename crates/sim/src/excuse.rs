@@ -62,6 +62,8 @@ excuses! {
         WaitBesideFixedMember,
         /// A stop was like a crash, because a member has older rules: it found no successor, or did not keep the view.
         StopBesideOldMember,
+        /// A newcomer raised the storage of the group above that of the other observers, so a place stayed free.
+        StorageRose,
         /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
         SizeBesideOldMember,
         /// An incident had no holder that had to go on, because a member with older rules knows no holds.

@@ -36,6 +36,7 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::WaitBesideOldMember => 4,
         Excuse::WaitBesideFixedMember => 1,
         Excuse::StopBesideOldMember => 24,
+        Excuse::StorageRose => 1,
         Excuse::SizeBesideOldMember => 5,
         Excuse::NoHolder => 7,
         Excuse::LossWithLogs => 12,

@@ -23,6 +23,8 @@ pub(super) struct Admission {
     observers: BTreeMap<Instance, bool>,
     /// The instances that their last plan accepts.
     accepted: BTreeSet<Instance>,
+    /// The instances that their last plan lists. They may ask for that place again, whatever their storage (R4).
+    listed: BTreeSet<Instance>,
     /// The instances that have asked to join since they were last in a view. They cannot take that back when they observe.
     joiners: BTreeSet<Instance>,
     /// The instances that were asked to leave. Their places are open (R10).
@@ -51,7 +53,7 @@ impl Invariant for Admission {
             }
             Seen::Sent(_, stack::Message::Change(message)) => match &message.body {
                 Body::Accept { value, .. } => self.on_proposed(who, &value.view),
-                Body::Join { .. } => _ = self.joiners.insert(who),
+                Body::Join { .. } => self.on_join(who),
                 _ => {}
             },
             Seen::Saved(record) => {
@@ -87,6 +89,13 @@ impl Admission {
         }
     }
 
+    fn on_join(&mut self, who: Instance) {
+        self.joiners.insert(who);
+        if let Some(was_accepted) = self.observers.get_mut(&who) {
+            *was_accepted |= self.listed.contains(&who);
+        }
+    }
+
     fn on_view(&self, who: Instance, view: &View, joins: bool, before: Option<&View>) -> Checked {
         if let Some(member) = view.members.iter().find(|it| self.never_members.contains(&it.id)) {
             return Err(format!("view {} lists {}, which only observes", view.number, member.name));
@@ -103,6 +112,12 @@ impl Admission {
     fn on_plan(&mut self, who: Instance, plan: &Plan, before: Option<&View>) -> Checked {
         if let [last] = &plan.voters[..] {
             self.last_members.insert((who, Instance { node: last.name.id(), id: last.instance }));
+        }
+
+        if plan.voters.iter().any(|it| it.name.id() == who.node && it.instance == who.id) {
+            self.listed.insert(who);
+        } else {
+            self.listed.remove(&who);
         }
 
         if places::suit(plan, who.id) {

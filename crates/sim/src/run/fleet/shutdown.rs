@@ -7,11 +7,18 @@ use crate::{
     fault::Fault,
     goal::{CONTINUES, ONE_VIEW, REDUNDANT, STOPS_TOGETHER},
     network::{Rule, Verdict},
+    places,
     run::{Failure, Run, progress::STANDSTILL_TIME},
     scenario::{Machine, Shutdown},
     system::SystemUnderTest,
 };
-use roundelay_core::{id::NodeId, multicast, stack::Command, view::View};
+use roundelay_core::{
+    id::NodeId,
+    multicast,
+    roles::{Plan, Voter},
+    stack::Command,
+    view::View,
+};
 
 /// The applications count their tickets from 1, and never reach this one.
 const LAST_TICKET: u64 = 1 << 40;
@@ -46,7 +53,19 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         self.keeping_state(dice, leave)?;
         let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
+        if !is_redundant && self.has_outgrown(&candidates, first, size) {
+            return self.skip(Excuse::StorageRose);
+        }
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
+    }
+
+    /// Whether a view since this one has needed more storage than one of these machines has (R2).
+    fn has_outgrown(&self, machines: &[NodeId], first: u64, size: usize) -> bool {
+        self.goals.views_since(first).any(|view| {
+            let voters = view.members.iter().map(|it| Voter::new(it.name.clone(), it.life, None));
+            let plan = Plan::new(0, 0, view.number, Some(size), voters.collect());
+            machines.iter().any(|node| !places::suit(&plan, self.instances[node].id))
+        })
     }
 
     /// Stops all machines, and starts a majority of the last members and some of the others.
