@@ -121,7 +121,7 @@ impl Scenario {
 
             match fault {
                 Fault::Terminate | Fault::TerminateAll | Fault::InterruptStop => {
-                    fleet.terminate(at)
+                    fleet.terminate(at);
                 }
                 Fault::Restart => {
                     self.stop(at);

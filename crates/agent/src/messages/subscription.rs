@@ -288,7 +288,10 @@ impl Subscription {
     /// Handles the next entry. Returns false if it has to wait for the next event.
     fn examine(&mut self, number: u64, entry: &Entry, log: &Stored) -> bool {
         let (instance, sequences) = entry.place();
-        let is_too_old = self.cursor.since_ms.is_some_and(|ms| entry.is_fetched_from_before(ms));
+        let is_too_old = self
+            .cursor
+            .since_ms
+            .is_some_and(|since| entry.fetched_from_ms().is_some_and(|ms| ms < since));
         let is_wanted = is_wanted(self.topics.as_ref(), &entry.topic) && !is_too_old;
         let is_fifo = self.is_fifo;
 

@@ -311,10 +311,10 @@ impl Entry {
         }
     }
 
-    /// Whether the node has fetched this rumor, which was published before this time on the own clock.
-    pub(crate) fn is_fetched_from_before(&self, wall_ms: u64) -> bool {
+    /// The time of publication on the own clock, if the node has fetched this rumor later.
+    pub(crate) fn fetched_from_ms(&self) -> Option<u64> {
         let age_ms = self.stamp().age_ms;
-        age_ms > 0 && self.arrived.wall_ms.saturating_sub(age_ms) < wall_ms
+        (age_ms > 0).then(|| self.arrived.wall_ms.saturating_sub(age_ms))
     }
 
     pub(crate) fn is_passed_by(&self, cursor: &Cursor) -> bool {

@@ -58,9 +58,10 @@ pub(super) fn find(
     };
 
     let mut cursor = before(&earlier, log);
-    // The messages that the agent is still fetching are no news.
-    cursor.since_ms =
-        (log.catch_up != CatchUp::Complete).then(|| now.wall_ms.saturating_sub(age_ms));
+    // The messages that the agent is still fetching are no news, if they are older than all that the subscriber asks for.
+    let fetched = earlier.iter().filter_map(|(_, entry)| entry.fetched_from_ms());
+    let since_ms = fetched.fold(now.wall_ms.saturating_sub(age_ms), u64::min);
+    cursor.since_ms = (log.catch_up != CatchUp::Complete).then_some(since_ms);
     Ok(Beginning { cursor, backlog: numbers(&earlier), next: log.end() })
 }
 

@@ -207,6 +207,15 @@ fn new_subscriber_skips_what_its_agent_is_fetching() {
 }
 
 #[test]
+fn stored_messages_are_returned_before_the_agent_has_caught_up() {
+    let mut log = Stored::default();
+    log.catch_up = CatchUp::Overdue;
+    log.add(stamped(1, 1, |it| it.age_ms = 4000), at(6000));
+
+    assert_eq!(read(&mut subscribe(&log, Some(Start::Last(5)), 7000), &log, 0), "1");
+}
+
+#[test]
 fn repeated_rumor_arrives_once_in_any_order() {
     let copy =
         |instance| stamped(instance, instance as u64, |it| it.id = Some(MessageId::new("a", 1)));
