@@ -52,7 +52,7 @@ pub(super) fn on_greeting(
     }
 }
 
-/// A neighbour has sent the hash of all its rumors. `is_report` is set if this node watches it.
+/// A neighbour has sent the hash of all its rumors. `is_report` is set if it expects no confirmation.
 pub(super) fn on_hash(
     from: NodeId,
     hash: u64,

@@ -92,7 +92,12 @@ impl Gossip {
                 forwarding::on_known(from, origin, sequence, shared, cx);
             }
 
-            Message::Hash(hash) => comparison::on_hash(from, hash, false, repair, shared, cx),
+            Message::Hash(hash) => {
+                // A member of a joined network asks for confirmations only with its table.
+                let is_report =
+                    membership.as_ref().is_some_and(|it| it.members().get(from).is_some());
+                comparison::on_hash(from, hash, is_report, repair, shared, cx);
+            }
             Message::Digest { have, answer } => self.on_digest(from, have, answer, cx),
             Message::Parts { what, parts, answer } => {
                 comparison::on_parts(from, what, &parts, answer, membership.as_mut(), shared, cx);
