@@ -13,7 +13,7 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-/// The longest time for which a waiting call collects the progress of the node.
+/// A waiting call collects the progress of the node for at most this long.
 const NEWS_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 impl GroupState {

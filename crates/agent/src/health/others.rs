@@ -23,7 +23,7 @@ use tonic::{Code, Status};
 /// A member gives up on its own disk before this time.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// The way in which an agent calls the other members.
+/// How an agent calls the other members.
 #[derive(Debug)]
 pub struct Inspector {
     pub(crate) credentials: Option<Credentials>,

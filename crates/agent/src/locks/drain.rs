@@ -126,7 +126,7 @@ impl Drain {
         {
             let text = format!(
                 "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
-                 will return, run `roundelay forget` for them, or stop this one with SIGTERM"
+                 will return, stop this one with SIGTERM, or run `roundelay forget` for them once it has a majority"
             );
             return Err(refused(Code::FailedPrecondition, text));
         }
