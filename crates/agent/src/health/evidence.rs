@@ -1,7 +1,7 @@
 //! The observations of the agent and of its probes: which nodes run, and which are connected.
 
 use super::{
-    others::Inspector,
+    inspector::Inspector,
     probe::{Failure, Life, Probe},
     summary::is_observer,
 };

@@ -2,110 +2,14 @@
 
 use super::{
     certificate::certificate,
-    checks::disk,
+    disk::disk,
     evidence::Evidence,
     finding::{Check, finding},
-    probe::{PROBE_TIMEOUT, Probe, probe},
+    probe::Probe,
 };
-use roundelay::{Credentials, host::clock::wall_time};
-use roundelay_client::{
-    api::{
-        Failure,
-        v1::{self, Finding},
-    },
-    connection::{Agent, Client, MemberTarget},
-};
+use roundelay::host::clock::wall_time;
+use roundelay_client::api::v1::Finding;
 use roundelay_program::output::first_names;
-use std::time::Duration;
-use tokio::time::timeout;
-use tonic::{Code, Status};
-
-/// A member gives up on its own disk before this time.
-const EXAMINE_TIMEOUT: Duration = Duration::from_secs(9);
-
-/// How an agent calls the other members.
-#[derive(Debug)]
-pub struct Inspector {
-    pub(crate) credentials: Option<Credentials>,
-    /// Whether they test their disks and read their files.
-    pub(crate) is_thorough: bool,
-}
-
-/// The reason why a member has not been examined.
-enum Obstacle {
-    /// It does not offer the call to this agent, which is no fault.
-    NotOffered,
-    Credentials,
-    Other(String),
-}
-
-impl From<Status> for Obstacle {
-    fn from(status: Status) -> Self {
-        match status.code() {
-            Code::Unimplemented | Code::PermissionDenied => Self::NotOffered,
-            _ => Self::Other(status.message().into()),
-        }
-    }
-}
-
-impl Inspector {
-    /// Completes the answer of a member. Links outlive their keys, so only a new connection shows whether those match.
-    pub(super) async fn inspect(&self, address: &str, answer: &mut Probe) {
-        let mut connected = within(PROBE_TIMEOUT, self.connect(address)).await;
-        if matches!(connected, Err(Obstacle::Credentials)) {
-            // A connection that breaks by chance looks like a refusal, but only once.
-            connected = within(PROBE_TIMEOUT, self.connect(address)).await;
-        }
-        if !self.is_thorough && !matches!(connected, Err(Obstacle::Credentials)) {
-            return;
-        }
-
-        let examine = async { Ok(connected?.examine(v1::ExamineRequest {}).await?.into_inner()) };
-        match within(EXAMINE_TIMEOUT, examine).await {
-            Ok(examined) => answer.examined = Some(Ok(examined)),
-            Err(Obstacle::NotOffered) => {}
-            Err(Obstacle::Credentials) => {
-                // The member may just have stopped.
-                answer.has_other_key =
-                    probe(&answer.name, address).await.is_ok_and(|it| it.in_group);
-            }
-            Err(Obstacle::Other(text)) => answer.examined = Some(Err(text)),
-        }
-    }
-
-    async fn connect(&self, address: &str) -> Result<Client, Obstacle> {
-        let has_key = self.credentials.is_some();
-        let target =
-            MemberTarget { address: address.into(), credentials: self.credentials.clone() };
-        let mut calls = match Box::pin(Agent::reach_member(&target)).await {
-            Ok(agent) => agent.calls,
-            Err(_) if !has_key => return Err(Obstacle::NotOffered),
-            Err(error) => {
-                let text = error.to_string();
-                let is_refused = [" key ", " certificate"].iter().any(|word| text.contains(word));
-                return Err(if is_refused { Obstacle::Credentials } else { Obstacle::Other(text) });
-            }
-        };
-
-        // With TLS 1.3, a member that does not trust this agent disconnects only after the handshake.
-        match calls.status(v1::StatusRequest { local: true }).await {
-            Ok(_) => Ok(calls),
-            Err(status) if has_key && matches!(Failure::of(&status), Failure::Disconnected) => {
-                Err(Obstacle::Credentials)
-            }
-            Err(status) => Err(status.into()),
-        }
-    }
-}
-
-async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, Obstacle>>,
-) -> Result<T, Obstacle> {
-    timeout(limit, call)
-        .await
-        .map_err(|_| Obstacle::Other(format!("no answer within {limit:?}")))?
-}
 
 /// Returns the problems of the other members.
 pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {

@@ -1,0 +1,47 @@
+//! Judges the test of a data directory.
+
+use super::finding::Verdict;
+use roundelay_client::api::v1;
+use roundelay_program::output::grouped;
+use std::time::Duration;
+
+/// A disk that needs longer to save a few bytes delays every view change.
+const SYNC_MAX: Duration = Duration::from_secs(1);
+/// With less free space, the data directory may soon be full.
+const FREE_BYTES_MIN: u64 = 64 << 20;
+
+pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
+    let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
+        return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
+    };
+    let took = Duration::from_micros(*sync_us);
+    let ms = took.as_secs_f64() * 1000.0;
+    let free = format!("{} MB", grouped(free_bytes / 1_000_000));
+    if !problem.is_empty() {
+        Err(format!("cannot write to {directory}: {problem}"))
+    } else if took > SYNC_MAX {
+        let remedy = "use a faster or less busy disk";
+        Err(format!("a small write to {directory} takes {ms:.0} ms; {remedy}"))
+    } else if *free_bytes < FREE_BYTES_MIN {
+        Err(format!("only {free} free in {directory}; make room"))
+    } else {
+        Ok(format!("a small write to {directory} takes {ms:.1} ms; {free} free"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_or_full_disk_is_named() {
+        let is_ok = |problem: &str, sync_us, free_bytes| {
+            let directory = "data".into();
+            let problem = problem.into();
+            disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes, ..<_>::default() }))
+                .is_ok()
+        };
+        assert!(is_ok("", 2000, 1 << 30) && disk(None).is_ok());
+        assert!(!is_ok("", 2_000_000, 1 << 30) && !is_ok("", 2000, 1 << 20) && !is_ok("no", 0, 0));
+    }
+}
