@@ -14,6 +14,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
+    ops::Range,
     time::Duration,
 };
 
@@ -121,10 +122,26 @@ impl Judge {
         self.has(Fact::Forgotten).then_some(Excuse::GroupForgotten)
     }
 
-    /// Returns the excuse for a reader on this machine that has to start again.
-    pub(crate) fn if_reset(&self, machine: &str) -> Option<Excuse> {
-        let gives_way = self.has(Fact::Forced) && self.members.borrow().was_former(machine);
-        self.if_forgotten().or(gives_way.then_some(Excuse::ForceResetsReaders))
+    /// Returns the members, if all of them work.
+    pub(crate) fn healthy_members(&self) -> BTreeSet<String> {
+        self.members.borrow().if_healthy()
+    }
+
+    /// Whether one of these machines still has the disk to which it has saved something in this time, without a fault.
+    pub(crate) fn has_disk_with(
+        &self,
+        machines: &BTreeSet<String>,
+        saving: &Range<Duration>,
+    ) -> bool {
+        let since = self.since(saving.start);
+        let is_lost = |name| since.iter().any(|it| it.fact == Fact::LostData && it.machine == name);
+
+        since.iter().all(|it| !saving.contains(&it.time))
+            && !machines.iter().map(String::as_str).all(is_lost)
+    }
+
+    pub(crate) fn round_began(&self) -> Duration {
+        self.round_began.get()
     }
 
     /// Returns the excuse for the loss of something that a majority has stored after this time.

@@ -1,11 +1,12 @@
 //! Scenarios with fixed steps. A script that fails prints its trace.
 
 mod doctor;
+mod force;
 mod holds;
 mod identity;
 mod joining;
-mod known_faults;
 mod observers;
+mod slow_disks;
 mod stopping;
 mod storage;
 mod ttl;

@@ -148,8 +148,7 @@ impl Summary {
 
         println!("\n{:40} {:>7} {:>7}  first seeds", "excuse", "runs", "budget");
         for (excuse, seeds) in &self.excused {
-            let kind = if excuse.is_known_fault() { " (known fault)" } else { "" };
-            let name = format!("{excuse:?}{kind}");
+            let name = format!("{excuse:?}");
             let first: Vec<_> = seeds.iter().take(5).collect();
             println!("{name:40} {:7} {:7}  {first:?}", seeds.len(), self.budget(*excuse));
         }

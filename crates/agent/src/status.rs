@@ -63,7 +63,8 @@ impl StatusSource {
         let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
         let missing = self.missing(&status);
-        let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
+        // A former member still has the id of its old group, although it may observe one that `force` has created.
+        let group = status.founding.as_ref().filter(|_| !node.observes()).and_then(|it| it.run);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
         let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };

@@ -108,7 +108,9 @@ impl Branch {
         let first = other.forks_since(self.since).find(|fork| !self.forks.contains(fork));
         let is_unforced = first.is_some_and(|fork| !fork.is_forced());
 
-        other.view < self.since || (is_unforced && self.prevails_over(other))
+        // A restart after this view is no sign of an old copy: this node has merely missed it.
+        let is_copy = is_unforced && !self.leads_to(other) && self.prevails_over(other);
+        other.view < self.since || is_copy
     }
 
     /// Whether this history has dropped the forks that followed the other view.
@@ -200,6 +202,12 @@ mod tests {
         {
             assert!(older.prevails_over(younger) && !younger.prevails_over(older));
         }
+    }
+
+    #[test]
+    fn later_restart_is_no_old_copy() {
+        let forced = trunk(5).next(6, 0, Some(100)).next(7, 0, Some(201));
+        assert!(!trunk(4).outdates(&forced) && trunk(6).outdates(&forced));
     }
 
     #[test]

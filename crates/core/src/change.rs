@@ -14,13 +14,14 @@
 //!
 //! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
-//!    above the next. `outside` has the steps of a node that is not a member.
+//!    above the next. `outside` has the steps of a node that is not a member, and `disks` those about slow disks.
 //! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners`, `validity` and `invariants` have no
 //!    effects.
 
 mod acceptor;
 mod attachment;
 mod connectivity;
+mod disks;
 mod former;
 mod installing;
 mod invariants;

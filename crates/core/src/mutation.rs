@@ -134,4 +134,10 @@ pub enum RestartMutation {
     StopsAtOwnEnd,
     /// V14: a former member continues in the next epoch that it knows of.
     SkipsNoEpoch,
+    /// T12: a restarted member delivers all messages of its log, also those that it had only received.
+    GuessesOrder,
+    /// T12: a member does not save its position with each heartbeat.
+    ForgetsPosition,
+    /// T12: after a loss, each member keeps only the messages that it has delivered itself.
+    KeepsOwnOrder,
 }

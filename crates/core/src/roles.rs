@@ -11,12 +11,13 @@
 //! | `machine` | decides the role of this node |
 //! | `departure` | decides when and how a member goes |
 //! | `lottery` | decides when an observer volunteers |
+//! | `rest` | decides whether a node with a slow disk gives up its place |
 //! | `spreading` | keeps the newest plan, and passes it on |
 //! | `fleet` | answers questions about all nodes from the member table of gossip |
 //! | `places` | admits joiners, and stores size and zones in the value of a view |
 //! | `leavers` | lists the members that are about to stop |
 //! | `plan` | says who is missing or surplus in a view |
-//! | `storage` | marks the instances of automatic nodes |
+//! | `storage` | marks an instance with its storage |
 
 mod departure;
 mod fleet;
@@ -25,6 +26,7 @@ mod lottery;
 mod machine;
 mod places;
 mod plan;
+mod rest;
 mod spreading;
 mod storage;
 #[cfg(test)]
@@ -36,11 +38,12 @@ pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
-pub use storage::{Storage, automatic, storage_of};
+pub use storage::{Storage, automatic, fixed, lacks_log, storage_of};
 pub(crate) use storage::{knows_roles, lacks_disk};
 
 use crate::id::{InstanceId, Name};
 use alloc::{sync::Arc, vec::Vec};
+use core::time::Duration;
 
 /// A message about roles.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -60,6 +63,8 @@ pub enum Message {
         /// The last position that it has delivered.
         position: u64,
     },
+    /// The sender is a member, and its last sync has taken this long (V15).
+    SlowDisk(Duration),
 }
 
 /// The timers of roles.

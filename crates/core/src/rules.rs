@@ -20,6 +20,7 @@ use crate::id::{InstanceId, mix64};
 ///   prevent. Nodes announce their departure. Members save the record of a job before they reply.
 ///   In a large network, only the neighbours of a node react to its end.
 /// * 9: members exchange their values on request. Every node follows the group of its plan.
+///   A loss keeps the messages that a survivor has delivered. A fixed member says that it has no log.
 pub const CURRENT: u8 = 9;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -62,6 +63,9 @@ pub const EXCHANGES: u8 = 9;
 /// The first rules under which a neighbour in a joined network gets an answer to its first equal hash.
 pub(crate) const ANSWERED_HASH: u8 = 9;
 
+/// The first rules under which a loss keeps the messages that a survivor has delivered (T12).
+pub const KEPT_ORDER: u8 = 9;
+
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 
@@ -79,8 +83,8 @@ pub const LAST_FETCH: u8 = 3;
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
 /// mark. In version 0.1.0, all of these bits are random.
 const SHIFT: u32 = 40;
-/// The offset of two flags in the byte of the version. Earlier rules take them for a higher version.
-const FLAGS_SHIFT: u32 = 6;
+/// The offset of three flags in the byte of the version. Earlier rules take them for a higher version.
+const FLAGS_SHIFT: u32 = 5;
 /// The offset of the bits above the mark.
 const ABOVE: u32 = 80;
 /// The 40 bits of mark and version.
@@ -120,10 +124,10 @@ pub(crate) const fn mark(id: InstanceId, rules: u8) -> InstanceId {
     with_flags(InstanceId(own | MARK | (rules as u128) << SHIFT), flags)
 }
 
-/// Sets the flags of a marked id, which say whether the instance is [automatic](crate::roles::automatic).
+/// Sets the flags of a marked id, which describe the [storage](crate::roles::Storage) of the instance.
 pub(crate) const fn with_flags(id: InstanceId, flags: u8) -> InstanceId {
     let shift = SHIFT + FLAGS_SHIFT;
-    InstanceId(id.0 & !(0b11 << shift) | (flags as u128) << shift)
+    InstanceId(id.0 & !(0b111 << shift) | (flags as u128) << shift)
 }
 
 pub(crate) const fn flags_of(instance: InstanceId) -> u8 {

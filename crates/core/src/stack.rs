@@ -7,6 +7,7 @@
 //! Real nodes, the simulator and the model checker all run a [`Stack`]. Later versions add
 //! protocols to it, so its enums are `#[non_exhaustive]`.
 
+mod disk;
 mod group;
 mod progress;
 mod recovery;
@@ -370,6 +371,7 @@ impl Protocol for Stack {
             if has_left {
                 self.finish_leave(cx);
             }
+            self.update_rest(cx);
             self.update_role(cx);
             self.inform_member(cx);
             self.show_view_to_values(cx);
@@ -519,6 +521,7 @@ impl Stack {
         if let Some(latency) = self.detector.machine.latency() {
             self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
         }
+        self.on_disk_beat(cx);
         if let Some(group) = &mut self.group {
             group.on_beat(cx);
         }
@@ -529,6 +532,7 @@ impl Stack {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
             (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
+            (Command::DiskTested(took), _) => self.on_disk_tested(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {

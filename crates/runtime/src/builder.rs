@@ -183,7 +183,8 @@ impl Builder {
     }
 
     /// Removes members that delay the total order for this time and make no progress, for example because their
-    /// application does not read. By default, all members wait for the slowest one.
+    /// application does not read. By default, all members wait for the slowest reader. A group that others
+    /// can join removes a member whose disk needs seconds for a write in any case.
     ///
     /// This takes effect if a majority of the members sets it. A removed member gets
     /// [`Event::Out`](crate::Event::Out) and loses its locks. It rejoins when it keeps up again, after this time at the

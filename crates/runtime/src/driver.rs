@@ -134,6 +134,8 @@ enum Wakeup {
     JobsSaved((u64, bool)),
     /// The last change of a value that is on disk.
     ValuesSaved(u64),
+    /// The time that a test of the disk has taken.
+    DiskTested(Duration),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -224,7 +226,9 @@ impl Driver {
                 let saved = saved.or_else(|| {
                     if_ready(data_dir.values()?.poll_saved(cx)).map(Wakeup::ValuesSaved)
                 });
-                saved.or_else(|| if_ready(data_dir.poll_appended(cx)).map(Wakeup::Appended))
+                saved
+                    .or_else(|| if_ready(data_dir.poll_speed(cx)).map(Wakeup::DiskTested))
+                    .or_else(|| if_ready(data_dir.poll_appended(cx)).map(Wakeup::Appended))
             }
             Source::Snapshot => {
                 let (position, state) = if_ready(executor.application().poll_snapshot(cx))?;
@@ -258,6 +262,7 @@ impl Driver {
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);
             }
+            Wakeup::DiskTested(took) => executor.command(Command::DiskTested(took)),
             Wakeup::Snapshot(position, state) => {
                 executor.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }

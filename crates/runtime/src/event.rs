@@ -42,7 +42,7 @@ pub enum Event {
     Out {
         /// Whether this node was asked to leave.
         left: bool,
-        /// Whether it was removed because it had delayed the total order for too long
+        /// Whether it was removed because its disk is slow, or it had delayed the total order for too long
         /// ([`Builder::evict_slow`](crate::Builder::evict_slow)). The group then waits before it admits the node
         /// again, longer each time.
         slow: bool,

@@ -68,7 +68,8 @@ impl Node {
         }
     }
 
-    /// Returns the retained messages, oldest first. After the node has stopped, the list is empty.
+    /// Returns the retained messages, oldest first. Their positions have a gap wherever this node has
+    /// [missed](crate::Delivered::Missed) messages. After the node has stopped, the list is empty.
     pub async fn history(&self) -> Vec<Delivery> {
         let history = self.inspect(|core| Some(core.order()?.history(1).cloned().collect()));
         history.await.unwrap_or_default()

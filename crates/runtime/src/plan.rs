@@ -112,18 +112,19 @@ impl Plan {
         names.map(|name| (name.id(), name.clone())).collect()
     }
 
-    /// Marks the id of an instance as automatic, if this node is.
+    /// Marks the id of an instance with its role and its storage.
     pub(crate) fn mark(&self, instance: InstanceId) -> InstanceId {
-        if !self.group.as_ref().is_some_and(|group| group.options.automatic) {
-            return instance;
-        }
-
         let storage = match self.options.data_dir {
             None => Storage::Memory,
             Some(_) if self.options.durable => Storage::Durable,
             Some(_) => Storage::DataDir,
         };
-        roles::automatic(instance, storage)
+
+        match &self.group {
+            Some(group) if group.options.automatic => roles::automatic(instance, storage),
+            Some(_) => roles::fixed(instance, storage),
+            None => instance,
+        }
     }
 
     /// Returns the settings for the role of this node, unless they are the defaults.

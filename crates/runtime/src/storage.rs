@@ -5,6 +5,9 @@
 //! the new record, whatever part of the write has reached the disk. A one-phase transaction would be faster,
 //! but could not distinguish an incomplete write from later damage. It might return an older record, and the
 //! node would forget a promise (V1).
+//!
+//! Beside other members, the holds need only one phase, and so one sync. If their last transaction is damaged after a crash, the file returns the one
+//! before, which has the same record. The tables of the other members correct such an old copy (L13).
 
 pub(crate) mod addresses;
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
@@ -45,7 +48,7 @@ const FILE: &str = "view.redb";
 /// The name of the file until it is complete.
 const UNFINISHED: &str = "view.redb.new";
 /// This file is locked while a process uses the directory.
-const LOCK: &str = "lock";
+pub(crate) const LOCK: &str = "lock";
 /// This empty file says that an automatic node has observed a group. Such a node may have no record.
 const OBSERVED: &str = "observed";
 /// The names of the subdirectories with former data begin with this.
@@ -171,6 +174,13 @@ fn remedy(error: &io::Error) -> &'static str {
 
 type Result<T> = std::result::Result<T, StorageError>;
 
+/// The phases of a transaction. Each takes one sync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phases {
+    One,
+    Two,
+}
+
 /// The record and the holds of a node.
 #[derive(Debug)]
 pub(crate) struct Storage {
@@ -275,7 +285,12 @@ impl Storage {
 
             let has_new_format = content.forbids_downgrade() != was_forbidden;
             let envelope = has_new_format.then(|| content.envelope(&self.node));
-            self.write(envelope.as_ref(), &rows)
+            let has_copies = content.view().is_some_and(|view| view.len() > 1);
+            self.commit(
+                envelope.as_ref(),
+                &rows,
+                if has_copies { Phases::One } else { Phases::Two },
+            )
         })
     }
 
@@ -351,8 +366,17 @@ impl Storage {
     }
 
     fn write(&self, envelope: Option<&Envelope>, holds: &RowChanges) -> Result<()> {
+        self.commit(envelope, holds, Phases::Two)
+    }
+
+    fn commit(
+        &self,
+        envelope: Option<&Envelope>,
+        holds: &RowChanges,
+        phases: Phases,
+    ) -> Result<()> {
         let record = envelope.map(Envelope::encode);
-        backend::write(&self.database, &self.path, record.as_deref(), holds)
+        backend::write(&self.database, &self.path, record.as_deref(), holds, phases)
     }
 }
 

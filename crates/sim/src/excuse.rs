@@ -42,8 +42,6 @@ excuses! {
         MajorityLost,
         /// A quorum has its disks, but waits for a lost member that may have known more messages.
         WitnessLost,
-        /// A restarted majority without logs waits for a lost disk, because fixed members count as durable.
-        LostBesideFixedMember,
         /// A member without a log has accepted a cut and restarted. Members with logs wait for its messages, or for a lost disk.
         CutForgotten,
         /// A view needs a member that cannot install it, because the previous view has lost its quorum.
@@ -58,8 +56,6 @@ excuses! {
         WaitForLeaver,
         /// A majority of the disks waited for the others, because a member has older rules.
         WaitBesideOldMember,
-        /// A majority of the disks waited for the others, because a fixed member without a log counts as durable.
-        WaitBesideFixedMember,
         /// A stop was like a crash, because a member has older rules: it found no successor, or did not keep the view.
         StopBesideOldMember,
         /// A newcomer raised the storage of the group above that of the other observers, so a place stayed free.
@@ -68,8 +64,6 @@ excuses! {
         SizeBesideOldMember,
         /// An incident had no holder that had to go on, because a member with older rules knows no holds.
         NoHolder,
-        /// All members had logs, and a view began with a loss after `force` or a lost disk.
-        LossWithLogs,
         /// `force` had no effect on an unreliable network, and the operator repeated it.
         RepeatedForce,
         /// The branches of a split group reunited only when the operator erased disks.
@@ -88,8 +82,6 @@ excuses! {
         HistoryAfterRestore,
         /// The same after `force` in a partition, if the other side had already used the new views or positions.
         HistoryAfterOverlap,
-        /// Known fault: a node of the former group has caught up from one that `force` has created. That ends those invariants, too.
-        CatchUpAcrossBranches,
         /// Gossip had so little room that rumors did not have to reach all nodes.
         DroppedRumors,
         /// The next pointers form no ring, or no node starts the group, so it did not have to work.

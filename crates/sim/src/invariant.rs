@@ -28,6 +28,7 @@ mod exclusion;
 mod fences;
 mod integrity;
 mod kept_clocks;
+mod kept_order;
 mod kept_rumors;
 mod no_duplicate_rumors;
 mod numbers;
@@ -382,6 +383,7 @@ table! {
     view_synchrony: view_synchrony::ViewSynchrony,
     whole_snapshots: whole_snapshots::WholeSnapshots,
     durability: durability::Durability,
+    kept_order: kept_order::KeptOrder,
     peer_states: peer_states::PeerStates,
     answers: answers::Answers,
     no_duplicate_rumors: no_duplicate_rumors::NoDuplicateRumors,

@@ -225,7 +225,6 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         let excuses = [
             self.standstill,
             self.branches.excuse,
-            self.branches.has_tolerated_loss().then_some(Excuse::LossWithLogs),
             (scenario.group && !scenario.group_can_start()).then_some(Excuse::NoBootstrap),
             (!scenario.gossip_retains()).then_some(Excuse::DroppedRumors),
             (scenario.gossip_retains() && self.goals.has_waiting_publisher())

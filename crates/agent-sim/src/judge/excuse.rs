@@ -1,8 +1,6 @@
 //! The reasons why a failed check does not fail its run.
 
-/// A limit that the manual states, or a known fault. It counts only if a check has failed because of it.
-///
-/// The known faults come last.
+/// A limit that the manual states. It counts only if a check has failed because of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
@@ -35,20 +33,9 @@ pub(crate) enum Excuse {
     FirstCopyForgotten,
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
     StartByWrongClock,
-
-    /// Known fault: `force` drops durable messages that have long been on the disk of a survivor.
-    ForceDropsMessages,
-    /// Known fault: durable messages from before `force` are gone after a later restart.
-    MessagesBeforeForceVanish,
-    /// Known fault: after `force`, a former member names its old group for a moment, and its readers start again.
-    ForceResetsReaders,
 }
 
 impl Excuse {
-    pub(crate) fn is_known_fault(self) -> bool {
-        self >= Self::ForceDropsMessages
-    }
-
     /// The share of the runs of a sweep that may need this excuse, in percent.
     pub(crate) fn budget(self) -> usize {
         match self {
@@ -56,11 +43,9 @@ impl Excuse {
             Self::MessagesNotOnDisk => 45,
             Self::GroupForgotten => 25,
             Self::NeedsForce | Self::DisksLost | Self::AnnouncedLoss => 20,
-            Self::ForceDropsMessages | Self::OnlyCopyLost | Self::WarnedAtStop => 8,
+            Self::OnlyCopyLost | Self::WarnedAtStop => 8,
             Self::NotYetAHold => 4,
-            Self::MessagesBeforeForceVanish
-            | Self::ForceResetsReaders
-            | Self::SecondFailure
+            Self::SecondFailure
             | Self::IdsNeedKey
             | Self::HolderForgotten
             | Self::StartByWrongClock

@@ -13,8 +13,6 @@ pub(super) struct Members {
     with_data: BTreeSet<String>,
     started: BTreeSet<String>,
     impaired: BTreeSet<String>,
-    /// The machines that had the data of a member at a `force`, and were none any more.
-    former_at_force: BTreeSet<String>,
 }
 
 impl Members {
@@ -41,7 +39,6 @@ impl Members {
             Fact::AskedToStop => _ = self.running.remove(machine),
             Fact::LostData => _ = self.with_data.remove(machine),
             Fact::Impaired => _ = self.impaired.insert(machine.into()),
-            Fact::Forced => self.former_at_force.extend(&self.with_data - &self.names),
             _ => {}
         }
     }
@@ -55,9 +52,10 @@ impl Members {
         &self.names - &self.with_data
     }
 
-    /// Whether a machine had to give way after `force`. Its readers may notice that only when it is a member again.
-    pub(super) fn was_former(&self, machine: &str) -> bool {
-        self.former_at_force.contains(machine)
+    /// Returns the members, if all of them work.
+    pub(super) fn if_healthy(&self) -> BTreeSet<String> {
+        let are_healthy = self.names.is_subset(&(&self.running - &self.impaired));
+        if are_healthy { self.names.clone() } else { BTreeSet::new() }
     }
 
     /// Returns the facts about the whole group that hold now.

@@ -1,6 +1,6 @@
 //! Stops beside machines without disks: only `leave` gives the group to those.
 
-use super::on_fleet;
+use super::{before_start, on_fleet};
 use crate::{
     fleet::{Fleet, List, Setup, Storage, calls},
     millis, secs,
@@ -109,5 +109,18 @@ fn last_disk_keeps_the_view_if_another_has_died_unnoticed() {
         fleet.stop(&[diskless]);
 
         fleet.start_all(&[0]);
+    });
+}
+
+#[test]
+fn majority_continues_beside_a_fixed_member_without_a_log() {
+    before_start(Setup { storage: Storage::Durable, has_key: false, ..Setup::of(3) }, |fleet| {
+        fleet.set_storage(2, Storage::DataDir);
+        fleet.start_all(&DISKS);
+        let first = fleet.send(0, "first");
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        fleet.start_all(&[0, 2]);
+        assert!(fleet.send(2, "second") > first);
     });
 }

@@ -18,6 +18,8 @@ use tokio::time::timeout;
 
 /// The time that a reader gets to catch up in an audit.
 const AUDIT_MAX: Duration = secs(30);
+/// All members save the position of a confirmed message within this time: a second, and the delays of clock, link and disk.
+const SAVE_MAX: Duration = millis(1400);
 
 pub(super) struct Order {
     judge: Rc<Judge>,
@@ -34,6 +36,8 @@ pub(super) struct Order {
 #[derive(Clone)]
 struct Message {
     sent: Duration,
+    /// The members at that time, if all of them worked.
+    members: BTreeSet<String>,
     has_id: bool,
     is_repeated: bool,
     answer: Answer,
@@ -74,6 +78,7 @@ impl Order {
         let index = self.messages.borrow().len();
         self.messages.borrow_mut().push(Message {
             sent: trace::now(),
+            members: self.judge.healthy_members(),
             has_id: user.dice.one_in(2),
             is_repeated: false,
             answer: Answer::Unknown,
@@ -185,8 +190,7 @@ impl Order {
                 }
                 Event::Gap(positions) => positions,
                 Event::Reset => {
-                    let excuse = self.judge.if_reset(&user.machine);
-                    self.judge.fail_unless(excuse, "the order starts again");
+                    self.judge.fail_unless(self.judge.if_forgotten(), "the order starts again");
                     next = 1;
                     continue;
                 }
@@ -241,15 +245,13 @@ impl Order {
             return is_forgotten.then_some(Excuse::MessagesNotOnDisk);
         }
 
-        // Every disk has a message that is older than the first fault of the round.
-        let long_ago = self.judge.round().first()?.time.saturating_sub(secs(1));
-        if self.judge.has(Fact::Forced) && message.answer.is_confirmed_by(long_ago) {
-            Some(Excuse::ForceDropsMessages)
-        } else if has(Fact::Forced) && !self.judge.has(Fact::Forced) {
-            Some(Excuse::MessagesBeforeForceVanish)
-        } else {
-            self.judge.if_disks_lost(message.sent)
+        // Even `force` keeps a message as long as one disk proves its position.
+        if let Answer::Confirmed(time) = message.answer
+            && self.judge.has_disk_with(&message.members, &(message.sent..time + SAVE_MAX))
+        {
+            return None;
         }
+        self.judge.if_disks_lost(message.sent.max(self.judge.round_began()))
     }
 
     fn excuse_loss(&self, announced: Duration) -> Option<Excuse> {

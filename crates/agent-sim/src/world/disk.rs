@@ -10,7 +10,7 @@ use std::{
 };
 
 pub(crate) struct Disk {
-    /// The longest time that a write waits.
+    /// A write waits for this time, or up to half of it less.
     pub(crate) delay: Duration,
     pub(crate) is_full: bool,
     dir: PathBuf,

@@ -208,7 +208,8 @@ impl simulated::Process for Process {
     }
 
     fn disk_delay(&self) -> Duration {
-        lock(&self.dice).up_to(self.machine.disk().delay)
+        let half = self.machine.disk().delay / 2;
+        half + lock(&self.dice).up_to(half)
     }
 
     fn begin_write(&self) -> io::Result<()> {

@@ -171,7 +171,7 @@ impl GroupState {
             retain: self.doubt(Need::Retain),
             values: self.doubt(Need::Values),
             group: self.doubt(Need::Group),
-            position,
+            position: position.max(self.readiness.borrow().progress().view_position),
         }
     }
 

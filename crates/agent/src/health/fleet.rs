@@ -17,6 +17,15 @@ pub(super) fn check(list: &v1::MembersResponse) -> impl Iterator<Item = Finding>
     [size, storage(nodes), zones(nodes), dispensable(nodes)].into_iter().flatten()
 }
 
+/// Returns an observer for each place that should have been filled. A slow disk may keep it out.
+pub(super) fn awaited_observers(list: &v1::MembersResponse) -> impl Iterator<Item = &v1::Member> {
+    let members = list.members.iter().filter(|node| node.member).count();
+    let wanted = list.size.map_or(0, |size| size.wanted as usize);
+
+    let candidates = list.members.iter().filter(|node| has_prospects(node, Promotion::Possible));
+    candidates.take(wanted.saturating_sub(members))
+}
+
 fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
     let members = nodes.iter().filter(|node| node.member).count();
     if members >= size.wanted as usize {
@@ -24,7 +33,7 @@ fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
     }
 
     let remedy = if !observers(nodes, Promotion::Possible).is_empty() {
-        "Observers are promoted within seconds, if the group has a majority and they can reach all members"
+        "Observers are promoted within seconds, if the group has a majority, they can reach all members, and their disks are not slow"
     } else if lacking_storage(nodes).is_some() {
         "No observer has the storage of the members, see below"
     } else {
@@ -121,8 +130,15 @@ fn dispensable(nodes: &[v1::Member]) -> Option<Finding> {
 
 /// The names of the running observers with these prospects.
 fn observers(nodes: &[v1::Member], promotion: Promotion) -> Vec<&str> {
-    let is_wanted = |node: &&v1::Member| node.promotion() == promotion && node.state() == State::Up;
-    nodes.iter().filter(is_wanted).map(|node| node.name.as_str()).collect()
+    nodes
+        .iter()
+        .filter(|node| has_prospects(node, promotion))
+        .map(|node| node.name.as_str())
+        .collect()
+}
+
+fn has_prospects(node: &v1::Member, promotion: Promotion) -> bool {
+    node.promotion() == promotion && node.state() == State::Up
 }
 
 fn note(check: Check, text: String) -> Finding {

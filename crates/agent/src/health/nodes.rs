@@ -3,6 +3,7 @@
 use super::{
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, finding, is_problem},
+    fleet,
     probe::{Failure, Probe, probe},
 };
 use futures_util::future::join_all;
@@ -15,11 +16,15 @@ const OUTSIDERS_MAX: usize = 64;
 pub(super) async fn probe_all(Facts { status, list, examined, inspector, .. }: &Facts) -> Probes {
     let last_members = if status.quorum { &[][..] } else { &examined.last_members };
 
-    let chosen = choose(&list.members, &status.node, last_members);
+    let mut chosen = choose(&list.members, &status.node, last_members);
+    if status.quorum {
+        chosen.extend(fleet::awaited_observers(list).filter(|node| node.name != status.node));
+    }
+
     let probes = chosen.into_iter().map(async |node| {
         let mut probed = probe(&node.name, &node.address).await;
         if let (Ok(answer), Some(inspector)) = (&mut probed, inspector)
-            && answer.in_group
+            && (answer.in_group || (answer.observes && status.quorum))
         {
             inspector.inspect(&node.address, answer).await;
         }
@@ -31,6 +36,8 @@ pub(super) async fn probe_all(Facts { status, list, examined, inspector, .. }: &
 /// Returns the finding about a node, unless the group does not depend on it.
 pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
     match evidence.probes.get(&node.name) {
+        // The finding about the size covers an observer that should be a member.
+        Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         Some(probe) => Some(reachability(node, probe, evidence)),
         None if node.name != evidence.status.node && is_expected(node) => Some(outsider(node)),
         None => dead_observer(node),

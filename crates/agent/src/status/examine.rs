@@ -60,9 +60,8 @@ impl Examiner {
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
 
-        let disk =
-            OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir))).await;
-        let certificate = self.read_certificate().await;
+        let disk = OptionFuture::from(self.data_dir.as_deref().map(|dir| self.test_disk(dir)));
+        let (disk, certificate) = tokio::join!(disk, self.read_certificate());
         let future_topics = self.messages.rumors.future_topics();
         v1::ExamineResponse {
             future_topics,
@@ -112,9 +111,10 @@ impl Examiner {
         let path = dir.to_owned();
         let test = async {
             let turn = Arc::clone(&self.disk_turn).lock_owned().await;
+            let began = Instant::now();
             spawn_blocking(move || {
                 let _turn = turn;
-                disk(&path, node.check_data_dir().map_err(cause))
+                disk(&path, node.check_data_dir().map_err(cause), began)
             })
             .await
         };
@@ -153,12 +153,12 @@ pub(crate) fn unused_disk(dir: &Path) -> v1::Disk {
     static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());
     let _turn = TURN.lock();
 
-    disk(dir, roundelay::file::create_dir(dir))
+    disk(dir, roundelay::file::create_dir(dir), Instant::now())
 }
 
-fn disk(dir: &Path, files: io::Result<()>) -> v1::Disk {
+fn disk(dir: &Path, files: io::Result<()>, began: Instant) -> v1::Disk {
     let directory = dir.display().to_string();
-    match files.and_then(|()| probe(dir)) {
+    match files.and_then(|()| probe(dir, began)) {
         Ok((took, free_bytes)) => v1::Disk {
             directory,
             sync_us: took.as_micros() as u64,
@@ -186,12 +186,11 @@ fn cause(error: StorageError) -> io::Error {
 }
 
 /// Measures how long a small durable write takes, and the free bytes.
-fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
+fn probe(dir: &Path, began: Instant) -> io::Result<(Duration, u64)> {
     let path = dir.join(PROBE);
-    let started = Instant::now();
     let mut file = File::create(&path)?;
     let written = file.write_all(&[0; 4096]).and_then(|()| disk::sync_all(&file));
-    let took = started.elapsed();
+    let took = began.elapsed();
 
     let removed = fs::remove_file(&path);
     written.and(removed)?;

@@ -368,6 +368,7 @@ impl MemberState {
                 self.joiners.heard_by[from] = joiners;
                 self.on_beat(from, hears, wedged, node, cx);
             }
+            (Body::Prepare { .. } | Body::Accept { .. }, _) if self.abstains(node) => {}
             (Body::Prepare { ballot }, _) if is_owner(ballot) => self.on_prepare(ballot, node, cx),
             (Body::Promise { ballot, accepted, report }, Some(from)) => {
                 self.on_promise(from, ballot, Promise { accepted, report }, node, cx);

@@ -108,10 +108,14 @@ impl MemberState {
     /// The members to keep in the next view: those that can hear each other. Slow ones are left out
     /// if the rest is a quorum (V11).
     pub(super) fn keep(&self, node: &Local) -> u64 {
-        let heard = self.heard(node);
-        let without_slow = self.connectivity.fully_connected(heard, self.all() & !self.paces.slow);
+        self.keep_without(self.paces.slow, node)
+    }
 
-        if self.paces.slow == 0 || self.view().is_quorum(without_slow) {
+    pub(super) fn keep_without(&self, slow: u64, node: &Local) -> u64 {
+        let heard = self.heard(node);
+        let without_slow = self.connectivity.fully_connected(heard, self.all() & !slow);
+
+        if slow == 0 || self.view().is_quorum(without_slow) {
             without_slow
         } else {
             self.connectivity.fully_connected(heard, self.all())

@@ -6,7 +6,7 @@ use crate::{
     id::{InstanceId, NodeId},
     multicast::{Cut, lead_max},
     mutation::RestartMutation,
-    roles::{Places, Storage, storage_of},
+    roles::{Places, lacks_log},
     rules,
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
@@ -119,12 +119,10 @@ impl NextView<'_> {
     /// Some of them may remember, because they have a log or have saved their report. That must not cause a wait.
     fn is_restart_without_logs(&self) -> bool {
         let view = &self.installed.view;
-        let lacks_log =
-            |member: &Member| storage_of(member.life).is_some_and(|it| it < Storage::Durable);
 
         self.reports.iter().flatten().count() >= view.majority()
             && (0..view.len()).all(|p| self.report(p).is_none())
-            && view.members.iter().any(lacks_log)
+            && view.members.iter().any(|member| lacks_log(member.life))
     }
 
     /// Whether the reports cover every message that may have been delivered (V5). Any ⌊n/2⌋+1
@@ -179,7 +177,8 @@ impl NextView<'_> {
     }
 
     /// The value after a loss (V5). Members that lost their memory may have delivered the remaining
-    /// messages at other positions. So these are dropped, and no position is assigned twice.
+    /// messages at other positions. So the cut has none, and no position is assigned twice. The
+    /// survivors then share the messages that they have delivered themselves (T12).
     fn value_with_loss(&self, view: View, cx: &Cx<'_>) -> Value {
         let mut value = self.value(view, cx);
         value.loss = true;

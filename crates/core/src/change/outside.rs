@@ -93,7 +93,7 @@ impl Outside {
 
     /// Sends a join request to one member or to all reachable ones.
     pub(super) fn ask_to_join(&self, to: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
-        if !self.ready || node.leaves() {
+        if !self.ready || node.leaves() || node.awaits_disk {
             return;
         }
 

@@ -57,6 +57,7 @@ impl Role {
 
 /// The state that outlasts views.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Local {
     pub(super) config: Config,
     pub(super) id: NodeId,
@@ -88,6 +89,8 @@ pub(super) struct Local {
     /// The members that wanted to leave the previous view.
     pub(super) last_leavers: BTreeSet<NodeId>,
     pub(super) evictions: Evictions,
+    /// Whether requests to join wait, because the disk is slow or is being tested (V15).
+    pub(super) awaits_disk: bool,
     /// Whether [`Timer::Repeat`] is set.
     pub(super) repeating: bool,
     pub(super) ignored: Tally,
@@ -223,6 +226,7 @@ impl ViewChange {
             successors_until: Time::ZERO,
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
+            awaits_disk: false,
             repeating: false,
             ignored: Tally::default(),
         };

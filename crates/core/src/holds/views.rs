@@ -151,6 +151,10 @@ impl Holds {
         self.disk.is_some()
     }
 
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.disk.as_ref().is_some_and(Disk::is_busy)
+    }
+
     pub(super) fn on_load(&mut self, saved: Saved) {
         self.disk.get_or_insert_with(Disk::default);
 

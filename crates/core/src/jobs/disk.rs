@@ -40,6 +40,10 @@ impl Disk {
         }
     }
 
+    pub(super) fn is_busy(&self) -> bool {
+        !self.unsaved.is_empty()
+    }
+
     /// Returns whether the last save has failed, or one takes too long.
     pub(super) fn is_failing(&self, now: Time) -> bool {
         self.failed > 0 || self.unsaved.keys().any(|name| self.state(name, now) == Save::Failed)

@@ -149,6 +149,10 @@ impl<P: Owner> Register<P> {
         self.disk.as_ref().map_or(0, |disk| disk.changes)
     }
 
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.disk.as_ref().is_some_and(Disk::is_busy)
+    }
+
     pub(crate) fn on_saved(&mut self, change: u64, is_ok: bool, cx: &mut Context<'_, P>) {
         if let Some(disk) = &mut self.disk {
             disk.on_saved(change, is_ok);

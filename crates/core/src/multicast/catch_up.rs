@@ -27,6 +27,7 @@ const INTERVALS_MAX: u32 = 16;
 
 /// The progress of catch-up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct CatchUp {
     sources: Vec<NodeId>,
     /// The index of the source to ask.
@@ -53,6 +54,8 @@ pub(super) struct CatchUp {
     pub(super) since: Time,
     /// The number of this node's view if it has only newcomers, which may all miss a message.
     pub(super) view_of_newcomers: Option<u64>,
+    /// Whether that view began with a loss, so that its members share what they have delivered (T12).
+    pub(super) follows_loss: bool,
     /// The positions that sources have reported while they were behind in that view.
     behind: BTreeMap<NodeId, u64>,
 }
@@ -120,6 +123,7 @@ impl CatchUp {
             announced_until: Time::ZERO,
             since: now,
             view_of_newcomers: None,
+            follows_loss: false,
             behind: BTreeMap::new(),
         }
     }
@@ -149,6 +153,16 @@ impl CatchUp {
     /// Whether a node at `position` has everything from before its view.
     pub(super) fn is_complete(&self, position: u64) -> bool {
         self.base.is_some_and(|base| position >= base)
+    }
+
+    /// The first position after the loss, if this node is still before it.
+    pub(super) fn end_of_loss(&self, position: u64) -> Option<u64> {
+        self.base.filter(|base| self.follows_loss && position < *base).map(|base| base + 1)
+    }
+
+    /// The sources whose turn it is not.
+    pub(super) fn other_sources(&self) -> impl Iterator<Item = NodeId> {
+        self.sources.iter().copied().filter(|source| Some(*source) != self.source())
     }
 
     pub(super) fn has_source(&self, node: NodeId) -> bool {
@@ -250,7 +264,7 @@ impl CatchUp {
         self.failures = 0;
         let first = self.first_kept.take().filter(|first| *first > position + 1)?;
 
-        if snapshots && self.snapshot == Snapshot::Unrequested {
+        if snapshots && !self.follows_loss && self.snapshot == Snapshot::Unrequested {
             let download = Download { began: now, since: now, ..Download::default() };
             self.snapshot = Snapshot::Loading(download);
             return None;

@@ -6,7 +6,7 @@ use alloc::collections::VecDeque;
 /// The memory that a delivery takes in addition to its payload, in bytes.
 const DELIVERY_COST: usize = 100;
 
-/// The last delivered messages, limited in number and bytes.
+/// The last delivered messages, limited in number and bytes. Their positions may have gaps.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct History {
     deliveries: VecDeque<Delivery>,
@@ -63,7 +63,7 @@ impl History {
         is_needed && self.bytes + self.deliveries.len() * DELIVERY_COST <= self.bytes_max
     }
 
-    /// Drops everything, because the next delivery does not follow the last one.
+    /// Drops everything, because the positions start again.
     pub(super) fn clear(&mut self) {
         self.deliveries.clear();
         self.bytes = 0;
@@ -81,27 +81,30 @@ impl History {
     }
 
     /// The kept deliveries from `position` on, oldest first.
-    pub(super) fn since(&self, position: u64) -> impl Iterator<Item = &Delivery> {
-        let first = self.first().unwrap_or(0);
-        let skipped = position.saturating_sub(first).min(self.deliveries.len() as u64);
-        self.deliveries.range(skipped as usize..)
+    pub(super) fn since(&self, position: u64) -> impl ExactSizeIterator<Item = &Delivery> {
+        let skipped = self.deliveries.partition_point(|delivery| delivery.position < position);
+        self.deliveries.range(skipped..)
+    }
+
+    /// Like [`Self::since`], up to the next gap.
+    pub(super) fn consecutive(&self, position: u64) -> impl Iterator<Item = &Delivery> {
+        let first = self.since(position).next().map_or(0, |delivery| delivery.position);
+        let numbered = self.since(position).zip(first..);
+        numbered.map_while(|(delivery, next)| (delivery.position == next).then_some(delivery))
     }
 
     /// Whether everything after `position` is kept, up to the last delivery at `last`.
     pub(super) fn follows(&self, position: u64, last: u64) -> bool {
-        position == last || self.first().is_some_and(|first| first <= position + 1)
+        position + self.since(position + 1).len() as u64 == last
     }
 
     /// Checks the history of a node that has delivered everything up to `position`.
     pub(super) fn check_invariants(&self, position: u64) {
         assert!(!self.is_too_large(), "the history stays within its limits");
 
-        let Some(first) = self.first() else {
-            assert_eq!(self.bytes, 0, "an empty history has no bytes");
-            return;
-        };
-        let last = self.deliveries.back().map(|delivery| delivery.position);
-        assert_eq!(last, Some(position), "the history ends with the last delivery");
-        assert_eq!(position - first, self.deliveries.len() as u64 - 1, "the history has no gaps");
+        match self.deliveries.back() {
+            Some(last) => assert!(last.position <= position, "the history has only deliveries"),
+            None => assert_eq!(self.bytes, 0, "an empty history has no bytes"),
+        }
     }
 }

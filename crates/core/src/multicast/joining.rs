@@ -27,6 +27,11 @@ impl Multicast {
         Some((catch_up, order))
     }
 
+    /// Sets the group that this node wants to join, so that no source in another one answers it.
+    pub(crate) fn want_group(&mut self, group_id: u64) {
+        self.order_mut().wanted_group = group_id;
+    }
+
     pub(super) fn on_catch_up(&mut self, sources: Vec<NodeId>, cx: &mut Cx<'_>) {
         // A member only needs what comes before its view.
         let base = self.catch_up.as_ref().and_then(|catch_up| catch_up.base);
@@ -70,12 +75,40 @@ impl Multicast {
         let Some((catch_up, order)) = self.catching_up() else { return };
         cx.set_timer(Timer::Learn, order.config.repeat);
 
+        let source = catch_up.source();
         if let Some(next) = catch_up.on_timeout(order.position, order.config.snapshots, cx.now()) {
             order.miss(next, cx);
         }
 
         request_next(catch_up, order, cx);
+        if catch_up.source() != source {
+            self.ask_all_survivors(cx);
+        }
         self.join_if_complete(cx);
+    }
+
+    /// Asks the remaining sources after a loss, because the gap begins only where all of them end (T12).
+    pub(super) fn ask_all_survivors(&mut self, cx: &mut Cx<'_>) {
+        if let Some((catch_up, order)) = self.catching_up()
+            && catch_up.end_of_loss(order.position).is_some()
+        {
+            let body = Body::Learn { from: order.position + 1 };
+            cx.send_many(&catch_up.other_sources().collect(), Message { view: 0, body });
+        }
+    }
+
+    /// Accepts the loss at the own position, because the view ends. A member that stayed mute would report no memory, and
+    /// the group would wait for the one whose failure ends the view (V5).
+    pub(super) fn give_up_sharing(&mut self, cx: &mut Cx<'_>) {
+        let Some((catch_up, order)) = self.catching_up() else { return };
+        if !catch_up.follows_loss {
+            return;
+        }
+
+        if let Some(next) = catch_up.end_of_loss(order.position) {
+            order.miss(next, cx);
+        }
+        self.join(cx);
     }
 
     /// Takes a catch-up chunk. Its sender has delivered everything up to position `last`.
@@ -93,6 +126,13 @@ impl Multicast {
             let first = deliveries.first().map_or(last.saturating_add(1), |first| first.position);
             let is_usable = if first <= order.position + 1 {
                 true
+            } else if let Some(next) = catch_up.end_of_loss(order.position)
+                && requested == order.position + 1
+                && first >= next
+            {
+                // This source has passed the gap, so it has found that no survivor has more.
+                order.miss(next, cx);
+                false
             } else if catch_up.expects(from, requested, order.position) {
                 skip_gap(catch_up, order, first, cx)
             } else {
@@ -144,10 +184,12 @@ impl Multicast {
     pub(super) fn join_if_complete(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
         let is_durable = order.journal.as_ref().is_none_or(Journal::is_catch_up_durable);
-        if !catch_up.is_complete(order.position) || !is_durable {
-            return;
+        if catch_up.is_complete(order.position) && is_durable {
+            self.join(cx);
         }
+    }
 
+    fn join(&mut self, cx: &mut Cx<'_>) {
         if let Some(member) = &mut self.membership {
             member.on_caught_up(cx);
             self.end_catch_up(cx);
@@ -163,7 +205,8 @@ fn is_catch_up_paused(order: &Order) -> bool {
 fn request_next(catch_up: &mut CatchUp, order: &Order, cx: &mut Cx<'_>) {
     catch_up.is_paused = is_catch_up_paused(order);
     if let Some((source, body)) = catch_up.next_request(order.position, cx.now()) {
-        cx.send(source, Message { view: 0, body });
+        let view = if catch_up.base.is_none() { order.wanted_group } else { 0 };
+        cx.send(source, Message { view, body });
     }
 }
 
@@ -242,7 +285,7 @@ impl Order {
         }
 
         let mut limit = PartLimit::default();
-        let kept = self.history.since(first).take(PART_MESSAGES_MAX);
+        let kept = self.history.consecutive(first).take(PART_MESSAGES_MAX);
         let deliveries: Vec<_> =
             kept.take_while(|delivery| limit.admits(&delivery.payload)).cloned().collect();
         let position = self.position;

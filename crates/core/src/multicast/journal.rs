@@ -33,6 +33,8 @@ pub(super) struct Journal {
     view: Option<View>,
     /// The entry that says that the last view began.
     began: Option<u64>,
+    /// The delivered position in that entry, or in a later mark.
+    marked: u64,
     /// Places where reading can start, oldest first. If there are too many, every second one is
     /// dropped, so that they still reach back as far as necessary.
     anchors: VecDeque<Anchor>,
@@ -90,7 +92,9 @@ impl Journal {
         match line {
             Line::Began { view, position, .. } => self.note_began(view, *position),
             Line::Mark { view, position, since, .. } => {
-                self.add_anchor(view.number, None, *position, *since);
+                if *since > self.needed() || self.is_mark_due(interval) {
+                    self.add_anchor(view.number, None, *position, *since);
+                }
             }
             Line::Message { payload, .. } => self.count(payload.len()),
             Line::Learned(delivery) => self.note_caught_up(delivery, interval),
@@ -132,6 +136,7 @@ impl Journal {
 
         self.view = Some(view.clone());
         self.began = Some(self.last);
+        self.marked = position;
     }
 
     /// Notes that the view continues without this node.
@@ -260,12 +265,25 @@ impl Journal {
         // nobody requests messages from before it.
         let since = self.last_stable_anchor(number, queue).unwrap_or(0).max(self.needed());
 
-        let delivered = queue.streams.iter().map(Stream::delivered).collect();
-        let entry = self.append(Line::Mark { view: Box::new(view), delivered, position, since });
+        let entry = self.append_mark(view, queue, position, since);
 
         let received = queue.streams.iter().map(Stream::received).collect();
         self.add_anchor(number, Some(received), position, since);
         Some(entry)
+    }
+
+    /// The entry that saves the delivered position, if that has changed (T12). It is no anchor, because one for each
+    /// heartbeat would displace the old ones, by which the log is trimmed.
+    pub(super) fn mark_position(&mut self, queue: &Queue, position: u64) -> Option<LogEntry> {
+        let view = self.view.as_ref().filter(|_| position > self.marked)?;
+        Some(self.append_mark(view.clone(), queue, position, self.needed()))
+    }
+
+    fn append_mark(&mut self, view: View, queue: &Queue, position: u64, since: u64) -> LogEntry {
+        self.marked = position;
+
+        let delivered = queue.streams.iter().map(Stream::delivered).collect();
+        self.append(Line::Mark { view: Box::new(view), delivered, position, since })
     }
 
     pub(super) fn check_invariants(&self) {

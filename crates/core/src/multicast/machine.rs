@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     id::NodeId,
+    mutation::RestartMutation,
     protocol::{Context, Input, InputOf, Protocol},
     rules,
     view::{Member, Saved, View},
@@ -42,7 +43,7 @@ impl Protocol for Multicast {
 
             Input::Command(Command::Install { view, cut }) => self.on_install(&view, &cut, cx),
             Input::Command(Command::Restore { view, cut }) => self.on_restore(&view, &cut, cx),
-            Input::Command(Command::Wedge) => self.in_view(|member| member.wedge(cx)),
+            Input::Command(Command::Wedge) => self.on_wedge(cx),
             Input::Command(Command::Gather { cut, holders, insists }) => {
                 self.in_view(|member| member.on_gather(*cut, holders, insists, cx));
             }
@@ -82,7 +83,7 @@ impl Multicast {
     }
 
     /// Calls `handle` if this node is in a view.
-    fn in_view(&mut self, handle: impl FnOnce(&mut Membership)) {
+    pub(super) fn in_view(&mut self, handle: impl FnOnce(&mut Membership)) {
         if let Some(member) = &mut self.membership {
             handle(member);
         }
@@ -161,6 +162,11 @@ impl Multicast {
         }
     }
 
+    fn on_wedge(&mut self, cx: &mut Cx<'_>) {
+        self.give_up_sharing(cx);
+        self.in_view(|member| member.wedge(cx));
+    }
+
     fn on_close(&mut self, cut: &Cut, cx: &mut Cx<'_>) {
         if let Some(member) = self.membership.take() {
             self.order = Some(member.close(cut, cx));
@@ -178,8 +184,12 @@ impl Multicast {
         if cut.is_bootstrap() && order.position > 0 {
             order = order.begin_new_group(cx); // This node had caught up with another group.
         }
-        if view.len() == 1 && order.position < cut.position {
-            order.miss(cut.position + 1, cx); // No other node can supply the messages.
+
+        let shares = all_newcomers_know(view, rules::KEPT_ORDER)
+            && !cx.omits(RestartMutation::KeepsOwnOrder);
+        let has_source = view.len() > 1 && (shares || !cut.lost);
+        if !has_source && order.position < cut.position {
+            order.miss(cut.position + 1, cx);
         }
 
         let member = self.membership.insert(Membership::begin(order, view, cut, cx));
@@ -191,10 +201,12 @@ impl Multicast {
         let sources = member.others.to_vec();
         self.catch_up_to(Some(cut.position), sources, cx);
         if let Some(catch_up) = &mut self.catch_up
-            && skips_common_gaps(view)
+            && all_newcomers_know(view, rules::COMMON_GAPS)
         {
             catch_up.view_of_newcomers = Some(view.number);
+            catch_up.follows_loss = cut.lost;
         }
+        self.ask_all_survivors(cx);
     }
 
     /// Represents an earlier instance, which was a member of `view` (V6).
@@ -342,15 +354,14 @@ impl Multicast {
         Some(PendingSend { ticket, incarnation: *incarnation, time })
     }
 
-    /// The kept messages from `position` on, oldest first.
+    /// The kept messages from `position` on, oldest first. They lack the positions that were reported as missed.
     pub fn history(&self, position: u64) -> impl Iterator<Item = &Delivery> {
         self.order().history.since(position)
     }
 }
 
-/// Whether the members of `view` skip the messages that all of them miss. They must all be
-/// newcomers, and must all know this rule.
-fn skips_common_gaps(view: &View) -> bool {
-    let knows_rule = |member: &Member| rules::known_to(member.life) >= rules::COMMON_GAPS;
+/// Whether all members of `view` are newcomers, and know these rules.
+fn all_newcomers_know(view: &View, wanted: u8) -> bool {
+    let knows_rule = |member: &Member| rules::known_to(member.life) >= wanted;
     view.members.iter().all(|member| member.is_new(view.number) && knows_rule(member))
 }

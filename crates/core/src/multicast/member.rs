@@ -270,11 +270,24 @@ impl Membership {
         self.write_mark(cx);
     }
 
+    /// Writes the delivered position to the durable log, so that it outlasts the loss of all other members (T12).
+    pub(super) fn save_position(&mut self, cx: &mut Cx<'_>) {
+        if self.can_mark()
+            && let Some(journal) = &mut self.order.journal
+            && let Some(mark) = journal.mark_position(&self.queue, self.order.position)
+        {
+            cx.append(mark);
+        }
+    }
+
+    /// A mark pairs a position with the delivered sequences, so both must match.
+    fn can_mark(&self) -> bool {
+        !self.role.is_mute && self.delivered_early == 0
+    }
+
     /// Writes the progress in this view to the durable log, if a mark is due.
     fn write_mark(&mut self, cx: &mut Cx<'_>) {
-        // A mark pairs a position with the delivered sequences, so both must match.
-        let is_in_step = !self.role.is_behind && self.delivered_early == 0;
-        if !is_in_step || self.report.is_some() {
+        if !self.can_mark() || self.report.is_some() {
             return;
         }
 

@@ -72,7 +72,6 @@ impl Order {
         }
 
         self.position = position;
-        self.history.clear();
         self.former.has_missed = true;
     }
 

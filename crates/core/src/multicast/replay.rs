@@ -3,10 +3,14 @@
 use super::{
     gather::PreviousView,
     history::History,
+    state::Cx,
     stream::{Limits, Received, Stream},
     types::{Config, Cut, Delivery, Line, LogEntry},
 };
-use crate::view::{View, is_successor};
+use crate::{
+    mutation::RestartMutation,
+    view::{View, is_successor},
+};
 use alloc::{boxed::Box, vec, vec::Vec};
 
 /// The logged messages of a view.
@@ -17,6 +21,8 @@ pub(super) struct Segment {
     begins: Vec<u64>,
     /// The last position before the segment.
     pub(super) start: u64,
+    /// The position in the last mark of the view, or 0.
+    marked: u64,
     /// For each member, the last messages up to `begins`, which other members may still need.
     before: Vec<Vec<Received>>,
     /// For each member, the messages after `begins`.
@@ -27,7 +33,7 @@ impl Segment {
     pub(super) fn new(view: View, begins: Vec<u64>, start: u64) -> Self {
         let before = vec![Vec::new(); view.len()];
         let messages = vec![Vec::new(); view.len()];
-        Self { view, begins, start, before, messages }
+        Self { view, begins, start, marked: 0, before, messages }
     }
 
     fn received(&self, sender: usize) -> u64 {
@@ -56,6 +62,7 @@ impl Segment {
         };
 
         is_successor(self.view.number, view.number)
+            && !cut.lost
             && cut.ends.len() == n
             && (0..n).all(contains_end)
     }
@@ -165,13 +172,32 @@ impl Replay {
         replay
     }
 
+    /// Delivers the messages of the last view, as far as the earlier instance has marked them as delivered (T12).
+    ///
+    /// The later ones have no known position. A member that is lost may have received a message with a smaller time
+    /// that this log lacks, and may have delivered that one first.
+    pub(super) fn deliver_marked(&mut self, cx: &Cx<'_>) {
+        let Some(segment) = &self.segment else { return };
+
+        let last = if cx.omits(RestartMutation::GuessesOrder) {
+            segment.start + segment.deliveries(0).count() as u64
+        } else {
+            segment.marked
+        };
+        if last > self.position {
+            self.deliver_until(last);
+        }
+    }
+
     /// Reads one line of a log whose first entry has the number `first`.
     fn read(&mut self, line: Line, first: u64) {
         match line {
             Line::Began { view, cut, position } => self.on_began(*view, cut, position),
             Line::Mark { view, delivered, position, since } => {
                 let has_needed_entries = first <= since + 1;
-                if self.segment.is_none() && self.is_complete && has_needed_entries {
+                if let Some(segment) = &mut self.segment {
+                    segment.marked = position;
+                } else if self.is_complete && has_needed_entries {
                     self.begin_at_mark(*view, delivered, position);
                 }
             }
@@ -255,11 +281,11 @@ impl Replay {
         self.history.push(delivery);
     }
 
-    /// Continues after `position`. The history ends if there is a gap.
+    /// Continues after `position`. A smaller one than before belongs to another group.
     fn skip_to(&mut self, position: u64) {
-        if self.position != position {
+        if position < self.position {
             self.history.clear();
-            self.position = position;
         }
+        self.position = position;
     }
 }

@@ -21,17 +21,15 @@ impl Order {
     /// Delivers the messages of the log again, as far as it has them.
     fn read_log(&mut self, entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
         let mut replay = self.open_log(entries, installed);
+        replay.deliver_marked(cx);
         self.clock = replay.clock;
 
         let history = core::mem::replace(&mut replay.history, History::new(&self.config));
-        let first = history.first().unwrap_or(replay.position + 1);
-        if first > 1 {
-            cx.emit(Event::Missed { from: 1, to: first - 1 });
-            self.position = first - 1;
-        }
         for delivery in history.since(0) {
+            self.report_gap_until(delivery.position - 1, cx);
             self.deliver(delivery.clone(), cx);
         }
+        self.report_gap_until(replay.position, cx);
 
         let ended = replay.ended.take();
         self.previous = ended.map(|(segment, cut)| segment.previous(&cut, &self.config));
@@ -39,6 +37,14 @@ impl Order {
         // Without a record of a view, no member relies on what the log contains.
         let has_view = installed.view.number > 0;
         self.replay = if has_view { Some(Box::new(replay)) } else { None };
+    }
+
+    /// Skips the positions up to `to` that the log lacks, if there are any.
+    fn report_gap_until(&mut self, to: u64, cx: &mut Cx<'_>) {
+        if self.position < to {
+            cx.emit(Event::Missed { from: self.position + 1, to });
+            self.position = to;
+        }
     }
 
     /// Continues the journal after these entries, and returns the state that they lead to.

@@ -38,6 +38,8 @@ pub(super) struct Order {
     pub(super) config: Config,
     /// The last incarnation of this node that was a member; 0 if none was.
     pub(super) incarnation: u64,
+    /// The group that this node names in its catch-up requests outside of a view, or 0.
+    pub(super) wanted_group: u64,
     /// The Lamport clock: the highest time that was sent or received.
     pub(super) clock: u64,
     /// The position of the last delivery.
@@ -167,6 +169,7 @@ impl Order {
     pub(super) fn new(config: Config) -> Self {
         Self {
             incarnation: 0,
+            wanted_group: 0,
             clock: 0,
             position: 0,
             unread: 0,

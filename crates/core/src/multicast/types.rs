@@ -65,7 +65,7 @@ pub struct Config {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
     /// The view that the message belongs to. It is ignored in any other view (T2). Catch-up and
-    /// snapshots belong to no view and use 0.
+    /// snapshots belong to no view and use 0, except that a joiner may name its group here.
     pub view: u64,
     /// The content.
     pub body: Body,
@@ -292,7 +292,8 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Pace {
-    /// A bit for each position whose member has delayed the others for too long.
+    /// A bit for each position whose member has delayed the others for too long. The member's own bit says that its disk
+    /// is slow (V15).
     pub accused: u64,
     /// Changes whenever the member makes progress with something that it cannot acknowledge yet.
     /// The highest bit is [`Self::is_loading`].

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     id::NodeId,
+    mutation::RestartMutation,
     view::{POSITIONS_AHEAD, View, is_successor},
 };
 use alloc::{vec, vec::Vec};
@@ -52,10 +53,9 @@ impl Membership {
         segment: Option<&Segment>,
         cx: &mut Cx<'_>,
     ) -> Self {
-        let cut = Cut { lost: false, ..cut.clone() };
         // This instance itself may have been the member, and have lost its memory (V5).
         order.incarnation = 0;
-        let (mut member, _) = Self::new(order, view, &cut, cx);
+        let (mut member, _) = Self::new(order, view, cut, cx);
 
         let memory = if segment.is_some() { Memory::Complete } else { Memory::Lost };
         let is_behind = memory == Memory::Lost;
@@ -73,7 +73,7 @@ impl Membership {
 
     /// The state at the beginning of a view, and the messages to send again. It is computed from
     /// the cut, so that new and surviving members agree (T6).
-    fn new(mut order: Order, view: &View, cut: &Cut, cx: &mut Cx<'_>) -> (Self, Vec<Bytes>) {
+    fn new(mut order: Order, view: &View, cut: &Cut, cx: &Cx<'_>) -> (Self, Vec<Bytes>) {
         let n = view.len();
         let me = view.position(order.config.me).expect("only members install a view");
         let incarnation = view.members[me].incarnation;
@@ -86,10 +86,6 @@ impl Membership {
 
         let share = (order.config.unstable_bytes_max / n).max(1);
         let unordered = order.window.begin(share, cut.begins[me]);
-
-        if cut.lost && order.position < cut.position {
-            order.miss(cut.position + 1, cx); // V5
-        }
 
         let is_behind = order.position < cut.position;
         let resend = Resend::new(cut.begins[me], order.config.repeat, cx.now());
@@ -415,6 +411,18 @@ impl Multicast {
     /// Returns the delivered position, unless this member is catching up or its log is not yet on disk.
     pub(crate) fn settled_position(&self) -> Option<u64> {
         (!self.is_behind() && self.order().is_synced()).then(|| self.position())
+    }
+
+    /// Whether entries of the durable log wait for the disk.
+    pub(crate) fn awaits_disk(&self) -> bool {
+        !self.order().is_synced()
+    }
+
+    /// Saves the delivered position, if it has changed. The stack calls this with each heartbeat (T12).
+    pub(crate) fn save_position(&mut self, cx: &mut Cx<'_>) {
+        if !cx.omits(RestartMutation::ForgetsPosition) {
+            self.in_view(|member| member.save_position(cx));
+        }
     }
 
     /// Logs how far this member has delivered, before it leaves its view. Only the cut would tell that otherwise, and a

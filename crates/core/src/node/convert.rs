@@ -146,6 +146,7 @@ impl TryFrom<stack::Event> for Event {
             stack::Event::Holds(_)
             | stack::Event::Roles(_)
             | stack::Event::Values(_)
+            | stack::Event::Disk(_)
             | stack::Event::Scheduler(_) => {
                 return Err(event);
             }

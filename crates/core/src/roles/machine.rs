@@ -12,6 +12,7 @@ use super::{
     lottery::{Candidate, Lottery, Opening, ROUND, ROUNDS_UNDER_LOAD},
     places::Places,
     plan::{Plan, SIZE_MIN, Voter},
+    rest::Rest,
     spreading::Spreading,
 };
 use crate::{
@@ -50,6 +51,7 @@ pub struct Roles {
     expected_names: Vec<Name>,
     /// Whether other nodes cannot connect to this one.
     is_firewalled: bool,
+    rest: Rest,
     departure: Departure,
     phase: Phase,
     observes: bool,
@@ -125,6 +127,7 @@ impl Roles {
             expected: 0,
             expected_names: Vec::new(),
             is_firewalled: false,
+            rest: Rest::default(),
             departure: Departure::default(),
             phase: if observes { Phase::Observing(Lottery::default()) } else { Phase::Starting },
             observes,
@@ -221,6 +224,7 @@ impl Roles {
             return self.spreading.consider(&plan, Fleet(gossip), cx);
         }
 
+        self.rest.has_cost_place = false;
         self.take_place(&plan, cx);
         self.spreading.announce(plan, Fleet(gossip), cx);
     }
@@ -233,6 +237,22 @@ impl Roles {
             self.spreading.leavers.staying(plan).without_surplus().voter(&self.me.name).is_some()
         };
         self.enter(if is_needed { Phase::Member } else { Phase::Retiring }, cx);
+    }
+
+    /// Takes the duration of a sync, if the disk is unfit. Returns whether this node does without a place (V15).
+    pub(crate) fn rests(&mut self, unfit: Option<Duration>, now: Time) -> bool {
+        let helps = |own| {
+            self.plan().is_none_or(|plan| self.rest.helps(own, plan, &self.spreading.leavers, now))
+        };
+
+        self.rest.is_active = unfit.is_some_and(helps);
+        self.rest.has_cost_place |= self.rest.is_active && !self.observes;
+        self.rest.is_active
+    }
+
+    /// Tells the nodes that rest how slow the disk of this member is.
+    pub(crate) fn announce_disk(&self, took: Duration, cx: &mut Cx<'_>) {
+        self.spreading.announce_disk(took, cx);
     }
 
     pub(crate) fn begin_departure(&mut self, now: Time) {
@@ -410,6 +430,7 @@ impl Roles {
         let remains = fleet.remains_of(&plan, &self.me.name).filter(|_| is_accepted);
         let plan = remains.map_or(plan, Arc::new);
         let wants_place = match self.phase {
+            _ if self.rest.is_active => false,
             // The rest of the table only matters while the known nodes fit.
             Phase::Starting if fleet.is_incomplete() && fleet.fits(&plan) => return,
             Phase::Starting | Phase::Provisional => {
@@ -422,6 +443,7 @@ impl Roles {
                 fleet.fits(&plan) || (has_chance && !is_blocked && now.since(since) < JOIN_TIMEOUT)
             }
             _ if origin.is_some_and(|origin| origin != plan.origin) => false,
+            _ if self.rest.has_cost_place && fleet.fits(&plan) => true,
             _ => self.volunteers(&plan, fleet, cx),
         };
 
@@ -589,6 +611,9 @@ impl Protocol for Roles {
             }
             Input::Message { from, message: Message::Stopping { view, position } } => {
                 self.departure.on_end(from, view, position);
+            }
+            Input::Message { from, message: Message::SlowDisk(took) } => {
+                self.rest.on_report(from, took, cx.now());
             }
             Input::Timer(Timer::Round) => self.on_round(cx),
             Input::Command(command) => self.on_command(command, cx.now()),

@@ -4,6 +4,7 @@ use super::{Event, Message, fleet::Fleet, leavers::Leavers, machine::Cx, plan::P
 use crate::id::{InstanceId, NodeId};
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 use core::cmp::Reverse;
+use core::time::Duration;
 
 /// A node forwards a new plan to this many peers. That reaches about 98 % of a fleet, and the repetitions
 /// reach the rest.
@@ -115,6 +116,10 @@ impl Spreading {
     /// Tells all peers which members are about to stop.
     pub(super) fn announce_leavers(&self, cx: &mut Cx<'_>) {
         self.send_leavers(&self.links.iter().copied().collect(), cx);
+    }
+
+    pub(super) fn announce_disk(&self, took: Duration, cx: &mut Cx<'_>) {
+        cx.send_many(&self.links.iter().copied().collect(), Message::SlowDisk(took));
     }
 
     fn send_leavers(&self, peers: &Arc<[NodeId]>, cx: &mut Cx<'_>) {

@@ -1,8 +1,11 @@
-//! The mark of an automatic node, which the id of its instance carries (R1).
+//! The storage of a node, which the id of its instance carries (R1).
 //!
 //! Views and member tables contain these ids, and all versions pass them on. So every node knows who can be promoted.
 
 use crate::{id::InstanceId, rules};
+
+/// The flags of a fixed member without a log. Earlier versions read only the two upper bits, and find a fixed member.
+const FIXED_WITHOUT_LOG: u8 = 0b001;
 
 /// What a node keeps across a restart. Each kind includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,20 +22,32 @@ pub enum Storage {
 /// Returns the id for an instance whose role the group decides. Its stack needs an open group and a joined network.
 pub const fn automatic(instance: InstanceId, storage: Storage) -> InstanceId {
     let flags = match storage {
-        Storage::Memory => 1,
-        Storage::DataDir => 2,
-        Storage::Durable => 3,
+        Storage::Memory => 0b010,
+        Storage::DataDir => 0b100,
+        Storage::Durable => 0b110,
     };
     rules::with_flags(rules::current(instance), flags)
+}
+
+/// Returns the id for an instance that always asks for a place. It says only whether the instance has a log.
+pub const fn fixed(instance: InstanceId, storage: Storage) -> InstanceId {
+    let flags = if matches!(storage, Storage::Durable) { 0 } else { FIXED_WITHOUT_LOG };
+    rules::with_flags(rules::current(instance), flags)
+}
+
+/// Returns whether an instance is known to have no durable log. A fixed member of an earlier version does not say.
+pub fn lacks_log(instance: InstanceId) -> bool {
+    rules::flags_of(instance) == FIXED_WITHOUT_LOG
+        || storage_of(instance).is_some_and(|storage| storage < Storage::Durable)
 }
 
 /// Returns the storage of an automatic instance, or `None` if the instance has a fixed role.
 pub const fn storage_of(instance: InstanceId) -> Option<Storage> {
     match rules::flags_of(instance) {
-        0 => None,
-        1 => Some(Storage::Memory),
-        2 => Some(Storage::DataDir),
-        _ => Some(Storage::Durable),
+        0b010 => Some(Storage::Memory),
+        0b100 => Some(Storage::DataDir),
+        0b110 => Some(Storage::Durable),
+        _ => None,
     }
 }
 
@@ -64,6 +79,16 @@ mod tests {
             assert_eq!(storage_of(rules::current(marked)), Some(storage));
             assert_eq!(storage_of(rules::instance(marked)), None);
         }
+    }
+
+    #[test]
+    fn unknown_storage_counts_as_durable() {
+        let unknown = rules::current(InstanceId(u128::MAX));
+        let marked = rules::current(fixed(unknown, Storage::DataDir));
+
+        assert_eq!((rules::known_to(marked), storage_of(marked)), (rules::CURRENT, None));
+        assert!(lacks_log(marked) && !lacks_log(unknown));
+        assert_eq!(fixed(unknown, Storage::Durable), unknown);
     }
 
     #[test]

@@ -118,6 +118,10 @@ impl Scheduler {
         self.register.table().get(name)
     }
 
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.register.awaits_disk()
+    }
+
     /// Returns the number of the last change, for [`Command::Saved`].
     pub fn changes(&self) -> u64 {
         self.register.changes()

@@ -18,6 +18,7 @@ use crate::{
     bootstrap::{self, Bootstrap},
     change::{self, ViewChange},
     detector::State,
+    disk::Fitness,
     holds::Holds,
     id::NodeId,
     multicast::{self, Multicast},
@@ -41,6 +42,7 @@ pub(super) struct Group {
     /// None in a [`Node`](crate::node::Node), and in the replay of an earlier version.
     pub(super) holds: Option<Child<Holds>>,
     pub(super) rivals: Rivals,
+    pub(super) disk: Fitness,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
     /// The peers that are up and active in the same group. Only they count as reachable for the
@@ -90,6 +92,7 @@ impl Group {
             jobs,
             holds: has_holds.then(|| Child::new(Holds::new(me))),
             rivals: Rivals::default(),
+            disk: Fitness::default(),
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
@@ -100,6 +103,11 @@ impl Group {
             observes: false,
             is_dormant: false,
         }
+    }
+
+    /// Whether this instance follows T12. The replay of an earlier version does not.
+    fn keeps_order(&self) -> bool {
+        rules::known_to(self.change.machine.config().life) >= rules::KEPT_ORDER
     }
 
     fn has_log(&self) -> bool {
@@ -224,6 +232,12 @@ impl Group {
         self.change.command(change::Command::Pace(pace), cx);
     }
 
+    pub(super) fn test_disk(&mut self, cx: &mut Cx<'_>) {
+        if let Some(event) = self.disk.begin_test(cx.now()) {
+            cx.emit(event.into());
+        }
+    }
+
     /// Updates the record before this node sends or acknowledges its first message (V5).
     fn end_silence(&mut self, cx: &mut Cx<'_>) {
         if self.is_silent {
@@ -247,7 +261,9 @@ impl Group {
             return;
         }
 
-        if self.order.is_some() {
+        let group_id = if self.keeps_order() { self.change.machine.group_id() } else { 0 };
+        if let Some(order) = &mut self.order {
+            order.machine.want_group(group_id);
             let sources = self.sources();
             self.drive_order(Input::Command(multicast::Command::Learn { teachers: sources }), cx);
         } else {

@@ -51,8 +51,10 @@ pub struct Progress {
     pub has_listener: bool,
     /// A number that grows while others take its values and rumors.
     pub handed_over: u64,
-    /// Whether it is a member that hears all others, and no view change is under way.
+    /// Whether it is a member that has caught up and hears all others, and no view change is under way.
     pub has_steady_view: bool,
+    /// The last position before its view, or 0 if it is no member. It may not have delivered that far.
+    pub view_position: u64,
     /// Whether gossip knows all members of its view.
     pub knows_members: bool,
 }
@@ -78,12 +80,19 @@ impl Stack {
             has_rumors: gossip.is_none_or(Gossip::has_caught_up),
             fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
             has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
-            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady()),
+            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady())
+                && self.order().is_none_or(|order| !order.is_behind()),
+            view_position: self.view_position().unwrap_or(0),
             knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {
                 self.view_members().all(|member| gossip.member(member).is_some())
             }),
             ..self.hand_over_progress()
         }
+    }
+
+    fn view_position(&self) -> Option<u64> {
+        let change = &self.group.as_ref()?.change.machine;
+        change.view().and(change.newest_value()).map(|value| value.order.position)
     }
 
     /// Returns the part of the progress that says what others still need from this node.

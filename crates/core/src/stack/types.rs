@@ -3,7 +3,7 @@
 //! Recordings store each variant by its position, so new variants go to the end.
 
 use crate::{
-    bootstrap, change, detector, gossip, holders, holds,
+    bootstrap, change, detector, disk, gossip, holders, holds,
     id::{InstanceId, Name, NodeId},
     jobs, multicast, roles, rules, scheduler,
     time::Time,
@@ -11,6 +11,7 @@ use crate::{
     view::View,
 };
 use alloc::vec::Vec;
+use core::time::Duration;
 
 /// Settings of a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -159,6 +160,9 @@ pub enum Command {
     },
     /// The time to [leave](Command::Leave) is over, and the driver ends this node. A last member saves its state first.
     Halt,
+    /// One sync has taken this long. A driver with a disk sends this after the start, and for each
+    /// [`TestWanted`](disk::Event::TestWanted).
+    DiskTested(Duration),
 }
 
 /// An event for the application.
@@ -190,7 +194,7 @@ pub enum Event {
     Out {
         /// Whether this instance asked to leave.
         left: bool,
-        /// Whether it was removed for delaying the total order. It is admitted again later (V11).
+        /// Whether it was removed for delaying the others. It is admitted again later (V11, V15).
         slow: bool,
     },
     /// An event of the view change.
@@ -215,6 +219,8 @@ pub enum Event {
     Values(values::Event),
     /// An event of the scheduler.
     Scheduler(scheduler::Event),
+    /// An event about a disk.
+    Disk(disk::Event),
 }
 
 /// The state of a node, for status reports.
@@ -256,6 +262,7 @@ impl_from!(multicast as Order: Message, Timer, Event);
 impl_from!(gossip as Gossip: Message, Timer, Event);
 impl_from!(jobs as Jobs: Message, Timer, Event);
 impl_from!(scheduler as Scheduler: Message, Event);
+impl_from!(disk as Disk: Event);
 impl_from!(holds as Holds: Message, Timer, Event);
 impl_from!(roles as Roles: Message, Timer, Event);
 impl_from!(values as Values: Message, Timer, Event);

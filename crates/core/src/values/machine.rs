@@ -79,6 +79,10 @@ impl Values {
         }
     }
 
+    pub(crate) fn awaits_disk(&self) -> bool {
+        !is_saved(self.saved, self.table.end())
+    }
+
     /// Returns the values and removals that this node knows.
     pub fn table(&self) -> &Table {
         &self.table

@@ -28,7 +28,13 @@ pub(super) fn read_holds(database: &Database, _: &Path) -> Result<Vec<Row>> {
     match *database {}
 }
 
-pub(super) fn write(database: &Database, _: &Path, _: Option<&[u8]>, _: &RowChanges) -> Result<()> {
+pub(super) fn write(
+    database: &Database,
+    _: &Path,
+    _: Option<&[u8]>,
+    _: &RowChanges,
+    _: super::Phases,
+) -> Result<()> {
     match *database {}
 }
 

@@ -7,7 +7,7 @@ mod replies;
 
 use super::labels::Labels;
 use crate::{
-    delivered::{Delivered, Item},
+    delivered::Delivered,
     error::{Loss, PublishError, SendError},
     event::{Event, Installed},
     lease::Grant,
@@ -98,7 +98,7 @@ impl Application {
         self.emit(&Event::Founding(event));
     }
 
-    pub(super) fn on_view(&mut self, installed: Installed) {
+    pub(super) fn on_view(&mut self, installed: Installed, is_behind: bool) {
         let view = &installed.view;
         for member in view.members.iter() {
             self.shared.learn(&member.name);
@@ -109,12 +109,13 @@ impl Application {
         self.replies.starts().on_view(view);
 
         let installed = Arc::new(installed);
-        self.reader.deliver(Delivered::View(Arc::clone(&installed)), 0);
+        self.reader.on_view(Arc::clone(&installed), is_behind);
         self.emit(&Event::View(Arc::clone(&installed)));
         self.installed = Some(installed);
     }
 
     pub(super) fn on_out(&mut self, left: bool, slow: bool) {
+        self.reader.announce_loss();
         self.installed = None;
         self.shared.installed.send_replace(None);
         self.emit(&Event::Out { left, slow });
@@ -146,15 +147,12 @@ impl Application {
     pub(super) fn on_order(&mut self, event: multicast::Event, labels: &mut Labels) {
         match event {
             multicast::Event::Delivered(delivery) => {
-                let bytes = delivery.payload.len() + DELIVERY_OVERHEAD;
                 let facts = labels.on_delivered(&delivery);
-                self.reader.push(Item { delivered: Delivered::Message(delivery), bytes, facts });
+                self.reader.on_message(delivery, facts);
             }
             multicast::Event::Sent { ticket, position } => self.replies.on_sent(ticket, position),
             multicast::Event::Refused { ticket, reason } => self.refuse_send(ticket, reason),
-            multicast::Event::Missed { from, to } => {
-                self.reader.deliver(Delivered::Missed { from, to }, 0);
-            }
+            multicast::Event::Missed { from, to } => self.reader.on_missed(from, to),
             multicast::Event::Restored { position, state } => {
                 let bytes = state.len() + DELIVERY_OVERHEAD;
                 self.reader.deliver(Delivered::Restored { position, state }, bytes);

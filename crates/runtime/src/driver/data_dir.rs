@@ -9,6 +9,7 @@
 //! **Holds:** Another thread writes them to the file of the record, whose save may therefore wait for one transaction.
 
 mod holds;
+mod speed;
 mod stopwatch;
 
 use crate::{
@@ -34,12 +35,14 @@ use roundelay_core::{
     multicast::LogEntry,
     view::{Record, Saved},
 };
+use speed::SpeedTest;
 use std::{
     future::poll_fn,
     io, mem,
     path::{Path, PathBuf},
     sync::Arc,
     task::{self, Poll, ready},
+    time::Duration,
 };
 use stopwatch::{SECOND, Stopwatch, TIMEOUT_SECONDS, timed_out};
 use tokio::time::timeout;
@@ -61,6 +64,7 @@ pub(super) struct DataDir {
     journal: Option<Journal>,
     dir_check: Option<DirCheck>,
     dir_watch: Option<DirWatch>,
+    speed: Option<SpeedTest>,
 }
 
 /// The durable log, and the thread that writes it.
@@ -126,6 +130,7 @@ impl DataDir {
             saved_holds: Some(saved_holds),
             has_failed: false,
             journal,
+            speed: Some(SpeedTest::start(dir).map_err(StartError::System)?),
             dir_check: Some(dir_check),
             dir_watch: Some(dir_watch.map_err(StartError::System)?),
         })
@@ -158,6 +163,17 @@ impl DataDir {
 
     pub(super) fn jobs(&mut self) -> Option<&mut JobFile> {
         self.jobs.as_mut()
+    }
+
+    /// Begins to time a sync. [`Self::poll_speed`] has the result.
+    pub(super) fn test_speed(&self) {
+        if let Some(speed) = &self.speed {
+            speed.begin();
+        }
+    }
+
+    pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<Duration> {
+        self.speed.as_mut().map_or(Poll::Pending, |speed| speed.poll(cx))
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {
@@ -397,7 +413,6 @@ mod tests {
         testing::{local, soon},
     };
     use roundelay_core::multicast::Line;
-    use std::time::Duration;
     use tempfile::{TempDir, tempdir};
 
     fn builder() -> Builder {

@@ -15,8 +15,8 @@ use crate::{
     values::RetainError,
 };
 use roundelay_core::{
-    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, holds, multicast, roles,
-    scheduler,
+    Effect, Input, InputOf, Name, NodeId, Time, change, detector, disk, gossip, holds, multicast,
+    roles, scheduler,
     stack::{self, Command, Message, Stack, Timer},
     tokenring::LockName,
     values,
@@ -93,6 +93,10 @@ impl Executor {
 
     /// Starts the core, with the state that an earlier instance has saved.
     pub(super) fn start(&mut self, role_settings: Vec<roles::Command>) {
+        if self.stack().holds().is_some() {
+            self.data_dir.test_speed();
+        }
+
         let saved = self.data_dir.take_saved();
         if let Some(saved) = &saved {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
@@ -371,7 +375,8 @@ impl Executor {
             stack::Event::Change(event) => self.on_change(event),
             stack::Event::View { view, joins, loss, position } => {
                 self.labels.on_view(view.number);
-                self.application.on_view(Installed { view, joins, loss, position });
+                let is_behind = self.stack().order().is_some_and(multicast::Multicast::is_behind);
+                self.application.on_view(Installed { view, joins, loss, position }, is_behind);
                 self.note_group();
             }
             stack::Event::Out { left, slow } => {
@@ -389,6 +394,7 @@ impl Executor {
             stack::Event::Gossip(event) => self.on_gossip(event),
             stack::Event::Roles(event) => self.on_roles(event),
             stack::Event::Values(event) => self.on_values(event),
+            stack::Event::Disk(event) => self.on_disk(event),
             stack::Event::LeaveDone => self.stop(),
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
@@ -449,6 +455,27 @@ impl Executor {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_disk(&mut self, event: disk::Event) {
+        let slow = format!("needs more than {} s for a small write", disk::SLOW.as_secs_f32());
+        let text = match event {
+            disk::Event::TestWanted => return self.data_dir.test_speed(),
+            disk::Event::Resting { probation } => format!(
+                "warning: the disk of this machine {slow}; it leaves the vote to machines with better disks, until it has been quick for {} s",
+                probation.as_secs()
+            ),
+            disk::Event::Recovered => "the disk of this machine is quick again".into(),
+            disk::Event::SlowMember(member) => {
+                let name = self.shared.name_of(member);
+                format!(
+                    "warning: the disk of {name} {slow}; if that lasts, the group continues without it"
+                )
+            }
+            _ => unreachable!("the core has the same version, so all its events are listed"),
+        };
+        self.application.emit(&Event::Link(text));
+    }
+
     fn save_jobs(&mut self, names: Vec<LockName>) {
         if let Some(file) = self.data_dir.jobs() {
             file.note_changed(names);
@@ -487,7 +514,12 @@ impl Executor {
             }
             roles::Event::HandedOver => _ = self.shared.is_handed_over.send_replace(true),
             roles::Event::Role { observes } => {
-                if observes && let Err(error) = self.data_dir.note_observed() {
+                // The record of a former member says the same, and its disk may be too slow to wait for.
+                let has_record = self.stack().last_view().is_some_and(|last| last.stored > 0);
+                if observes
+                    && !has_record
+                    && let Err(error) = self.data_dir.note_observed()
+                {
                     return self.on_storage_error(error);
                 }
 

@@ -360,7 +360,7 @@ pub struct Holder {
 /// A message about who votes, and who observes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roles {
-    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5")]
     pub body: ::core::option::Option<roles::Body>,
 }
 /// Nested message and enum types in `Roles`.
@@ -377,6 +377,9 @@ pub mod roles {
         Leaving(super::Leavers),
         #[prost(message, tag = "4")]
         Stopping(super::Stopping),
+        /// The sender is a member, and its last sync has taken this many milliseconds.
+        #[prost(uint32, tag = "5")]
+        SlowDiskMs(u32),
     }
 }
 /// The members that are about to stop, so that their places are open.

@@ -3,7 +3,7 @@
 pub(super) use redb::Database;
 
 use super::{
-    Result, StorageError,
+    Phases, Result, StorageError,
     holds::{Row, RowChanges},
 };
 use crate::host::disk;
@@ -28,7 +28,7 @@ const CACHE_BYTES: usize = 4 << 20;
 pub(super) fn create(path: &Path, record: Option<&[u8]>) -> Result<()> {
     let database =
         settings().create(path).map_err(|error| explain(error.into(), "create", path))?;
-    write(&database, path, record, &RowChanges::default())?;
+    write(&database, path, record, &RowChanges::default(), Phases::Two)?;
     database.close().map_err(|error| explain(error.into(), "write", path))
 }
 
@@ -52,6 +52,7 @@ pub(super) fn write(
     path: &Path,
     record: Option<&[u8]>,
     holds: &RowChanges,
+    phases: Phases,
 ) -> Result<()> {
     let change = |transaction: &WriteTransaction| {
         if let Some(record) = record {
@@ -65,7 +66,7 @@ pub(super) fn write(
         let removed = holds.removed.iter().map(|key| (&key[..], None));
         change_rows(transaction, HOLDS, written.chain(removed))
     };
-    commit(database, change).map_err(|error| explain(error, "write", path))
+    commit(database, phases, change).map_err(|error| explain(error, "write", path))
 }
 
 /// Decodes one row at a time, so that the values are never in memory twice.
@@ -83,7 +84,7 @@ pub(super) fn write_values<'a>(
     path: &Path,
     rows: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
 ) -> Result<()> {
-    commit(database, |transaction| change_rows(transaction, VALUES, rows))
+    commit(database, Phases::Two, |transaction| change_rows(transaction, VALUES, rows))
         .map_err(|error| explain(error, "write", path))
 }
 
@@ -124,11 +125,12 @@ fn get_rows<T>(
 /// Makes all changes in one transaction, which redb syncs to disk.
 fn commit(
     database: &Database,
+    phases: Phases,
     change: impl FnOnce(&WriteTransaction) -> std::result::Result<(), redb::Error>,
 ) -> std::result::Result<(), redb::Error> {
     disk::begin_write()?;
     let mut transaction = database.begin_write()?;
-    transaction.set_two_phase_commit(true);
+    transaction.set_two_phase_commit(phases == Phases::Two);
 
     change(&transaction)?;
     Ok(transaction.commit()?)

@@ -322,7 +322,7 @@ fn storage_errors_name_a_remedy() {
     fs::write(&file, &intact).unwrap();
     let write = |bytes: &[u8]| {
         let database = settings().open(&file).unwrap();
-        backend::write(&database, &file, Some(bytes), &RowChanges::default()).unwrap();
+        backend::write(&database, &file, Some(bytes), &RowChanges::default(), Phases::Two).unwrap();
     };
     write(b"????");
     assert!(open().unwrap_err().to_string().contains("the checksum of its record is wrong"));

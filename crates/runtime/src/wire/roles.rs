@@ -9,7 +9,7 @@ use roundelay_core::{
     roles::{Message, Plan, SIZE_MIN, Voter},
     view::MEMBERS_MAX,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of message needs an arm")]
 pub(super) fn from_roles(message: &Message) -> v1::Roles {
@@ -20,6 +20,7 @@ pub(super) fn from_roles(message: &Message) -> v1::Roles {
             instances: instances.iter().copied().map(from_instance).collect(),
         }),
         &Message::Stopping { view, position } => Body::Stopping(v1::Stopping { view, position }),
+        Message::SlowDisk(took) => Body::SlowDiskMs(took.as_millis() as u32),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -37,6 +38,7 @@ pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
             Message::Leaving(instances.iter().map(|it| to_instance(it)).collect::<Checked<_>>()?)
         }
         Body::Stopping(v1::Stopping { view, position }) => Message::Stopping { view, position },
+        Body::SlowDiskMs(ms) => Message::SlowDisk(Duration::from_millis(ms.into())),
     }))
 }
 

@@ -74,14 +74,8 @@ impl Goals {
             return None;
         }
 
-        let members = view.members.iter().map(Instance::of);
-        let without_log: Vec<Instance> = members.filter(|who| !has_log(who)).collect();
-        if has_survivor || without_log.is_empty() {
-            return Some(Excuse::WitnessLost);
-        }
-
-        let are_fixed = without_log.iter().all(|who| roles::storage_of(who.id).is_none());
-        are_fixed.then_some(Excuse::LostBesideFixedMember)
+        let counts_as_durable = !view.members.iter().any(|member| roles::lacks_log(member.life));
+        (has_survivor || counts_as_durable).then_some(Excuse::WitnessLost)
     }
 
     /// Whether a member has worked in this view, and has delivered all messages from before it.

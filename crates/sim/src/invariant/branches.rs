@@ -3,7 +3,7 @@
 //! A branch begins with a copy of all that the invariants know about its former group. From then on, it takes the nodes
 //! of other groups for dead, as the operator has declared.
 
-use super::{Instance, Invariants, Violation};
+use super::{Instance, Invariant as _, Invariants, Violation, one_order::OneOrder};
 use crate::{excuse::Excuse, sim::Step, system::SystemUnderTest};
 use roundelay_core::{
     id::NodeId,
@@ -44,12 +44,6 @@ impl Branches {
         !self.forced.is_empty()
     }
 
-    /// Whether members with logs have lost messages on any branch.
-    pub(crate) fn has_tolerated_loss(&self) -> bool {
-        let forced = self.forced.iter().map(|forced| &forced.invariants);
-        forced.chain([&self.first]).any(|it| it.table.durability.has_tolerated_loss)
-    }
-
     /// Checks one step of the instance `who`.
     pub(crate) fn check<P: SystemUnderTest>(
         &mut self,
@@ -75,8 +69,13 @@ impl Branches {
         // An instance without a group may join any branch.
         let group = self.groups.get(&who).copied();
         if self.takes_from_later_branch(who, group, step) {
-            self.excuse = Some(Excuse::CatchUpAcrossBranches);
-            return self.check(who, step);
+            return Err(Violation {
+                invariant: OneOrder::NAME,
+                source: OneOrder::SOURCE,
+                time: step.time,
+                node: who.node,
+                what: "delivers a message of the group that has replaced its own".into(),
+            });
         }
 
         for Forced { recovery, followers, invariants, .. } in &mut self.forced {

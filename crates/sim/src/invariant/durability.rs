@@ -23,8 +23,6 @@ pub(super) struct Durability {
     logged: BTreeSet<NodeId>,
     /// Whether a member has restarted without its disk, or `force` has given one up.
     has_lost_disk: bool,
-    /// Whether the check has allowed a view to begin with a loss, because a disk was lost.
-    pub(super) has_tolerated_loss: bool,
     logs: BTreeMap<Instance, Log>,
 }
 
@@ -75,7 +73,6 @@ impl Invariant for Durability {
                 if self.members.is_subset(&self.logged) =>
             {
                 ensure!(self.has_lost_disk, "view {} begins with a loss", view.number);
-                self.has_tolerated_loss = true;
             }
             _ => {}
         }

@@ -98,7 +98,7 @@ impl OneOrder {
     }
 }
 
-fn new_position(seen: Seen<'_>) -> Option<u64> {
+pub(super) fn new_position(seen: Seen<'_>) -> Option<u64> {
     let Seen::Emitted(stack::Event::Order(event)) = seen else { return None };
     match event {
         Event::Delivered(Delivery { position, .. }) | Event::Restored { position, .. } => {

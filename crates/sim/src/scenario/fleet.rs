@@ -143,7 +143,7 @@ impl Machine {
         match self {
             Self::Automatic(_) => set_instance(config, roles::automatic(config.life, storage)),
             Self::Observer => config.group = None,
-            Self::Fixed => {}
+            Self::Fixed => set_instance(config, roles::fixed(config.life, storage)),
             Self::Old => set_instance(config, rules::instance(config.life)),
         }
 

@@ -15,6 +15,7 @@ impl Scenario {
         let instance = match Machine::of(&config) {
             Machine::Automatic(storage) => roles::automatic(drawn, storage),
             Machine::Old if self.fleet.is_some() => rules::instance(drawn),
+            _ if roles::lacks_log(config.life) => roles::fixed(drawn, roles::Storage::DataDir),
             _ => drawn,
         };
 

@@ -26,7 +26,7 @@
 //!
 //! *Not covered* are link failures, the failure detector, gossip, groups of more than four nodes,
 //! and liveness. Goals show only that a state can be reached. A crash is a node without further
-//! steps; some setups also restart nodes with their disks (`restart.rs`).
+//! steps; some setups also restart nodes with their disks (`restart.rs`), or use `force` (`force.rs`).
 //!
 //! States are compared by 64-bit hashes. Among ten million states, the probability of a collision
 //! is below 1 in 100,000.
@@ -39,7 +39,7 @@ use roundelay_core::{
     bootstrap, change, detector, holds,
     id::{InstanceId, Name, NodeId},
     multicast,
-    mutation::Mutation,
+    mutation::{Mutation, RestartMutation},
     protocol::{Effect, EffectOf, Input, InputOf},
     stack::{Command, Config, GroupConfig, Message, Stack, Timer},
     time::Time,
@@ -87,6 +87,10 @@ pub(crate) struct Setup {
     pub(crate) suspects: Vec<Vec<usize>>,
     /// The number of times that each node may restart with its disk.
     pub(crate) restarts: Vec<u8>,
+    /// Whether the members have durable logs.
+    pub(crate) durable: bool,
+    /// The number of nodes, from the first on, that may be lost for good at any time. The others then use `force`.
+    pub(crate) lost: usize,
     /// Steps that precede the exploration.
     pub(crate) opening: Vec<Action>,
     /// Selects the timers that can fire.
@@ -96,6 +100,7 @@ pub(crate) struct Setup {
     /// The rule that all nodes leave out.
     pub(crate) mutation: Option<Mutation>,
     pub(crate) hold_mutation: Option<holds::Mutation>,
+    pub(crate) restart_mutation: Option<RestartMutation>,
     pub(crate) goals: Vec<Goal>,
 }
 
@@ -109,11 +114,14 @@ impl Setup {
             scripts: scripts.iter().map(|script| script.to_vec()).collect(),
             suspects: vec![Vec::new(); scripts.len()],
             restarts: vec![0; scripts.len()],
+            durable: false,
+            lost: 0,
             opening: Vec::new(),
             fires: |timer| !matches!(timer, Timer::Detector(_) | Timer::Change(_)),
             carries: |message| !matches!(message, Message::Detector(_)),
             mutation: None,
             hold_mutation: None,
+            restart_mutation: None,
             goals: Vec::new(),
         }
     }
@@ -164,7 +172,9 @@ pub(crate) enum Action {
     Unlock(usize, LockName, Ticket),
     /// This node restarts.
     Restart(usize),
-    /// A step before the exploration, or within a restart.
+    /// The first nodes are lost, and this one recovers the group. The flag says whether a heartbeat comes first.
+    Force(usize, bool),
+    /// Any other input: a step before the exploration or within a larger one, or the end of a sync.
     Prepare(usize, InputOf<Stack>),
 }
 
@@ -225,7 +235,9 @@ impl SmallGroup {
                 Input::Command(Command::Lock(unlock))
             }
             Action::Prepare(_, input) => input.clone(),
-            Action::Restart(_) => unreachable!("a restart consists of several steps"),
+            Action::Restart(_) | Action::Force(..) => {
+                unreachable!("this consists of several steps")
+            }
         };
         let effects = member.handle(input.clone(), &self.setup);
         let packets = self.packets(node, &effects);
@@ -261,8 +273,13 @@ impl SmallGroup {
 
     /// Returns the state after a step, or `None` if it does not change.
     pub(crate) fn after(&self, state: &State, action: &Action) -> Option<State> {
-        if let Action::Restart(node) = action {
-            return Some(self.restarted(state.clone(), *node));
+        match *action {
+            // The bootstrap model explores the order of the messages after the handshakes.
+            Action::Restart(node) => {
+                return Some(self.settle(self.restarted(state.clone(), node, 0)));
+            }
+            Action::Force(node, beats) => return Some(self.forced(state.clone(), node, beats)),
+            _ => {}
         }
         let outcome = self.outcome(state, action);
         let (invariants, violation) = match self.verdict(state, action, &outcome) {
@@ -398,18 +415,20 @@ impl SmallGroup {
             try_timeout: Duration::ZERO,
             idle: None,
         });
+        // A history adds states, and only the survivors of a loss need one.
+        let history = if self.setup.lost > 0 { 8 } else { 0 };
         let order = self.setup.order.map(|fragment_bytes| multicast::Config {
             me,
             message_bytes_max: 8,
             fragment_bytes,
             unstable_bytes_max: 64,
             unread_bytes_max: 1024,
-            history_messages_max: 0,
-            history_bytes_max: 0,
+            history_messages_max: history,
+            history_bytes_max: history,
             heartbeat: Duration::ZERO,
             repeat: Duration::ZERO,
             near: Duration::ZERO,
-            durable: false,
+            durable: self.setup.durable,
             snapshots: false,
         });
         let change = change::Config {
@@ -478,6 +497,7 @@ impl Action {
             | Self::Suspect(node, _)
             | Self::Unlock(node, ..)
             | Self::Restart(node)
+            | Self::Force(node, _)
             | Self::Prepare(node, _) => *node,
         }
     }
@@ -492,8 +512,12 @@ impl Model for SmallGroup {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        if state.violation.is_some() {
+        let lost = self.setup.lost;
+        if state.violation.is_some() || (lost > 0 && state.members[lost].counts.losses > 0) {
             return;
+        }
+        if lost > 0 {
+            actions.extend([false, true].map(|beats| Action::Force(lost, beats)));
         }
         actions.extend(state.network.iter().cloned().map(Action::Arrive));
         for (node, member) in state.members.iter().enumerate() {
@@ -501,6 +525,7 @@ impl Model for SmallGroup {
             if member.requested < self.setup.scripts[node].len() {
                 actions.push(Action::Request(node, member.requested));
             }
+            actions.extend(member.next_sync().map(|input| Action::Prepare(node, input)));
             if member.restarts < self.setup.restarts[node] {
                 actions.push(Action::Restart(node));
             }

@@ -105,6 +105,9 @@ fn describe(group: &SmallGroup, state: &State, action: &Action) -> String {
     if let Action::Restart(node) = action {
         return format!("{}  restarts with its disk", group.names[*node]);
     }
+    if let Action::Force(node, _) = action {
+        return format!("{}  recovers the group without the nodes before it", group.names[*node]);
+    }
     let StepText { node, input, effects, .. } =
         trace::describe(&group.names, &group.outcome(state, action).step());
     format!("{node}  {input} → {}", effects.join(" · "))

@@ -19,6 +19,9 @@ pub(crate) struct Member {
     pub(crate) restarts: u8,
     /// The saved record.
     pub(crate) saved: Option<Box<Record>>,
+    /// The log, and the number of its entries that are on disk.
+    pub(crate) log: Vec<multicast::LogEntry>,
+    pub(crate) synced: usize,
     /// The active timers.
     pub(crate) timers: BTreeSet<Timer>,
     /// How many inputs have used random numbers.
@@ -47,6 +50,10 @@ pub(crate) struct Counts {
     pub(crate) taken_in: u8,
     pub(crate) delivered: u8,
     pub(crate) sent: u8,
+    /// The number of views that began with a loss.
+    pub(crate) losses: u8,
+    /// The last position before the gap of a loss.
+    pub(crate) kept: Option<u64>,
     /// Whether the node has left gracefully.
     pub(crate) left: bool,
 }
@@ -58,6 +65,8 @@ impl Member {
             machine: Stack::new(config),
             restarts: 0,
             saved: None,
+            log: Vec::new(),
+            synced: 0,
             timers: BTreeSet::new(),
             draws: 0,
             requested: 0,
@@ -67,10 +76,18 @@ impl Member {
         }
     }
 
+    /// Returns the input that makes the whole log durable, unless it is.
+    pub(crate) fn next_sync(&self) -> Option<InputOf<Stack>> {
+        (self.synced < self.log.len()).then_some(Input::Appended(self.log.len() as u64))
+    }
+
     /// Processes an input, and performs all effects except sending.
     pub(crate) fn handle(&mut self, input: InputOf<Stack>, setup: &Setup) -> Vec<EffectOf<Stack>> {
         if let Input::Timer(timer) = &input {
             self.timers.remove(timer);
+        }
+        if let Input::Appended(number) = &input {
+            self.synced = *number as usize;
         }
         if let (Input::Start(_), Some(mutation)) = (&input, setup.hold_mutation) {
             SystemUnderTest::omit(&mut self.machine, mutation);
@@ -80,7 +97,10 @@ impl Member {
         let mut effects = Vec::new();
         let cx = Context::new(NOW, &mut rng, &mut effects).with_checks();
         #[expect(clippy::disallowed_methods, reason = "modelled nodes can leave out a rule")]
-        self.machine.handle(input, &mut cx.with_mutation(setup.mutation));
+        self.machine.handle(
+            input,
+            &mut cx.with_mutation(setup.mutation).with_restart_mutation(setup.restart_mutation),
+        );
         crate::rules::assert_current(&self.machine);
         if rng.get_word_pos() > 0 {
             self.draws += 1;
@@ -92,9 +112,9 @@ impl Member {
                 }
                 Effect::CancelTimer(timer) => _ = self.timers.remove(timer),
                 Effect::Emit(event) => self.count(event),
-                Effect::Append(_) | Effect::Trim(_) => unreachable!("no model has a durable log"),
+                Effect::Append(entry) => self.log.push(entry.clone()),
                 Effect::Save(record) => self.saved = Some(record.clone()),
-                Effect::SetTimer { .. } | Effect::Send { .. } => {}
+                Effect::SetTimer { .. } | Effect::Send { .. } | Effect::Trim(_) => {}
             }
         }
         effects
@@ -103,7 +123,13 @@ impl Member {
     fn count(&mut self, event: &stack::Event) {
         let counts = &mut self.counts;
         match event {
-            stack::Event::View { view, .. } => counts.views = counts.views.max(view.number as u8),
+            stack::Event::View { view, loss, .. } => {
+                counts.views = counts.views.max(view.number as u8);
+                counts.losses += u8::from(*loss);
+            }
+            stack::Event::Order(multicast::Event::Missed { from, .. }) => {
+                counts.kept = Some(from - 1);
+            }
             stack::Event::Bootstrap(bootstrap::Event::Refused(_)) => counts.starts_refused += 1,
             stack::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) => {
                 counts.granted += 1;

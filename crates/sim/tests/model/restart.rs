@@ -5,38 +5,41 @@ use super::{
     member::Member,
     shared::Shared,
 };
-use roundelay_core::{id::InstanceId, protocol::Input};
+use roundelay_core::{id::InstanceId, protocol::Input, view::Saved};
 
 /// The distance between the ids of a node's instances. It exceeds the size of every group, so that
 /// all ids differ.
 const INSTANCE_STEP: u128 = 16;
 
 impl SmallGroup {
-    /// Returns the state after a restart, with all links up.
+    /// Returns the state after a restart, with links to all nodes from `first_peer` on.
     ///
     /// Messages to and from the old instance are lost, because a handshake names both instances.
-    /// The messages after the handshake are part of this step. The bootstrap model explores their
-    /// order.
-    pub(crate) fn restarted(&self, mut state: State, node: usize) -> State {
+    pub(crate) fn restarted(&self, mut state: State, node: usize, first_peer: usize) -> State {
         let before = &state.members[node];
         let instance = InstanceId(before.machine.instance().0 + INSTANCE_STEP);
         let next = Member {
             restarts: before.restarts + 1,
             saved: before.saved.clone(),
+            log: before.log[..before.synced].to_vec(),
+            synced: before.synced,
             requested: before.requested,
             suspected: before.suspected,
             counts: before.counts.clone(),
             ..Member::new(self.config(node, instance))
         };
-        let saved = next.saved.clone().map(|record| Box::new((*record).into()));
+        let saved = next
+            .saved
+            .clone()
+            .map(|record| Box::new(Saved { record: *record, log: next.log.clone() }));
         state.members[node] = Shared::new(next);
         state.drop_packets(|packet| packet.from == node || packet.to == node);
         let mut steps = vec![Action::Prepare(node, Input::Start(saved))];
-        for peer in (0..self.ids.len()).filter(|peer| *peer != node) {
+        for peer in (first_peer..self.ids.len()).filter(|peer| *peer != node) {
             steps.push(Action::Prepare(peer, Input::LinkDown(self.ids[node])));
             steps.push(Action::Prepare(peer, Input::LinkUp(self.ids[node])));
             steps.push(Action::Prepare(node, Input::LinkUp(self.ids[peer])));
         }
-        self.settle(self.apply(state, steps))
+        self.apply(state, steps)
     }
 }

@@ -9,13 +9,16 @@ const SEEDS: u64 = 300;
 type Draw = fn(u64) -> Scenario;
 
 /// Each mutation with the property that it violates, and the runs that show it.
-pub(super) const TESTED: [(RestartMutation, &str, Draw); 6] = [
+pub(super) const TESTED: [(RestartMutation, &str, Draw); 9] = [
     (RestartMutation::LossWaitsForAll, "majority_continues", Scenario::fleet),
     (RestartMutation::LossWaitsForNobody, "one_chain", group),
     (RestartMutation::LossWithoutMargin, "view_synchrony", Scenario::fleet),
     (RestartMutation::LeavesBeforeSuccessor, "place_handed_over", Scenario::fleet),
     (RestartMutation::LeavesOneByOne, "members_stop_together", Scenario::fleet),
     (RestartMutation::StopsAtOwnEnd, "common_end", Scenario::fleet),
+    (RestartMutation::GuessesOrder, "kept_order", group),
+    (RestartMutation::ForgetsPosition, "kept_order", group),
+    (RestartMutation::KeepsOwnOrder, "kept_order", group),
 ];
 
 fn group(seed: u64) -> Scenario {

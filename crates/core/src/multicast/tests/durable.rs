@@ -222,14 +222,17 @@ fn incomplete_log_gives_no_report() {
     assert_eq!(report_of(&[]), Some(report(&[0; 3], 0)));
 }
 
-/// The view continued without this member, so it had not delivered the received messages. The order
+/// The view continued without this member, so it had not delivered the second message. The order
 /// continues with those from catch-up.
 #[test]
 fn missed_messages_are_not_delivered() {
     let in_view = [began(), message(0, 1, 1, "x"), message(0, 2, 2, "y")];
     let outside = [Line::Missed { from: 2, to: 2 }, Line::Learned(delivery(3))];
     let (_, effects) = restarted(&[&in_view[..], &outside].concat());
-    assert_eq!(effects[..2], [missed(1, 2), delivered(3, 3, 0, 3, "x")]);
+    assert_eq!(
+        effects[..3],
+        [delivered(1, 1, 0, 1, "x"), missed(2, 2), delivered(3, 3, 0, 3, "x")]
+    );
 }
 
 /// Entries before a mark are kept while another member may be missing their messages.

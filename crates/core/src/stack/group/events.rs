@@ -84,6 +84,8 @@ impl Group {
                 self.enter_branch(&value);
                 self.on_installed(*value, joins, cx);
                 self.claim_view(cx);
+                // A node that this view leaves out may have to compare its disk with this one (V15).
+                self.test_disk(cx);
             }
             change::Event::Out { left, slow } => self.on_out(left, slow, cx),
             change::Event::Quorum { .. }
@@ -201,6 +203,8 @@ impl Group {
             self.leaving = Leaving::Left;
         } else if self.leaving == Leaving::No {
             cx.emit(Event::Out { left, slow });
+            // A slow save of the record makes a node silent, and would do so again in the next view (V15).
+            self.test_disk(cx);
             self.catch_up(cx);
         } else {
             self.change.command(change::Command::Leave, cx);

@@ -84,6 +84,7 @@ impl Group {
             | Command::Roles(_)
             | Command::Values(_)
             | Command::Recover { .. }
+            | Command::DiskTested(_)
             | Command::Leave => {}
         }
     }
@@ -97,8 +98,14 @@ impl Group {
             let underway = self.change.machine.underway();
             self.drive_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
         }
-        if self.order.is_some() {
+        if self.order.is_some() || self.disk.exists() {
             self.report_pace(cx);
+        }
+
+        if self.keeps_order()
+            && let Some(order) = &mut self.order
+        {
+            order.step(cx, multicast::Multicast::save_position);
         }
 
         self.change.command(change::Command::Beat, cx);
@@ -211,7 +218,9 @@ impl Group {
             // A joiner may request history although it is not active yet. A rival may not, because
             // it would carry the messages into its branch (V12).
             Body::Learn { .. } | Body::Load { .. } => {
-                if self.is_rival(from, cx) {
+                // The joiner may not have heard yet that `force` has moved this node to another group.
+                let wants_other = ![0, self.change.machine.group_id()].contains(&message.view);
+                if wants_other || self.is_rival(from, cx) {
                     return;
                 }
             }
@@ -302,8 +311,9 @@ impl Group {
         }
     }
 
+    /// The last claim of a peer that is active in this group may be from before a recovery.
     fn is_rival(&self, peer: NodeId, cx: &Cx<'_>) -> bool {
-        self.rivals.all(self.local(cx)).any(|(rival, _)| rival == peer)
+        !self.is_in_group(peer) && self.rivals.all(self.local(cx)).any(|(rival, _)| rival == peer)
     }
 
     /// Tells the view change about a message of another view or of a frozen one (V1, V10).

@@ -7,7 +7,7 @@ use crate::{
     label::Facts,
 };
 use bytes::Bytes;
-use roundelay_core::multicast::Multicast;
+use roundelay_core::multicast::{DELIVERY_OVERHEAD, Delivery, Multicast};
 use std::{
     mem,
     pin::Pin,
@@ -23,6 +23,8 @@ pub(super) struct Reader {
     batch: Items,
     /// The size of the deliveries that count as read, because there is no reader.
     unclaimed: usize,
+    /// A view that begins with a loss, while the messages from before the loss still arrive (T12).
+    loss: Option<Arc<Installed>>,
     /// The position of a requested snapshot, and the answer of the application.
     snapshot: Option<(u64, oneshot::Receiver<Bytes>)>,
 }
@@ -30,7 +32,47 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(uses_snapshots: bool) -> Self {
         // An application with snapshots needs all deliveries, so they wait for its first reader.
-        Self { is_active: uses_snapshots, batch: Items::new(), unclaimed: 0, snapshot: None }
+        Self {
+            is_active: uses_snapshots,
+            batch: Items::new(),
+            unclaimed: 0,
+            loss: None,
+            snapshot: None,
+        }
+    }
+
+    /// Passes on a view. One with a loss waits for its gap, so that the application sees where the loss begins.
+    pub(super) fn on_view(&mut self, installed: Arc<Installed>, is_behind: bool) {
+        self.announce_loss();
+
+        if installed.loss && is_behind {
+            self.loss = Some(installed);
+        } else {
+            self.deliver(Delivered::View(installed), 0);
+        }
+    }
+
+    pub(super) fn on_missed(&mut self, from: u64, to: u64) {
+        if self.loss.as_ref().is_some_and(|view| view.position <= to) {
+            self.announce_loss();
+        }
+        self.deliver(Delivered::Missed { from, to }, 0);
+    }
+
+    pub(super) fn on_message(&mut self, delivery: Delivery, facts: Facts) {
+        let position = delivery.position;
+        let bytes = delivery.payload.len() + DELIVERY_OVERHEAD;
+        self.push(Item { delivered: Delivered::Message(delivery), bytes, facts });
+
+        if self.loss.as_ref().is_some_and(|view| view.position <= position) {
+            self.announce_loss();
+        }
+    }
+
+    pub(super) fn announce_loss(&mut self) {
+        if let Some(view) = self.loss.take() {
+            self.deliver(Delivered::View(view), 0);
+        }
     }
 
     /// Like [`Reader::push`], for an item without a label.
@@ -39,7 +81,7 @@ impl Reader {
     }
 
     /// Adds an item to the batch. Without a reader, it counts as read.
-    pub(super) fn push(&mut self, item: Item) {
+    fn push(&mut self, item: Item) {
         if self.is_active {
             self.batch.push_back(item);
         } else {
@@ -83,8 +125,9 @@ impl Reader {
             && self.is_active
             && let Some(order) = order
         {
-            let unread_view =
-                installed.filter(|installed| installed.view.number > unread.last_view());
+            let unread_view = installed.filter(|installed| {
+                installed.view.number > unread.last_view() && self.loss.is_none()
+            });
             self.replay(order, labels, unread.next(), unread_view.cloned());
         }
         0
@@ -117,41 +160,41 @@ impl Reader {
         &mut self,
         order: &Multicast,
         labels: &Labels,
-        next: u64,
+        mut next: u64,
         mut view: Option<Arc<Installed>>,
     ) {
-        // The size is 0, because all of this has already counted as read.
-        let mut push = |delivered, facts: Option<&Facts>| {
-            let facts = facts.cloned().unwrap_or_default();
-            self.batch.push_back(Item { delivered, bytes: 0, facts });
-        };
-
-        let oldest = order.history(next).next();
-        let first_retained = oldest.map_or(order.position() + 1, |delivery| delivery.position);
-        if first_retained > next {
-            // Without this notice, the reader would wait forever for messages that are gone.
-            let last_missed = first_retained - 1;
-            let mut from = next;
-            if let Some(view) = take_view_before(&mut view, last_missed) {
-                if from <= view.position {
-                    push(Delivered::Missed { from, to: view.position }, None);
-                    from = view.position + 1;
-                }
-                push(Delivered::View(view), None);
-            }
-            push(Delivered::Missed { from, to: last_missed }, None);
-        }
-
         for delivery in order.history(next) {
+            self.replay_gap(next, delivery.position - 1, &mut view);
             if let Some(view) = take_view_before(&mut view, delivery.position) {
-                push(Delivered::View(view), None);
+                self.deliver(Delivered::View(view), 0);
             }
-            push(Delivered::Message(delivery.clone()), labels.facts_of(delivery));
+
+            // The size is 0, because the message has already counted as read.
+            let facts = labels.facts_of(delivery).cloned().unwrap_or_default();
+            self.push(Item { delivered: Delivered::Message(delivery.clone()), bytes: 0, facts });
+            next = delivery.position + 1;
         }
 
+        self.replay_gap(next, order.position(), &mut view);
         if let Some(view) = view {
-            push(Delivered::View(view), None);
+            self.deliver(Delivered::View(view), 0);
         }
+    }
+
+    /// Reports these positions as missed, if there are any. The reader would otherwise wait for them for ever.
+    fn replay_gap(&mut self, mut from: u64, to: u64, view: &mut Option<Arc<Installed>>) {
+        if from > to {
+            return;
+        }
+
+        if let Some(view) = take_view_before(view, to) {
+            if from <= view.position {
+                self.deliver(Delivered::Missed { from, to: view.position }, 0);
+                from = view.position + 1;
+            }
+            self.deliver(Delivered::View(view), 0);
+        }
+        self.deliver(Delivered::Missed { from, to }, 0);
     }
 }
 

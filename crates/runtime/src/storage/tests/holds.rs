@@ -10,6 +10,7 @@ const VIEW: u64 = 5;
 fn record_of(view: u64) -> Record {
     let mut record = Record { accepted: None, ..records(1).remove(0) };
     record.installed.view.number = view;
+    assert!(record.installed.view.len() > 1, "the holds are saved in one phase");
     record
 }
 

@@ -2,10 +2,11 @@
 
 use super::*;
 use roundelay_core::roles::{self, Plan, SIZE_MIN, Voter};
+use std::time::Duration;
 
 impl Random {
     pub(super) fn roles(&mut self) -> roles::Message {
-        match self.below(4) {
+        match self.below(5) {
             0 => return roles::Message::Zone(self.name()),
             1 => {
                 return roles::Message::Leaving(
@@ -13,6 +14,7 @@ impl Random {
                 );
             }
             2 => return roles::Message::Stopping { view: self.number(), position: self.number() },
+            3 => return roles::Message::SlowDisk(Duration::from_millis(self.below(9000) as u64)),
             _ => {}
         }
 

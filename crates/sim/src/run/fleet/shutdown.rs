@@ -95,7 +95,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         // Members without disks have lost their data, so the others may be too few.
-        let needs_all = self.explain_wait(&last).is_some()
+        let needs_all = self.has_old_member(&last)
             && last.members.iter().any(|member| !self.has_disk(member.id));
         if needs_all || 2 * self.stopped_disks(&last).len() <= last.len() {
             return self.restart_after_stop(&machines);
@@ -183,26 +183,15 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let continues = |run: &Self| run.view_number() > last.number;
-        if !self.wait_for(STANDSTILL_TIME, continues)?
-            && let Some(excuse) = self.explain_wait(last)
-        {
-            self.excuses.note(excuse);
+        if !self.wait_for(STANDSTILL_TIME, continues)? && self.has_old_member(last) {
+            self.excuses.note(Excuse::WaitBesideOldMember);
             self.restart_all(machines);
         }
         self.expect(CONTINUES, "a majority of the disks does not continue", continues)
     }
 
-    /// Returns the reason why a majority of this view may wait for the other machines, if there is one.
-    fn explain_wait(&self, view: &View) -> Option<Excuse> {
-        let scenario = self.scenario;
-        if view.members.iter().any(|member| scenario.machine(member.id) == Machine::Old) {
-            return Some(Excuse::WaitBesideOldMember);
-        }
-
-        let members = view.members.iter().map(|member| member.id);
-        let without_log: Vec<NodeId> = members.filter(|node| !scenario.has_log(*node)).collect();
-        let are_fixed = without_log.iter().all(|node| scenario.machine(*node) == Machine::Fixed);
-        (are_fixed && !without_log.is_empty()).then_some(Excuse::WaitBesideFixedMember)
+    fn has_old_member(&self, view: &View) -> bool {
+        view.members.iter().any(|member| self.scenario.machine(member.id) == Machine::Old)
     }
 
     fn restart_all(&mut self, machines: &[NodeId]) {

@@ -1,0 +1,74 @@
+//! Recoveries with `force`. The audit looks for every message that a remaining disk proves.
+
+use super::{on_fleet, under_load};
+use crate::{
+    fleet::{Setup, Storage},
+    judge::Excuse,
+    millis, secs,
+    trial::Trial,
+};
+
+fn needs_force(setup: Setup, faults: impl FnOnce(&mut Trial)) {
+    let excuses = under_load(setup, faults);
+    assert!(excuses.contains(&Excuse::NeedsForce), "{excuses:?}");
+}
+
+fn durable() -> Setup {
+    Setup { storage: Storage::Durable, ..Setup::of(3) }
+}
+
+#[test]
+fn force_follows_a_power_cut() {
+    needs_force(durable(), |Trial { fleet, .. }| {
+        fleet.wait(secs(5));
+        fleet.cut_power(0);
+        (1..3).for_each(|at| fleet.discard(at));
+    });
+}
+
+#[test]
+fn power_cut_follows_force() {
+    needs_force(durable(), |trial| {
+        (1..3).for_each(|at| trial.fleet.erase(at));
+        assert!(trial.recover());
+        (0..3).for_each(|at| trial.fleet.cut_power(at));
+    });
+}
+
+#[test]
+fn former_member_observes_during_force() {
+    let setup = Setup { has_records: false, latency: millis(60), ..Setup::of(8) };
+    needs_force(setup, |Trial { fleet, .. }| {
+        for at in 0..6 {
+            fleet.kill(at);
+            fleet.wait(secs(1));
+        }
+        fleet.erase(6);
+    });
+}
+
+#[test]
+fn two_of_five_survive_a_power_cut() {
+    needs_force(Setup { machines: 5, ..durable() }, |Trial { fleet, .. }| {
+        fleet.wait(secs(5));
+        (0..2).for_each(|at| fleet.cut_power(at));
+        (2..5).for_each(|at| fleet.discard(at));
+    });
+}
+
+#[test]
+fn machine_returns_after_a_restart_and_force() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.cut_power(2);
+        fleet.wait(secs(10));
+        (0..2).for_each(|at| fleet.cut_power(at));
+        fleet.start_all(&[0, 1]);
+
+        fleet.discard(0);
+        fleet.wait(secs(10));
+        let (at, request) = fleet.advised_force(1).unwrap();
+        fleet.force(at, request).unwrap();
+
+        fleet.start_all(&[2]);
+    });
+}

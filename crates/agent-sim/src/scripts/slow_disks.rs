@@ -1,0 +1,152 @@
+//! One slow disk stops nobody, and the group keeps the members that it cannot replace with better ones.
+
+use super::{before_start, on_fleet};
+use crate::{
+    fleet::{Fleet, Setup, Storage, calls},
+    millis, secs, trace,
+};
+use roundelay_client::{Schedule, Turn, api::v1};
+use std::time::Duration;
+
+const SLOW: Duration = secs(6);
+
+impl Fleet {
+    /// Runs a new job, and returns whether it has succeeded within two seconds.
+    fn runs_job_promptly(&mut self, at: usize) -> bool {
+        let began = trace::now();
+        let has_run = self.call(at, async move |client| {
+            let name = format!("job{}", began.as_millis());
+            let job = client.with_timeout(secs(20)).job(&name, Schedule::Every(secs(3600)));
+            let Ok(Turn::Due(guard)) = job.timezone("UTC").await else { return false };
+            guard.finish(0).await.is_ok()
+        });
+        has_run && trace::now() < began + secs(2)
+    }
+
+    /// Runs one job after the other for this time.
+    fn keep_busy(&mut self, at: usize, time: Duration) {
+        let end = trace::now() + time;
+        while trace::now() < end {
+            self.runs_job_promptly(at);
+            self.wait(millis(500));
+        }
+    }
+
+    fn view(&mut self, at: usize) -> u64 {
+        self.run(at, async {
+            let status = calls().await.unwrap().status(v1::StatusRequest::default()).await;
+            status.unwrap().into_inner().view
+        })
+    }
+}
+
+#[test]
+fn slow_member_observes_until_it_is_fit() {
+    for (slow, storage) in [(0, Storage::Durable), (2, Storage::DataDir)] {
+        on_fleet(Setup { storage, ..Setup::of(3) }, |fleet| {
+            let holder = fleet.hold(slow, "service");
+            fleet.wait(secs(3));
+            let view = fleet.view(1);
+
+            let began = trace::now();
+            fleet.slow_down_disk(slow, SLOW);
+            fleet.keep_busy(1, secs(13));
+            assert!(fleet.runs_job_promptly(1) && trace::now() < began + secs(15));
+            assert!(fleet.has_printed(1, &format!("the disk of {} needs", fleet.name(slow))));
+
+            fleet.wait(secs(60));
+            assert!(fleet.runs_job_promptly(slow) && holder.is_running());
+            assert_eq!(fleet.view(1), view + 1);
+
+            let findings = fleet.doctor(1).unwrap();
+            let named = format!("on {}: a small write", fleet.name(slow));
+            assert!(findings.iter().any(|it| it.contains(&named)), "{findings:?}");
+
+            fleet.heal();
+            fleet.wait(secs(30));
+            assert_eq!(fleet.view(1), view + 2);
+            assert!(holder.is_running());
+        });
+    }
+}
+
+#[test]
+fn fixed_member_waits_until_it_is_fit() {
+    on_fleet(Setup { has_key: false, ..Setup::of(3) }, |fleet| {
+        let view = fleet.view(0);
+        fleet.slow_down_disk(2, SLOW);
+        fleet.keep_busy(0, secs(40));
+        assert_eq!(fleet.view(0), view + 1);
+
+        fleet.heal();
+        fleet.lock(2, "afterwards");
+    });
+}
+
+#[test]
+fn group_keeps_a_slow_member_that_is_bearable_or_needed() {
+    let half_a_second = (3, &[2][..], millis(500));
+    let all_alike = (3, &[0, 1, 2][..], SLOW);
+    let no_majority = [(3, &[1, 2][..], SLOW), (2, &[1][..], SLOW)];
+
+    for (machines, slow, delay) in [half_a_second, all_alike].into_iter().chain(no_majority) {
+        on_fleet(Setup::of(machines), |fleet| {
+            let view = fleet.view(0);
+            for at in slow {
+                fleet.slow_down_disk(*at, delay);
+            }
+
+            fleet.keep_busy(0, secs(40));
+            assert_eq!(fleet.view(0), view, "{slow:?} of {machines} with {delay:?}");
+        });
+    }
+}
+
+#[test]
+fn slow_machine_takes_over_from_the_last_members() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.slow_down_disk(2, secs(4));
+        fleet.keep_busy(0, secs(20));
+        assert!(fleet.has_printed(2, "the disk of this machine needs"));
+
+        fleet.stop(&[0]);
+        fleet.stop(&[1]);
+        fleet.lock(2, "afterwards");
+    });
+}
+
+#[test]
+fn equally_slow_members_return_after_a_restart() {
+    on_fleet(Setup::of(3), |fleet| {
+        (0..3).for_each(|at| fleet.slow_down_disk(at, secs(4)));
+        fleet.kill(2);
+        fleet.wait(secs(5));
+
+        // The new instance learns that its disk is slow before it reaches the others.
+        let view = fleet.view(0);
+        fleet.cut_off(&[2]);
+        fleet.start(2);
+        fleet.wait(secs(30));
+        fleet.heal();
+        (0..3).for_each(|at| fleet.slow_down_disk(at, secs(4)));
+
+        fleet.wait(secs(40));
+        assert!(fleet.has_printed(2, "the disk of this machine needs"));
+        assert_eq!(fleet.view(0), view + 1);
+    });
+}
+
+#[test]
+fn member_with_less_storage_gets_its_place_back() {
+    before_start(Setup { storage: Storage::Durable, ..Setup::of(3) }, |fleet| {
+        fleet.set_storage(2, Storage::DataDir);
+        fleet.start_all(&[0, 1, 2]);
+        let view = fleet.view(0);
+
+        fleet.slow_down_disk(2, SLOW);
+        fleet.keep_busy(0, secs(20));
+        fleet.heal();
+        fleet.wait(secs(30));
+        assert_eq!(fleet.view(0), view + 2);
+    });
+}
