@@ -1,4 +1,4 @@
-//! Short labels for machines. Host names are long, and differ in few characters.
+//! Short labels and colors for machines. Host names are long, and differ in few characters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,16 +8,21 @@ const SEPARATORS: [char; 4] = ['-', '.', '_', ':'];
 
 /// The labels of the machines of one group. No two machines have the same one.
 #[derive(Debug, Default)]
-pub struct Labels(BTreeMap<String, String>);
+pub struct Labels {
+    short: BTreeMap<String, String>,
+    colors: BTreeMap<String, usize>,
+}
 
 impl Labels {
     /// Shortens long names: it drops their domain, then the parts that similar names share, and then their middle.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let mut labels = Self(names.into_iter().map(|name| (name.into(), name.into())).collect());
+        let short = names.into_iter().map(|name| (name.into(), name.into())).collect();
+        let mut labels = Self { short, colors: BTreeMap::new() };
+        labels.assign_colors(BTreeMap::new());
         labels.apply(without_domain);
 
         let mut families = BTreeMap::<&str, Vec<&str>>::new();
-        for (_, label) in labels.0.iter().filter(|(name, _)| is_long(name)) {
+        for (_, label) in labels.short.iter().filter(|(name, _)| is_long(name)) {
             families.entry(family(label)).or_default().push(label);
         }
         let distinct: BTreeMap<_, _> =
@@ -28,36 +33,56 @@ impl Labels {
         labels
     }
 
-    /// Makes new labels if these sorted names are not the known ones.
-    pub(super) fn update<'a>(&mut self, names: impl Iterator<Item = &'a str> + Clone) {
-        if !self.0.keys().eq(names.clone()) {
-            *self = Self::new(names);
+    /// Makes new labels if these sorted names are not the known ones. The machines that stay keep their colors.
+    pub fn update<'a>(&mut self, names: impl Iterator<Item = &'a str> + Clone) {
+        if !self.short.keys().eq(names.clone()) {
+            let before = std::mem::replace(self, Self::new(names));
+            self.assign_colors(before.colors);
         }
     }
 
     /// The label of a machine, or the name itself if it is unknown.
     pub fn of<'a>(&'a self, name: &'a str) -> &'a str {
-        self.0.get(name).map_or(name, String::as_str)
+        self.short.get(name).map_or(name, String::as_str)
+    }
+
+    /// The number of a machine's color, from 0. A screen maps it to its palette. Unknown machines share a further one.
+    pub fn color(&self, name: &str) -> usize {
+        let unused = || self.colors.values().max().map_or(0, |last| last + 1);
+        self.colors.get(name).copied().unwrap_or_else(unused)
     }
 
     /// Replaces the names in a sentence. Do not use this for a command, which needs whole names.
     pub fn in_text(&self, text: &str) -> String {
         let shorten = |word: &str| {
-            let name = word.trim_end_matches([' ', ',', ';', ':', '.']);
+            let name = word.trim_end_matches([' ', ',', ';', ':', '.', ')']);
             format!("{}{}", self.of(name), &word[name.len()..])
         };
         text.split_inclusive(' ').map(shorten).collect()
     }
 
+    /// Gives each new machine the first free color. A hash of the names would often give two of a small group the same one.
+    fn assign_colors(&mut self, mut colors: BTreeMap<String, usize>) {
+        colors.retain(|name, _| self.short.contains_key(name));
+        let taken: BTreeSet<usize> = colors.values().copied().collect();
+
+        // Shorter names come first, so that web2 precedes web10.
+        let mut new: Vec<_> = self.short.keys().filter(|it| !colors.contains_key(*it)).collect();
+        new.sort_by_key(|name| name.len());
+
+        colors.extend(new.into_iter().cloned().zip((0..).filter(|color| !taken.contains(color))));
+        self.colors = colors;
+    }
+
     /// Replaces each label by its shorter form, unless another machine has that label or would get it.
     fn apply(&mut self, shorten: impl Fn(&str) -> Option<String>) {
-        let shorter: Vec<_> = self.0.values().map(|label| shorten(label)).collect();
+        let shorter: Vec<_> = self.short.values().map(|label| shorten(label)).collect();
 
         let mut seen = BTreeSet::new();
-        let all = self.0.values().chain(shorter.iter().flatten());
+        let all = self.short.values().chain(shorter.iter().flatten());
         let ambiguous: BTreeSet<_> = all.filter(|label| !seen.insert(*label)).cloned().collect();
 
-        for (label, shorter) in self.0.values_mut().zip(shorter) {
+        for (label, shorter) in self.short.values_mut().zip(shorter) {
             if let Some(shorter) = shorter.filter(|it| !ambiguous.contains(it)) {
                 *label = shorter;
             }
@@ -166,6 +191,15 @@ mod tests {
 
         let names = "production1webserver production2webserver";
         assert_eq!(labels(names), names);
+    }
+
+    #[test]
+    fn each_machine_keeps_a_color_of_its_own() {
+        let mut labels = Labels::new(["p10", "p2", "p3"]);
+        assert_eq!(["p2", "p3", "p10"].map(|name| labels.color(name)), [0, 1, 2]);
+
+        labels.update(["p1", "p10", "p2", "p4"].into_iter());
+        assert_eq!(["p2", "p1", "p10", "p4", "p3"].map(|name| labels.color(name)), [0, 1, 2, 3, 4]);
     }
 
     #[test]
