@@ -44,6 +44,7 @@ mod store;
 pub(crate) mod tests;
 mod topic;
 mod types;
+mod usage;
 
 pub use membership::{Roster, SharedTables};
 pub use stamp::{Stamp, Version};
@@ -55,6 +56,8 @@ pub use types::{
     Status, Strategy, Ticket, Timer,
 };
 use types::{RANGES_MAX, WANT_BYTES, WANT_RUMORS};
+#[doc(hidden)]
+pub use usage::{Usage, is_internal};
 
 /// How many entries of a collection the checks of invariants read at most. They run after every
 /// input, also in simulations of thousands of nodes.

@@ -12,7 +12,7 @@ use crate::{
 };
 use roundelay_core::{
     Name, NodeId, Time, View, bootstrap,
-    gossip::{Gossip, Member},
+    gossip::{Gossip, Member, Usage},
     stack::{self, Status},
 };
 use std::{fmt, net::SocketAddr, sync::Arc};
@@ -208,6 +208,12 @@ impl Node {
     /// Like [`Node::status`], without the list of locks. The cost does not depend on their number.
     pub async fn brief_status(&self) -> Status {
         self.inspect(stack::Stack::brief_status).await
+    }
+
+    /// Returns the counters of gossip for the messages of users.
+    #[doc(hidden)]
+    pub async fn gossip_usage(&self) -> Usage {
+        self.inspect(|core| core.gossip().map(Gossip::usage).unwrap_or_default()).await
     }
 
     /// Returns the members of the network that this node has [joined](crate::Gossip::join), including itself. With

@@ -248,6 +248,10 @@ impl Gossip {
 
         if is_repaired {
             shared.counters.repaired.add();
+            if rumor.begins_user_message() {
+                shared.counters.user_repaired.add();
+            }
+
             repair.on_answer(from, arrival.request, rumor, cx);
             if membership.as_ref().is_none_or(|it| it.announces_repairs(cx.now())) {
                 forwarding.on_repaired(origin, shared, cx);
@@ -266,6 +270,9 @@ impl Gossip {
     fn on_duplicate(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
         let Self { forwarding, repair, membership, shared, .. } = self;
         shared.counters.duplicates.add();
+        if rumor.begins_user_message() {
+            shared.counters.user_duplicates.add();
+        }
 
         let mut was_requested = false;
         if let Some(retained) = shared.store.get_mut(rumor.origin, rumor.sequence) {

@@ -22,13 +22,15 @@ pub(super) struct Shared {
     compare_at: Option<Time>,
 }
 
-/// The counters of [`super::Status`].
+/// The counters of [`super::Status`] and [`super::Usage`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Counters {
     pub(super) received: Tally,
     pub(super) duplicates: Tally,
     pub(super) repaired: Tally,
     pub(super) ignored: Tally,
+    pub(super) user_duplicates: Tally,
+    pub(super) user_repaired: Tally,
 }
 
 impl Shared {
