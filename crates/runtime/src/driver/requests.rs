@@ -212,7 +212,10 @@ impl RequestHandler {
                 None => drop(reply.send(Ok(()))),
             },
             Request::Forget { member, reply } => drop(reply.send(self.forget(&member, executor))),
-            Request::AddNeighbor { name, address } => add_neighbor(name, address, executor),
+            Request::AddNeighbor { name, address } => {
+                self.shared.learn(&name);
+                add_neighbor(name, address, executor);
+            }
 
             // The node itself.
             Request::Inspect(read) => read(executor.stack()),
