@@ -16,7 +16,7 @@ use crate::{
     node::Node,
     plan::{Neighbors, Options},
     rumor::{UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
-    transport::Guest,
+    transport::{Guest, Profile},
 };
 use roundelay_core::gossip::Strategy;
 #[cfg(any(feature = "disk", feature = "recording"))]
@@ -123,6 +123,13 @@ impl Builder {
     #[cfg(feature = "tls")]
     pub fn credentials(mut self, credentials: crate::Credentials) -> Self {
         self.options.credentials = Some(credentials);
+        self
+    }
+
+    /// Refuses links to nodes whose profiles do not fit this one.
+    #[doc(hidden)]
+    pub fn profile(mut self, profile: Arc<dyn Profile>) -> Self {
+        self.options.profile = Some(profile);
         self
     }
 

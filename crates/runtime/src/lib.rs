@@ -142,6 +142,8 @@ pub use storage::{forget_group, remembers_group, set_group_aside};
 #[doc(hidden)]
 pub use storage::{other_owner, saved_addresses};
 pub use traffic::Traffic;
+#[doc(hidden)]
+pub use transport::Profile;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 
 /// Compiles the examples of the manual. The file is a link, so that the package contains it.

@@ -1,8 +1,14 @@
 //! A validated configuration, and its translation for the core.
 
 use crate::{
-    event::Event, host::net::Port, limits::Limits, mailbox::Mailbox, rumor::RumorItem,
-    security::Credentials, storage::members::Contact, transport::Guest,
+    event::Event,
+    host::net::Port,
+    limits::Limits,
+    mailbox::Mailbox,
+    rumor::RumorItem,
+    security::Credentials,
+    storage::members::Contact,
+    transport::{Guest, Profile},
 };
 use roundelay_core::{
     InstanceId, Name, NodeId,
@@ -48,6 +54,7 @@ pub(crate) struct Options {
     pub(crate) event_mailboxes: Vec<Arc<Mailbox<Event>>>,
     pub(crate) rumor_mailboxes: Vec<Arc<Mailbox<RumorItem>>>,
     pub(crate) guests: Option<mpsc::Sender<Guest>>,
+    pub(crate) profile: Option<Arc<dyn Profile>>,
 }
 
 /// The group that a node belongs to.

@@ -18,6 +18,7 @@ pub(crate) mod listener;
 pub(crate) mod outbox;
 mod pacer;
 mod patience;
+mod profile;
 pub(crate) mod queue;
 pub(crate) mod refusals;
 pub(crate) mod reverse;
@@ -28,6 +29,7 @@ mod tests;
 
 pub use failed::FailedLink;
 pub use guest::Guest;
+pub use profile::Profile;
 pub use refusals::RefusedCalls;
 
 use crate::security::tls::Tls;
@@ -51,12 +53,22 @@ pub(crate) struct Identity {
     pub(crate) listen: String,
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) admission: Admission,
+    pub(crate) profile: Option<Arc<dyn Profile>>,
 }
 
 impl Identity {
     /// Returns whether the node at the other end of `io` may use this name.
     fn admits(&self, io: &channel::Channel, name: &Name) -> bool {
         self.tls.as_ref().is_none_or(|tls| handshake::admits(tls, io, name))
+    }
+
+    fn profile_text(&self) -> String {
+        self.profile.as_ref().map(|profile| profile.text()).unwrap_or_default()
+    }
+
+    /// Returns whether the application accepts a peer with this profile.
+    fn accepts_profile(&self, peer: &Name, text: &str) -> bool {
+        text.is_empty() || self.profile.as_ref().is_none_or(|own| own.accepts(peer, text))
     }
 }
 

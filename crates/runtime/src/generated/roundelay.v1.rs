@@ -57,6 +57,9 @@ pub struct Hello {
     /// The origin of the group that the caller belongs to or observes, or 0.
     #[prost(fixed64, tag = "11")]
     pub used_origin: u64,
+    /// Describes the application of the caller. If both nodes have a profile, they only link if the two fit.
+    #[prost(string, tag = "12")]
+    pub profile: ::prost::alloc::string::String,
 }
 /// A group that others can join.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -102,6 +105,9 @@ pub struct Welcome {
     /// The origin of the group that the called node belongs to or observes, or 0.
     #[prost(fixed64, tag = "10")]
     pub used_origin: u64,
+    /// As in Hello. Empty if the caller has sent none.
+    #[prost(string, tag = "11")]
+    pub profile: ::prost::alloc::string::String,
 }
 /// The reason for refusing or ending a link.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -175,6 +175,7 @@ impl Connector {
             wants_link: callee.is_none() && self.me.admission.has_no_links(),
             has_doubts: callee.is_some_and(|callee| self.me.admission.strays.doubts(callee)),
             used_origin: self.me.admission.used_origin(),
+            profile: self.me.profile_text(),
         }
     }
 
@@ -203,6 +204,9 @@ impl Connector {
         }
         if let Some(reason) = self.me.admission.avoids(&welcome.name, welcome.used_origin) {
             return Err(DialError::Rejected(reason));
+        }
+        if !self.me.accepts_profile(&welcome.name, &welcome.profile) {
+            return Err(DialError::OtherProfile(welcome.name));
         }
 
         Ok((welcome, io, answers))
@@ -307,6 +311,8 @@ pub(super) enum DialError {
     Refused(String),
     #[error("the node there is called {0}")]
     OtherName(Name),
+    #[error("{0} runs another program, or has another list")]
+    OtherProfile(Name),
     #[error("its certificate is not valid for {0}")]
     OtherCertificate(Name),
     #[error("it does not trust this node; it may not have its key yet, or the clocks differ")]
@@ -469,7 +475,8 @@ impl Dialer {
             let _ = self.connector.events.try_send(LinkEvent::Absent(self.peer.id()));
         }
 
-        if reason.is_down() {
+        // The application explains a profile that it has refused.
+        if reason.is_down() || matches!(reason, DialError::OtherProfile(_)) {
             return;
         }
 

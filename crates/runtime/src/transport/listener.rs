@@ -307,7 +307,9 @@ impl Caller<'_> {
 
     /// Returns whether the connection stays open as a link after the welcome.
     fn becomes_link(&self, hello: &Hello) -> bool {
-        if hello.instance == self.me.instance {
+        if hello.instance == self.me.instance
+            || !self.me.accepts_profile(&hello.name, &hello.profile)
+        {
             return false;
         }
 
@@ -324,6 +326,8 @@ impl Caller<'_> {
             is_link,
             stance: self.me.admission.stance(hello),
             used_origin: self.me.admission.used_origin(),
+            // Callers without a profile may not accept such a long answer.
+            profile: if hello.profile.is_empty() { String::new() } else { self.me.profile_text() },
         });
 
         framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) })

@@ -34,7 +34,7 @@ use tokio::{
 };
 
 /// The maximum size of an answer, in bytes.
-pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;
+pub(crate) const ANSWER_BYTES_MAX: usize = 8 << 10;
 /// How long after a message the peer is pinged. A router may keep a connection open although the peer is gone.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the peer may stay silent after a ping. Bulk data contains further pings, so a link that makes progress

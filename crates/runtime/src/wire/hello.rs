@@ -35,6 +35,8 @@ pub(crate) struct Hello {
     pub(crate) has_doubts: bool,
     /// The origin of the group that the caller belongs to or observes, or 0.
     pub(crate) used_origin: u64,
+    /// The text of its [`Profile`](crate::Profile), or empty.
+    pub(crate) profile: String,
 }
 
 #[cfg(test)]
@@ -52,6 +54,7 @@ impl Hello {
             wants_link: false,
             has_doubts: false,
             used_origin: 0,
+            profile: String::new(),
         }
     }
 }
@@ -66,6 +69,8 @@ pub(crate) struct Welcome {
     pub(crate) stance: Stance,
     /// The origin of the group that the called node belongs to or observes, or 0.
     pub(crate) used_origin: u64,
+    /// The text of its [`Profile`](crate::Profile), or empty.
+    pub(crate) profile: String,
 }
 
 pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
@@ -85,6 +90,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         stays: hello.wants_link,
         doubts: hello.has_doubts,
         used_origin: hello.used_origin,
+        profile: hello.profile.clone(),
     }
 }
 
@@ -103,6 +109,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
         wants_link: hello.stays,
         has_doubts: hello.doubts,
         used_origin: hello.used_origin,
+        profile: hello.profile,
     })
 }
 
@@ -122,6 +129,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
             _ => String::new(),
         },
         used_origin: welcome.used_origin,
+        profile: welcome.profile.clone(),
     }
 }
 
@@ -143,6 +151,7 @@ pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
         is_link: welcome.stands,
         stance,
         used_origin: welcome.used_origin,
+        profile: welcome.profile.clone(),
     })
 }
 

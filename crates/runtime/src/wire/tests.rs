@@ -129,10 +129,17 @@ fn introductions_survive_encoding() {
         let other = others[2 * usize::from(reverse) + usize::from(has_doubts)].clone();
         let stance = callee.clone().map_or(other, Stance::YieldsTo);
 
-        let welcome =
-            Welcome { name: name.clone(), instance, is_link: wants_link, stance, used_origin: 7 };
+        let welcome = Welcome {
+            name: name.clone(),
+            instance,
+            is_link: wants_link,
+            stance,
+            used_origin: 7,
+            profile: "gossip".into(),
+        };
         let hello = Hello {
             used_origin: 7,
+            profile: "gossip".into(),
             name,
             instance,
             callee,

@@ -21,6 +21,7 @@ async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     let mut caller = Caller { io, answers };
     let me = Welcome {
         used_origin: 0,
+        profile: String::new(),
         name: name(PEER),
         instance: InstanceId(INSTANCE),
         is_link,
