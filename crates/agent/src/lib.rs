@@ -56,3 +56,4 @@ pub use options::Options;
 pub use picture::labels::Labels;
 pub use server::entrance::{GUESTS, accept};
 pub use state::AgentState;
+pub use status::order_wait::order_wait;

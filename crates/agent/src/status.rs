@@ -2,6 +2,7 @@
 
 mod absences;
 pub(crate) mod examine;
+pub(crate) mod order_wait;
 pub(crate) mod roster;
 
 use crate::{
@@ -10,6 +11,7 @@ use crate::{
     message_log::MessageLog,
     messages::repetition::member_without_ids,
 };
+use order_wait::order_wait;
 use roster::Roster;
 use roundelay::{Node, NodeId, PeerState, Time, core::node};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
@@ -22,8 +24,6 @@ use roundelay_program::output::OtherGroup;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// If an ordered message waits this long, the status names the member that delays it.
-const ORDER_WAIT_MIN: Duration = Duration::from_millis(100);
 /// How long the node may take to respond to a probe.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -87,7 +87,7 @@ impl StatusSource {
             order_wait: status
                 .order
                 .filter(|_| view > 0)
-                .and_then(|order| order_wait(node, order.waiting_for?)),
+                .and_then(|order| order_wait(node, &order)),
             changing,
             draining: self.drain.status(),
             joins_other: self.group.stray.other_group(),
@@ -231,11 +231,4 @@ fn awaited(status: &node::Status) -> &[NodeId] {
         (_, Some(change)) => &change.unheard,
         (_, None) => &[],
     }
-}
-
-/// The member that delays ordered messages, if the delay is unusually long.
-fn order_wait(node: &Node, (id, since): (NodeId, Time)) -> Option<v1::OrderWait> {
-    let waited = node.now().since(since);
-    let wait = v1::OrderWait { member: node.name_of(id), waited_ms: waited.as_millis() as u64 };
-    (waited >= ORDER_WAIT_MIN).then_some(wait)
 }

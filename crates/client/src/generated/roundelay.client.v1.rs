@@ -970,12 +970,21 @@ pub struct OtherGroup {
     #[prost(bool, tag = "3")]
     pub listed: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderWait {
     #[prost(string, tag = "1")]
     pub member: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub waited_ms: u64,
+    /// All members that the next message waits for. Version 0.1.3 and earlier set neither this nor the following fields.
+    #[prost(string, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The first messages that wait, in their order, without positions. A long payload is cut off.
+    #[prost(message, repeated, tag = "4")]
+    pub messages: ::prost::alloc::vec::Vec<Message>,
+    /// Number of all messages that wait.
+    #[prost(uint64, tag = "5")]
+    pub count: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MissingMember {
