@@ -18,7 +18,7 @@ use std::{num::ParseFloatError, path::PathBuf, time::Duration};
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
-/// The highest rate of generated messages per node and second.
+/// The highest rate of generated messages per peer and second.
 const RATE_MAX: f64 = 100_000.0;
 
 /// Locks, publish/subscribe and totally ordered messages for a group of machines, without a central server
@@ -27,7 +27,7 @@ const RATE_MAX: f64 = 100_000.0;
 #[command(after_help = "\
 Examples:
   roundelay demo --tour                   watch five processes survive faults
-  roundelay agent --name web1             start a group; in another terminal:
+  roundelay agent --data-dir data         start a group; in another terminal:
   roundelay lock nightly -- ./backup.sh   run a command on one machine at a time
   roundelay publish deploys 'web 2.1'     publish a message to every machine
   roundelay send 'config v7'              send one; all see the same order
@@ -84,12 +84,12 @@ pub(crate) enum Command {
 pub(crate) enum Program {
     /// Run the agent that makes this machine part of a group
     Agent(Agent),
-    /// Run a token ring, where the node with the token holds the lock
+    /// Run a token ring, where the peer with the token holds the lock
     Tokenring(Tokenring),
-    /// Spread messages to all nodes by gossip
+    /// Spread messages to all peers by gossip
     #[command(visible_alias = "gossiping")]
     Gossip(Gossip),
-    /// Run a multicast, where all nodes print the same sequence
+    /// Run a multicast, where all peers print the same sequence
     Multicast(Multicast),
     /// Run one node of the demo, controlled by `demo` over stdin
     #[command(hide = true)]
@@ -100,7 +100,7 @@ pub(crate) enum Program {
 pub(crate) enum ModeArg {
     /// The token always moves around the ring, and every hop is shown
     Circulate,
-    /// The token stays where it was last used until another node requests it
+    /// The token stays where it was last used until another peer requests it
     Rest,
 }
 
@@ -108,7 +108,7 @@ pub(crate) enum ModeArg {
 pub(crate) enum StrategyArg {
     /// Send along a spanning tree that forms as the first messages spread
     Tree,
-    /// Rumor mongering: a node stops forwarding a message with probability 1/k each time it reaches a node
+    /// Rumor mongering: a peer stops forwarding a message with probability 1/k each time it reaches a peer
     /// that already has it
     Rumor,
 }
@@ -135,18 +135,18 @@ pub(crate) struct Shared {
     pub(crate) record: Option<PathBuf>,
 }
 
-/// The file that lists the nodes, and the name of this node in it.
+/// The file that lists the peers, and the name of this peer in it.
 #[derive(Args)]
 pub(crate) struct Identity {
-    /// Name of this node in the file, as with --name
+    /// Name of this peer in the file, as with --name
     #[arg(value_name = "NAME", conflicts_with = "name")]
     node: Option<String>,
 
-    /// File that lists all nodes
+    /// File that lists all peers
     #[arg(long, visible_alias = "peers", value_name = "FILE", default_value = "machines.txt")]
     pub(crate) machines: PathBuf,
 
-    /// Name of this node in the file [default: ask for it]
+    /// Name of this peer in the file [default: ask for it]
     #[arg(long)]
     name: Option<String>,
 }
@@ -160,49 +160,51 @@ impl Identity {
 #[derive(Args)]
 #[command(after_help = "\
 Type these commands while it runs:
-  start         create the ring and its token; once, at any one node
+  start         create the ring and its token; once, at any one peer
+  start without p4,p5
+                the same, if they are absent; they join when they come
   lock          wait for the token and keep it
   unlock        pass the token on, or stop waiting
-  status        show what this node knows
-  ring          show the ring and its members
+  status        show what this peer knows
+  ring          show the peers in ring order
   help          list the commands
   quit          leave the ring
   force p4,p5   recover without a majority; only if p4, p5 are off for good
 
 Examples:
   roundelay tokenring
-      ask for the names; the nodes are in machines.txt
+      ask for the names; the peers are in machines.txt
   roundelay tokenring --name p1 --next p2
   printf 'start\\nlock\\nunlock\\n' | roundelay tokenring --name p1 --next p2
   roundelay tokenring --name p1 --next p2 --data-dir p1.data
       remember the ring across restarts
 
-machines.txt has one node per line: name host port, name host:port, or name host (port 7464). JSON \
+machines.txt has one peer per line: name host port, name host:port, or name host (port 7464). JSON \
 and CSV work, too.
 
-If a node dies or leaves, the ring closes around it. If it held the lock, the next node gets it when \
-the lease has expired. Without a majority of its members the ring waits.")]
+If a peer dies or leaves, the ring closes around it. If it held the lock, the next peer gets it when \
+the lease has expired. Without a majority of its peers the ring waits.")]
 pub(crate) struct Tokenring {
     #[command(flatten)]
     pub(crate) identity: Identity,
 
-    /// Node that gets the token after this one [default: ask for it]
+    /// Peer that gets the token after this one [default: ask for it]
     #[arg(long, value_name = "NAME")]
     pub(crate) next: Option<String>,
 
-    /// How the token moves; the node where you type `start` decides for the ring
+    /// How the token moves; the peer where you type `start` decides for the ring
     #[arg(long, value_enum, default_value_t = ModeArg::Circulate)]
     pub(crate) mode: ModeArg,
 
-    /// How long an idle node keeps a circulating token
+    /// How long an idle peer keeps a circulating token
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration)]
     pub(crate) hold: Duration,
 
-    /// How long an unreachable node keeps the lock; the node where you type `start` decides for the ring
+    /// How long an unreachable peer keeps the lock; the peer where you type `start` decides for the ring
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
     pub(crate) lease: Duration,
 
-    /// Remember the ring across restarts in this directory; each node needs its own
+    /// Remember the ring across restarts in this directory; each peer needs its own
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
 
@@ -212,7 +214,7 @@ pub(crate) struct Tokenring {
 
 #[derive(Args)]
 #[command(after_help = "\
-Type a text to send it to every node, or one of these commands:
+Type a text to send it to every peer, or one of these commands:
   /send TEXT        send TEXT, even if it begins with a slash
   /generate RATE    send RATE random messages per second
   /stop             stop sending random messages
@@ -220,30 +222,31 @@ Type a text to send it to every node, or one of these commands:
 
 Examples:
   roundelay gossip
-      ask for the names; the nodes are in machines.txt
-  roundelay gossip a --neighbors b,c
-  roundelay gossip --name a --neighbors b --strategy rumor --k 3 --generate 10
-  roundelay gossip --name a --join a
-      start a network that other nodes can join
-  roundelay gossip --name d --join a
-      join it through any of its nodes
-  roundelay gossip --name e --join 10.0.0.4 --listen 10.0.0.9 --group-key my.key
+      ask for the names; the peers are in machines.txt
+  roundelay gossip p1 --neighbors p2,p3
+  roundelay gossip p1 --neighbors p2 --strategy rumor --k 3 --generate 10
+  roundelay gossip p1 --join p1
+      start a network that other peers can join
+  roundelay gossip p2 --join p1
+      join it through any of its peers
+  roundelay gossip p9 --join 10.0.0.4:7001 --listen 10.0.0.9 \\
+      --group-key group.key
 
-Links work both ways, so only one of two neighbors has to name the other. With --join, nodes find \
-their neighbors themselves and replace those that die. Use --join on all nodes or on none.")]
+Links work both ways, so only one of two neighbors has to name the other. With --join, peers find \
+their neighbors themselves and replace those that die. Use --join on all peers or on none.")]
 pub(crate) struct Gossip {
     #[command(flatten)]
     pub(crate) identity: Identity,
 
-    /// Neighbors of this node, separated by commas; empty for none [default: ask for it]
+    /// Neighbors of this peer, separated by commas; empty for none [default: ask for it]
     #[arg(long, value_name = "A,B", num_args = 1)]
     pub(crate) neighbors: Option<String>,
 
-    /// Join the network through this node instead of naming neighbors
+    /// Join the network through this peer instead of naming neighbors
     #[arg(long, value_name = "NAME|HOST:PORT", conflicts_with = "neighbors")]
     pub(crate) join: Option<String>,
 
-    /// How messages spread; with either strategy, nodes also fetch what they missed
+    /// How messages spread; with either strategy, peers also fetch what they missed
     #[arg(long, value_enum, default_value_t = StrategyArg::Tree)]
     #[arg(default_value_if("k", ArgPredicate::IsPresent, "rumor"))]
     pub(crate) strategy: StrategyArg,
@@ -266,38 +269,40 @@ pub(crate) struct Gossip {
 
 #[derive(Args)]
 #[command(after_help = "\
-Type a text to send it to all nodes, or one of these commands:
+Type a text to send it to all peers, or one of these commands:
   /generate RATE    send RATE random messages per second
   /stop             stop sending random messages
+  /start without p4,p5
+                    start although they are absent; they join when they come
   /force p4,p5      recover without a majority; only if p4, p5 are off for good
   /peers  /clock  /queue  /history  /help  /quit
 
 Examples:
   roundelay multicast
-      ask for the name; the nodes are in peers.json
+      ask for the name; the peers are in peers.json
   roundelay multicast p1 --no-generate
   roundelay multicast p2 --generate 10 --output json
   roundelay multicast p2 --generate 10 --data-dir p2.data --durable
-      keep all messages, even if every node loses power
+      keep all messages, even if every peer loses power
 
 peers.json is [{\"name\": \"p1\", \"host\": \"127.0.0.1\", \"port\": 7001}, …] or \
 {\"p1\": \"127.0.0.1:7001\", …}. A machines.txt works, too.
 
-Messages flow once all nodes have connected. If a node dies, the others carry on; when it restarts, \
+Messages flow once all peers have connected. If a peer dies, the others carry on; when it restarts, \
 it receives what it missed.
 
 http://127.0.0.1:PORT/ shows the messages in a browser, and `roundelay chat --agent 127.0.0.1:PORT` \
-joins from another terminal. PORT is that of a node on this machine.")]
+joins from another terminal. PORT is that of a peer on this machine.")]
 pub(crate) struct Multicast {
-    /// Name of this node in the file, as with --name
+    /// Name of this peer in the file, as with --name
     #[arg(value_name = "NAME", conflicts_with = "name")]
     node: Option<String>,
 
-    /// Name of this node in the file [default: ask for it]
+    /// Name of this peer in the file [default: ask for it]
     #[arg(long)]
     name: Option<String>,
 
-    /// File that lists all nodes
+    /// File that lists all peers
     #[arg(long, visible_alias = "machines", value_name = "FILE", default_value = "peers.json")]
     pub(crate) peers: PathBuf,
 
@@ -313,21 +318,21 @@ pub(crate) struct Multicast {
     #[arg(long)]
     pub(crate) no_generate: bool,
 
-    /// Lease of the group: a shorter one detects dead nodes sooner; the first node in the file decides
+    /// Lease of the group: a shorter one detects dead peers sooner; the first peer in the file decides
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
     pub(crate) lease: Duration,
 
-    /// Remember the group across restarts in this directory; each node needs its own
+    /// Remember the group across restarts in this directory; each peer needs its own
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
 
-    /// Keep messages in the data directory, too. With this flag on every node, no delivered message is lost
+    /// Keep messages in the data directory, too. With this flag on every peer, no delivered message is lost
     /// even if all of them lose power. Each message then waits for two disk writes
     #[arg(long, requires = "data_dir")]
     pub(crate) durable: bool,
 
-    /// Continue without a node that has blocked delivery for this long. It rejoins when it keeps up again. More
-    /// than half of the nodes need this flag [default: wait for slow nodes]
+    /// Continue without a peer that has blocked delivery for this long. It rejoins when it keeps up again. More
+    /// than half of the peers need this flag [default: wait for slow peers]
     #[arg(long, value_name = "TIME", value_parser = evict_slow)]
     pub(crate) evict_slow: Option<Duration>,
 
@@ -343,7 +348,7 @@ impl Multicast {
 
 /// Parses the value of `--evict-slow`.
 fn evict_slow(text: &str) -> Result<Duration, String> {
-    let too_short = "this must be at least 2s, because nodes report their progress once a second";
+    let too_short = "this must be at least 2s, because peers report their progress once a second";
     let after = duration(text)?;
     if after >= EVICT_SLOW_MIN { Ok(after) } else { Err(too_short.into()) }
 }

@@ -6,6 +6,8 @@ mod item;
 mod link;
 mod page;
 mod plain;
+mod presence;
+mod queue;
 
 use crate::{
     args::{client::Call, tools::Chat},

@@ -1,8 +1,15 @@
 //! Shared parts of the three classic programs: their questions, and the commands that people type.
 
+pub(crate) mod absent;
+mod exercise;
 mod listing;
+mod waiting;
+mod wording;
 
+pub(crate) use exercise::Exercise;
 pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
+pub(crate) use waiting::{Wait, Waiting};
+pub(crate) use wording::{describe_change, describe_view, view_name};
 
 use crate::{
     args::Shared,
@@ -18,10 +25,11 @@ use roundelay_program::{
     files::{self, Peer, Peers},
     generator::Texts,
     node::{Context, check_recording, launch, refusing_link, with_record},
-    output::Output,
+    output::{Message, Output, Report, Reword as _, Rumor, escape},
 };
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 use tokio::time::timeout;
+use wording::{Wording, wrap};
 
 /// How long a prompt waits for earlier output to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
@@ -33,9 +41,46 @@ pub(crate) struct Console {
     pub(crate) input: Input,
     pub(crate) output: Output,
     pub(crate) shutdown: Shutdown,
+    pub(crate) wording: Arc<Wording>,
 }
 
 impl Console {
+    pub(crate) fn new(input: Input, output: Output, shutdown: Shutdown) -> Self {
+        let wording = Arc::new(Wording::new(input.has_editor()));
+        Self { input, output, shutdown, wording }
+    }
+
+    /// Prints an ordered message.
+    pub(crate) async fn show_message(&self, message: Message) {
+        if !self.input.has_editor() {
+            return self.output.verbatim().report(Report::Delivered(message)).await;
+        }
+
+        let Message { position, time, sender, text, .. } = message;
+        let margin = format!("{position:>5}  ");
+        let sender = self.wording.colored(&sender);
+        let time = format!("\x1b[2m(time {time})\x1b[0m");
+        let line = format!("\x1b[2m{margin}\x1b[0m{sender}: {}   {time}", escape(&text));
+        self.output.bytes((wrap(&line, margin.len()) + "\n").into()).await;
+    }
+
+    /// Prints a rumor.
+    pub(crate) async fn show_rumor(&self, rumor: Rumor) {
+        if !self.input.has_editor() {
+            return self.output.verbatim().report(Report::Rumor(rumor)).await;
+        }
+
+        let origin = self.wording.colored(&rumor.origin);
+        let line = rumor.describe().replacen(&escape(&rumor.origin), &origin, 1);
+        self.output.bytes((wrap(&line, 2) + "\n").into()).await;
+    }
+
+    /// Replaces the short names in a typed list with whole ones.
+    pub(crate) fn whole_names(&self, list: &str) -> String {
+        let names = self.wording.names();
+        split_names(list).map(|typed| names.whole(typed)).collect::<Vec<_>>().join(",")
+    }
+
     /// The output and the exit request, without the input.
     pub(crate) fn context(&self) -> Context {
         Context { output: self.output.clone(), shutdown: self.shutdown.clone() }
@@ -108,21 +153,45 @@ impl Console {
         }
     }
 
-    /// Starts the node called `name` and reports that it is ready.
+    /// Starts the node called `name` and reports that it is ready. From here on, the output is reworded.
     pub(crate) async fn start(
-        &self,
+        &mut self,
+        exercise: Exercise,
         peers: &Peers,
         name: &str,
         shared: &Shared,
         configure: impl FnOnce(Builder) -> Builder,
-    ) -> anyhow::Result<(Node, Events, Rumors)> {
+    ) -> anyhow::Result<(Node, Events, Rumors, Waiting)> {
         let Shared { listen, security, record, .. } = shared;
         record.as_deref().map(check_recording).transpose()?;
-        let configure = |builder| with_record(configure(builder), record.as_deref());
-        let started = launch(peers, name, listen.as_deref(), security, configure).await?;
-        self.context().ready(&started.0, peers, security).await;
-        Ok(started)
+
+        let exercise = Arc::new(exercise);
+        let configure =
+            |builder| with_record(configure(builder).profile(exercise.clone()), record.as_deref());
+        let (node, events, rumors) =
+            launch(peers, name, listen.as_deref(), security, configure).await?;
+
+        self.wording.names().learn(peers.list.iter().map(|peer| peer.name.as_str()));
+        self.output = self.output.reworded(self.wording.clone());
+        self.context().ready(&node, peers, security).await;
+        Ok((node, events, rumors, Waiting::new(exercise)))
     }
+}
+
+/// Reads the list of peers.
+pub(crate) fn read_peers(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
+    Peers::read(path, own).map_err(reworded)
+}
+
+/// Reads the list of peers for a program that makes a group of them.
+pub(crate) fn read_group(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
+    let peers = read_peers(path, own)?;
+    peers.check_group().map_err(reworded)?;
+    Ok(peers)
+}
+
+fn reworded(Usage(reason): Usage) -> Usage {
+    Usage(Wording::default().reword(&reason))
 }
 
 /// Looks up a name that the user has typed.
@@ -161,7 +230,7 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
     let parse = |name| Name::new(name).map_err(|_| format!("{name:?} is not a valid name"));
     let dead = split_names(names).map(parse).collect::<Result<Vec<Name>, String>>()?;
     if dead.is_empty() {
-        return Err("name the nodes that are switched off for good, separated by commas".into());
+        return Err("name the peers that are switched off for good, separated by commas".into());
     }
     if let Some(FailedLink { address, reason, .. }) = refusing_link(node, &dead) {
         return Err(format!("force refused: {address} still answers, but {reason}"));

@@ -5,32 +5,35 @@ mod setup;
 
 use crate::{
     args::Gossip,
-    classic::{Console, Listings, find, split_command, unknown_command},
+    classic::{Console, Exercise, Listings, Wait, Waiting, find, split_command, unknown_command},
     input::Command,
     outbox::{HINT, Outbox, Sent},
     report::{ClassicReport, RumorStatus},
 };
 use census::Census;
-use roundelay::{Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors, Topic};
+use roundelay::{
+    Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors, Topic,
+    core::gossip::is_internal,
+};
 use roundelay_client::address::Address;
 use roundelay_program::{
     files::Peers,
     generator::{Generator, Texts},
     node::{Monitor, Program, Timer},
-    output::{PeerState, Report, Rumor},
+    output::{PeerState, Rumor},
 };
 use setup::{Setup, Topology};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 use tokio::time::{sleep, timeout};
 
 const HELP: &str = "\
-TEXT              send TEXT to all nodes as a rumor
+TEXT              send TEXT to all peers as a rumor
 /send TEXT        the same, for a TEXT that begins with a slash
 /generate RATE    send RATE random rumors per second
 /stop             stop sending random rumors
-/register NAME    add a neighbor; write NAME HOST:PORT if the file does not list it
+/register NAME    add a neighbor; NAME HOST:PORT if the file does not list it
 /peers            show the neighbors and their states
-/nodes            count the nodes that rumors reach
+/nodes            count the peers that rumors reach
 /rumors           show the last rumors
 /status           show how many rumors were sent, received and missed
 /quit             leave
@@ -50,7 +53,8 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
     let Setup { peers, name, gossip, topology } = setup::ask(&args, &mut console).await?;
     let texts = console.ask_texts(args.words.as_deref()).await?;
     let configure = |builder: Builder| builder.gossip(gossip);
-    let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
+    let (node, events, rumors, waiting) =
+        console.start(Exercise::new("gossip"), &peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
     let publisher = node.clone();
     let shutdown = console.shutdown.clone();
@@ -67,7 +71,8 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
         async move { Ok(publisher.publish(Topic::default(), text).await.map(drop)?) }
     });
     let mut program = Gossiper {
-        monitor: Monitor::new(&node, &peers, &console.output),
+        monitor: Monitor::new(&node, &peers, &console.output).for_peer(false),
+        waiting,
         listings: Listings::new(&node, &peers),
         peers,
         topology,
@@ -91,6 +96,7 @@ struct Gossiper {
     console: Console,
     node: Node,
     monitor: Monitor,
+    waiting: Waiting,
     peers: Peers,
     listings: Listings,
     topology: Topology,
@@ -114,6 +120,8 @@ enum Step {
     Counted(String),
     /// It is time to check again whether the program is done.
     Confirm,
+    /// The line about the current wait is due.
+    Waiting,
     Command(Command),
 }
 
@@ -144,6 +152,7 @@ impl Program for Gossiper {
             sent = self.outbox.sent() => Step::Sent(sent),
             text = self.census.result() => Step::Counted(text),
             () = self.confirm.expired() => Step::Confirm,
+            () = self.waiting.due.expired() => Step::Waiting,
             command = self.console.input.command("/quit", full) => Step::Command(command),
         })
     }
@@ -159,6 +168,10 @@ impl Program for Gossiper {
             }
             Step::Counted(text) => self.console.output.line(text).await,
             Step::Confirm => {}
+            Step::Waiting => {
+                let wait = self.wait();
+                self.waiting.show(wait, &self.console).await;
+            }
             Step::Command(command) => {
                 if let Some(line) = self.outbox.on_command(command, &self.console).await? {
                     self.on_command(&line).await;
@@ -172,6 +185,7 @@ impl Program for Gossiper {
     async fn on_event(&mut self, event: Event) {
         match event {
             Event::Member { name, address, state } => {
+                self.console.wording.names().learn([name.as_str()]);
                 let id = self.monitor.book.learn(&name, address);
                 self.monitor.book.note(id, &name, state.into(), &self.console.output).await;
                 if state != MemberState::Alive {
@@ -192,8 +206,7 @@ impl Program for Gossiper {
         if self.console.output.is_human() {
             self.listings.publish();
         }
-        let absent: Vec<NodeId> =
-            neighbors.iter().copied().filter(|id| !self.monitor.book.is_up(*id)).collect();
+        let absent = self.absent(neighbors);
         if !absent.is_empty() {
             self.monitor.show_waiting(&absent).await;
         }
@@ -201,11 +214,34 @@ impl Program for Gossiper {
 }
 
 impl Gossiper {
+    fn absent(&self, neighbors: &[NodeId]) -> Vec<NodeId> {
+        neighbors.iter().copied().filter(|id| !self.monitor.book.is_up(*id)).collect()
+    }
+
+    fn wait(&self) -> Option<Wait> {
+        let is_alone = !self.monitor.book.is_any_up();
+        let rest = if is_alone {
+            "; your texts reach nobody yet"
+        } else {
+            "; the other neighbors get your texts"
+        };
+
+        match &self.topology {
+            Topology::Neighbors(neighbors) => {
+                Wait::for_ids(&self.absent(neighbors), &self.monitor, rest)
+            }
+            Topology::Network { first: false, contact } if is_alone => {
+                Wait::for_peers(vec![contact.clone()], rest)
+            }
+            Topology::Network { .. } => None,
+        }
+    }
+
     /// The number of our rumors that have probably reached no other node. 0 if there are no others.
     async fn unconfirmed(&self) -> usize {
         let alone = match &self.topology {
             Topology::Neighbors(neighbors) => neighbors.is_empty(),
-            Topology::Network { first } => *first && !self.monitor.book.is_any_up(),
+            Topology::Network { first, .. } => *first && !self.monitor.book.is_any_up(),
         };
         // A neighbor that has since left probably received them, but can no longer confirm it.
         let gone = self.had_neighbor && !self.monitor.book.is_any_up();
@@ -225,8 +261,12 @@ impl Gossiper {
             ("/peers", "") => self.on_peers().await,
             ("/nodes", "") => self.census.ask(),
             ("/rumors", "") => {
-                let rumors = self.recent.iter().cloned().collect();
-                self.console.output.report(ClassicReport::Rumors { rumors }).await;
+                let short = |it: &Rumor| Rumor {
+                    origin: self.console.wording.short(&it.origin),
+                    ..it.clone()
+                };
+                let rumors = self.recent.iter().map(short).collect();
+                self.console.output.verbatim().report(ClassicReport::Rumors { rumors }).await;
             }
             ("/status", "") => self.on_status().await,
             ("/help", "") => self.console.output.line(HELP).await,
@@ -237,10 +277,11 @@ impl Gossiper {
     /// Handles `/register` and returns the answer.
     async fn register(&mut self, node: &str) -> Result<String, String> {
         let Topology::Neighbors(neighbors) = &mut self.topology else {
-            let remedy = "start the new node with --join, too";
-            return Err(format!("with --join, nodes find their neighbors themselves; {remedy}"));
+            let remedy = "start the new peer with --join, too";
+            return Err(format!("with --join, peers find their neighbors themselves; {remedy}"));
         };
-        let (peer, address) = parse_neighbor(node, self.node.name().as_str(), &self.peers)?;
+        let node = self.console.wording.names().whole(node.trim()).to_owned();
+        let (peer, address) = parse_neighbor(&node, self.node.name().as_str(), &self.peers)?;
         if neighbors.contains(&peer.id()) {
             return Err(format!("{peer} is already a neighbor"));
         }
@@ -265,7 +306,7 @@ impl Gossiper {
             }
             return;
         }
-        if self.census.on_rumor(&rumor) {
+        if self.census.on_rumor(&rumor) || is_internal(&rumor.topic) {
             return;
         }
         let rumor = Rumor::from(rumor);
@@ -278,7 +319,7 @@ impl Gossiper {
             self.recent.pop_front();
         }
         self.recent.push_back(rumor.clone());
-        self.console.output.report(Report::Rumor(rumor)).await;
+        self.console.show_rumor(rumor).await;
     }
 
     async fn on_peers(&self) {
@@ -296,17 +337,18 @@ impl Gossiper {
 
     async fn on_status(&self) {
         let status = self.node.status().await.gossip.unwrap_or_default();
+        let usage = self.node.gossip_usage().await;
         let name = |(id, _): &(NodeId, bool)| self.monitor.name(*id);
         let report = RumorStatus {
             neighbors: status.neighbors.iter().map(name).collect(),
             waiting: self.outbox.waiting(),
             said: self.outbox.accepted,
             heard: self.received,
-            duplicates: status.duplicates,
-            repaired: status.repaired,
+            duplicates: usage.duplicates,
+            repaired: usage.repaired,
             missing: status.missing,
-            retained: status.retained,
-            retained_bytes: status.retained_bytes,
+            retained: usage.retained,
+            retained_bytes: usage.retained_bytes,
         };
         self.console.output.report(ClassicReport::RumorStatus(report)).await;
     }
@@ -330,7 +372,7 @@ impl Gossiper {
         let lost = self.unconfirmed().await;
         if lost > 0 {
             let message =
-                format!("no other node has confirmed {lost} of your rumors; they may be lost");
+                format!("no other peer has confirmed {lost} of your rumors; they may be lost");
             self.console.output.error(message).await;
         }
         self.console.context().leave(&self.node).await
@@ -344,7 +386,7 @@ fn parse_neighbor(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address
         return Err("/register needs a name: /register NAME, or /register NAME HOST:PORT".into());
     };
     if *name == own {
-        return Err(format!("{name} is this node itself; name a different one"));
+        return Err(format!("{name} is this peer itself; name a different one"));
     }
     let name = Name::new(name).map_err(|error| format!("{name:?} is not a name: {error}"))?;
     let address = match address {

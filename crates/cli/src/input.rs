@@ -4,7 +4,7 @@
 
 pub(crate) mod batches;
 
-use crate::terminal::Terminal;
+use crate::terminal::{StatusLine, Terminal};
 use anyhow::bail;
 use roundelay_program::{
     Usage,
@@ -104,11 +104,13 @@ impl Input {
     /// the line being edited.
     pub(crate) fn start(format: Format, terminal: &Terminal) -> (Self, Option<Printer>) {
         let edits = format == Format::Human && terminal.exists() && io::stdout().is_terminal();
-        let Some((editor, printer)) = edits.then(|| terminal.editor()).flatten() else {
+        let status = StatusLine::default();
+        let Some((editor, printer)) = edits.then(|| terminal.editor(status.clone())).flatten()
+        else {
             return (Self::plain(), None);
         };
         let (ask, asked) = blocking::channel();
-        let lines = spawn(QUEUE_MAX, move |read| edit_lines(editor, &asked, read));
+        let lines = spawn(QUEUE_MAX, move |read| edit_lines(editor, &status, &asked, read));
         (Self::new(Kind::Editor { ask, asked: false }, lines), Some(printer))
     }
 
@@ -137,6 +139,11 @@ impl Input {
     /// Whether the input is a script, which gets no prompts and runs one command at a time.
     pub(crate) fn is_script(&self) -> bool {
         matches!(self.kind, Kind::Script)
+    }
+
+    /// Whether input and output belong to a terminal with a line editor.
+    pub(crate) fn has_editor(&self) -> bool {
+        matches!(self.kind, Kind::Editor { .. })
     }
 
     /// Asks until the answer is valid; a script has one try. The user may quit: [`Cancelled`].
@@ -310,11 +317,15 @@ fn read_line<'a>(
 /// Reads a line with the editor for each prompt.
 fn edit_lines(
     mut editor: DefaultEditor,
+    status: &StatusLine,
     asked: &blocking::Receiver<String>,
     read: &mpsc::Sender<Received>,
 ) {
     while let Ok(prompt) = asked.recv() {
-        let line = match edit_line(&mut editor, &prompt) {
+        let edited = edit_line(&mut editor, &prompt);
+        status.on_enter();
+
+        let line = match edited {
             Ok(text) => {
                 if prompt == PROMPT && !text.trim().is_empty() {
                     let _ = editor.add_history_entry(&text);

@@ -12,6 +12,7 @@ mod input;
 mod key;
 mod manual;
 mod multicast;
+mod names;
 mod os;
 mod outbox;
 mod report;
@@ -168,7 +169,7 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
         output.stop_when_closed();
     }
 
-    let console = Console { input, output: output.clone(), shutdown };
+    let console = Console::new(input, output.clone(), shutdown);
     let ended = match program {
         Program::Agent(args) => {
             let read_settings = || config::values(&Cli::command());

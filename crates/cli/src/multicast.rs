@@ -1,53 +1,60 @@
 //! `roundelay multicast`: totally ordered messages among the peers of `peers.json`. Browsers and
 //! `roundelay chat` can connect to the port of a peer and take part.
 
+mod start;
+
 use crate::{
     args::{self, Multicast},
     classic::{
-        Console, Listings, Recovery, check_name, force, report_recovery, split_command,
-        unknown_command,
+        Console, Exercise, Listings, Recovery, Wait, Waiting, check_name, describe_change,
+        describe_view, force, read_group, report_recovery, split_command, unknown_command,
     },
     input::Command,
     outbox::{HINT, Outbox, Sent},
     report::{ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued},
+    screen::line::fit,
 };
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, ForceError, Gossip, Group, Guest, Installed,
     Lagged, Node, NodeId, Rumor, Rumors, Trigger, View, core::bootstrap,
 };
-use roundelay_agent::{AgentState, GUESTS, Options, accept};
+use roundelay_agent::{AgentState, GUESTS, Options, accept, order_wait};
 use roundelay_program::{
     files::Peers,
     generator::{Generator, Texts},
     node::{Monitor, Program, maybe, member_names, with_data_dir},
-    output::{Message, Report},
+    output::{Message, Report, join_with_and},
 };
+use start::Starter;
 use std::{ops::ControlFlow, pin::pin, sync::Arc};
 use tokio::sync::mpsc;
 
 const HELP: &str = "\
-TEXT              send TEXT to all nodes
-/send TEXT        the same, for a TEXT that begins with a slash
-/generate RATE    send RATE random messages per second
-/stop             stop sending random messages
-/peers            show the nodes and their states
-/clock            show the Lamport clocks of this node and the others
-/queue            show the messages that are not delivered yet
-/history          show the messages delivered so far
-/force p4,p5      recover without a majority; only if p4 and p5 are switched off for good
-/quit             leave
-view: the list of members, with a new number whenever a node joins, leaves or dies
-The words help, ?, quit and exit work without a slash, too.
-http://127.0.0.1:PORT shows the messages in a browser on this machine, and `roundelay chat --agent
-127.0.0.1:PORT` joins from another terminal. PORT is that of this node.";
+TEXT                  send TEXT to all peers
+/send TEXT            the same, for a TEXT that begins with a slash
+/start without p4,p5  start although they are absent; they join when they come
+/generate RATE        send RATE random messages per second
+/stop                 stop sending random messages
+/peers                show the peers and their states
+/clock                show the Lamport clocks of this peer and the others
+/queue                show the messages that are not delivered yet
+/history              show the messages delivered so far
+/force p4,p5          recover without a majority; only if they are off for good
+/quit                 leave
+Each message has its position, which is the same at all peers, and the Lamport time at which it was sent.
+view: the list of peers, with a new number whenever one joins, leaves or dies; after /start without or /force, \
+the numbers are B1, B2, and so on
+The words help, ?, quit and exit work without a slash, too.";
 
-const TOO_SLOW: &str = "this node was too slow, and the others continue without it; it rejoins once \
+/// The line about a waiting message has this many columns of its text.
+const PREVIEW_WIDTH: usize = 16;
+
+const TOO_SLOW: &str = "this peer was too slow, and the others continue without it; it rejoins once \
                         it keeps up, after a longer wait each time";
 
 /// Runs the program until the user ends it.
 pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result<()> {
-    let peers = Peers::read(&args.peers, args.name())?;
-    peers.check_group()?;
+    let peers = read_group(&args.peers, args.name())?;
     check_name(&peers, args.name(), &args.shared)?;
     if args.name().is_none() {
         console.introduce(&peers).await;
@@ -62,6 +69,8 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     let texts =
         if needs_texts { console.ask_texts(args.words.as_deref()).await? } else { Texts::Plain };
 
+    let has_data_dir = args.data_dir.is_some();
+    let exercise = Exercise::of_group("multicast", &peers, has_data_dir);
     let members = peers.list.iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);
     let (guests, incoming) = mpsc::channel(GUESTS);
@@ -72,7 +81,8 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         }
         with_data_dir(builder.gossip(Gossip::all_links()).guests(guests.clone()), args.data_dir)
     };
-    let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
+    let (node, events, rumors, waiting) =
+        console.start(exercise, &peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
     let deliveries = node.deliveries();
     open_port(&node, guests, &console).await;
@@ -85,8 +95,12 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         listings: Listings::new(&node, &peers),
         rumors,
         deliveries,
-        monitor: Monitor::new(&node, &peers, &console.output).with_group("/force"),
-        file: peers.file.clone(),
+        monitor: Monitor::new(&node, &peers, &console.output)
+            .with_group("/force")
+            .for_peer(has_data_dir),
+        starter: Starter::new(&node, &peers, has_data_dir).await,
+        waiting,
+        peers,
         outbox: outbox(&node, args.shared.stay, Generator::new(rate, texts)),
         node,
         state: Arc::clone(&state),
@@ -122,11 +136,13 @@ fn outbox(node: &Node, stay: bool, generator: Generator) -> Outbox {
 /// Opens the loopback port for browsers and chats. The group works even if that port is taken.
 async fn open_port(node: &Node, guests: mpsc::Sender<Guest>, console: &Console) {
     let address = node.listen_addr();
+    let local = format!("127.0.0.1:{}", address.port());
     if let Err(error) = accept(address, guests).await {
-        let local = format!("127.0.0.1:{}", address.port());
         let text = format!("browsers and `roundelay chat` cannot connect at {local}: {error}");
-        console.output.note(text).await;
+        return console.output.note(text).await;
     }
+
+    console.hint(&format!("the chat in a browser: http://{local}/")).await;
 }
 
 /// Parses the answer to "generate messages?".
@@ -146,8 +162,9 @@ struct Order {
     /// The state that browsers and other terminals see.
     state: Arc<AgentState>,
     monitor: Monitor,
-    /// The file that lists the nodes.
-    file: String,
+    peers: Peers,
+    starter: Starter,
+    waiting: Waiting,
     listings: Listings,
     /// Rumors carry the listings of other nodes.
     rumors: Rumors,
@@ -169,6 +186,9 @@ enum Step {
     Sent(Sent),
     Rumor(Result<Rumor, Lagged>),
     Recovered(Result<View, ForceError>),
+    Refused(bootstrap::StartError),
+    /// The line about the current wait is due.
+    Waiting,
     Command(Command),
 }
 
@@ -191,6 +211,8 @@ impl Program for Order {
             sent = self.outbox.sent() => Step::Sent(sent),
             Some(rumor) = self.rumors.next() => Step::Rumor(rumor),
             result = maybe(&mut self.recovery) => Step::Recovered(result),
+            error = self.starter.refused() => Step::Refused(error),
+            () = self.waiting.due.expired() => Step::Waiting,
             command = self.console.input.command("/quit", full) => Step::Command(command),
         })
     }
@@ -204,6 +226,11 @@ impl Program for Order {
             Step::Sent(sent) => self.outbox.on_sent(sent, &self.console.output).await,
             Step::Rumor(rumor) => self.on_rumor(rumor).await,
             Step::Recovered(result) => report_recovery(result, &self.console.output).await,
+            Step::Refused(error) => self.on_refused(&error).await,
+            Step::Waiting => {
+                let wait = self.wait().await;
+                self.waiting.show(wait, &self.console).await;
+            }
             Step::Command(command) => {
                 if let Some(line) = self.outbox.on_command(command, &self.console).await? {
                     self.on_command(&line).await;
@@ -222,11 +249,7 @@ impl Program for Order {
                 let text = format!("one of your messages was not delivered: {error}");
                 self.console.output.error(text).await;
             }
-            Event::Founding(bootstrap::Event::Refused(error)) => {
-                if let Some(reason) = refusal(&error) {
-                    self.console.output.error(format!("cannot start the group: {reason}")).await;
-                }
-            }
+            Event::Founding(bootstrap::Event::Refused(error)) => self.on_refused(&error).await,
             event => self.monitor.show_event(event).await,
         }
     }
@@ -237,14 +260,6 @@ impl Program for Order {
         let absent = self.node.status().await.founding.map(|bootstrap| bootstrap.absent);
         if let Some(absent) = absent.filter(|absent| !absent.is_empty()) {
             self.monitor.show_waiting(&absent).await;
-            let names: Vec<String> = absent.iter().map(|id| self.monitor.name(*id)).collect();
-            let names = names.join(" and ");
-            let file = &self.file;
-            let text = format!(
-                "the group starts once all nodes are there; to start without {names}, remove them from {file} on \
-                 every machine, and restart the programs"
-            );
-            self.console.output.note(text).await;
         }
     }
 }
@@ -260,6 +275,43 @@ impl Order {
         delivery.sender == self.node.name().id() && delivery.incarnation >= self.incarnation
     }
 
+    async fn wait(&self) -> Option<Wait> {
+        let status = self.node.brief_status().await;
+        if let Some(wait) = Wait::of_group(&status, &self.monitor, self.starter.without.command()) {
+            return Some(wait);
+        }
+        if self.monitor.view.is_none() {
+            let first = self.peers.list[0].name.to_string();
+            return Wait::for_peers(vec![first], " to reach all peers and start the group");
+        }
+
+        let wait = order_wait(&self.node, &status.order?)?;
+        let Some(next) = wait.messages.first() else {
+            return Wait::for_peers(wait.members, " to pass on earlier messages");
+        };
+
+        let sender = self.console.wording.short(&next.sender);
+        let text = fit(&String::from_utf8_lossy(&next.payload), PREVIEW_WIDTH);
+        let of_all = if wait.count > 1 { format!(" of {}", wait.count) } else { String::new() };
+        let rest = format!("; next{of_all} is {sender}: {} (time {})", text.trim_end(), next.time);
+        Wait::for_peers(wait.members, &rest)
+    }
+
+    fn describe_start(&self, view: &View) -> String {
+        let listed = self.peers.list.iter().map(|peer| &peer.name);
+        let absent = join_with_and(listed.filter(|name| view.position(name.id()).is_none()));
+        if absent.is_empty() {
+            return format!("all peers are connected: {}", member_names(view).join(", "));
+        }
+        format!("started without {absent}; {}", describe_view(view))
+    }
+
+    async fn on_refused(&self, error: &bootstrap::StartError) {
+        if let Some(reason) = refusal(error) {
+            self.console.output.error(format!("cannot start the group: {reason}")).await;
+        }
+    }
+
     async fn on_command(&mut self, line: &str) {
         match split_command(line) {
             ("/peers", "") => {
@@ -272,21 +324,39 @@ impl Order {
                 self.monitor.explain_wait().await;
             }
             ("/history", "") => self.on_history().await,
-            ("/force", names) => match force(&self.node, names) {
+            ("/force", names) => match force(&self.node, &self.console.whole_names(names)) {
                 Ok(recovery) => self.recovery = Some(recovery),
                 Err(reason) => self.console.output.error(reason).await,
             },
-            ("/help", "") => self.console.output.line(HELP).await,
+            ("/start", _) if self.monitor.view.is_some() || self.monitor.is_outside => {
+                self.console
+                    .output
+                    .error("the group has already started; absent peers join when they come")
+                    .await;
+            }
+            ("/start", words) => {
+                let answer = self.starter.on_command(words, &self.console).await;
+                self.console.output.answer(answer).await;
+            }
+            ("/help", "") => {
+                let local = format!("127.0.0.1:{}", self.node.listen_addr().port());
+                let chats = format!(
+                    "The chat in a browser: http://{local}/\nOn a full screen: roundelay chat --agent {local}"
+                );
+                self.console.output.line(format!("{HELP}\n{chats}")).await;
+            }
             _ => self.console.output.error(unknown_command(line, HELP)).await,
         }
     }
 
-    /// Until the group has started, compares the file of another node with the local one.
+    /// Until the group has started, handles the commands and the files of other peers.
     async fn on_rumor(&mut self, rumor: Result<Rumor, Lagged>) {
-        if self.monitor.view.is_none()
-            && let Ok(rumor) = rumor
-            && let Some(text) = self.listings.compare(&rumor)
-        {
+        let (None, Ok(rumor)) = (&self.monitor.view, rumor) else { return };
+
+        if !self.monitor.is_outside {
+            self.starter.on_rumor(&rumor);
+        }
+        if let Some(text) = self.listings.compare(&rumor) {
             let text = format!("{text}. The group starts only if all files are the same");
             self.console.output.line(text).await;
         }
@@ -329,17 +399,15 @@ impl Order {
         self.own_delivered += u64::from(self.is_own(delivery));
         self.position = delivery.position;
         let message = self.message(delivery);
-        self.console.output.report(Report::Delivered(message)).await;
+        self.console.show_message(message).await;
     }
 
     async fn on_view(&mut self, installed: &Installed) {
         let Installed { view, joins, loss, position: _ } = installed;
-        let shown = match self.monitor.describe_change(view) {
+        let shown = match describe_change(&self.monitor, view) {
             Some(change) => change,
-            None if *joins => {
-                format!("joined the group; view {}: {}", view.number, member_names(view).join(" "))
-            }
-            None => format!("all nodes are connected: {}", member_names(view).join(", ")),
+            None if *joins => format!("joined the group; {}", describe_view(view)),
+            None => self.describe_start(view),
         };
         let before = self.monitor.show_view(view, shown).await;
         if *loss {
@@ -373,18 +441,18 @@ impl Order {
         let own = self.outbox.waiting();
         if own > 0 && self.monitor.view.is_none() {
             let until =
-                if self.monitor.is_outside { "this node to join" } else { "the group to start" };
+                if self.monitor.is_outside { "this peer to join" } else { "the group to start" };
             let text = format!("{own} of your messages are waiting for {until}");
             return self.console.output.line(text).await;
         }
         let status = self.node.status().await.order.unwrap_or_default();
+        let name = |id: &NodeId| self.console.wording.short(&self.monitor.name(*id));
         let messages = status.queue.iter().map(|waiting| Queued {
             time: waiting.time,
-            sender: self.monitor.name(waiting.sender),
+            sender: name(&waiting.sender),
             sequence: waiting.sequence,
             text: String::from_utf8_lossy(&waiting.payload).into_owned(),
         });
-        let name = |id: &NodeId| self.monitor.name(*id);
         let now = self.node.now();
         let waiting_for = status.waiting_for.map(|(id, _)| name(&id));
         let waited_ms =
@@ -396,13 +464,14 @@ impl Order {
         });
         let messages = messages.collect();
         let queue = Queue { waiting_for, waited_ms, head, messages };
-        self.console.output.report(ClassicReport::Queue(queue)).await;
+        self.console.output.verbatim().report(ClassicReport::Queue(queue)).await;
     }
 
     async fn on_history(&self) {
         let history = self.node.history().await;
-        let messages = history.iter().map(|delivery| self.message(delivery)).collect();
-        self.console.output.report(ClassicReport::History { messages }).await;
+        let short = |it: Message| Message { sender: self.console.wording.short(&it.sender), ..it };
+        let messages = history.iter().map(|delivery| short(self.message(delivery))).collect();
+        self.console.output.verbatim().report(ClassicReport::History { messages }).await;
     }
 
     /// Sends what has been typed, and leaves.
@@ -427,7 +496,7 @@ impl Order {
         let lost = self.undelivered();
         if lost > 0 {
             let message = format!(
-                "{lost} of your messages were not delivered before this node left, and may be lost"
+                "{lost} of your messages were not delivered before this peer left, and may be lost"
             );
             self.console.output.error(message).await;
         }
@@ -440,11 +509,11 @@ fn refusal(error: &bootstrap::StartError) -> Option<&'static str> {
     use bootstrap::StartError as Error;
     match error {
         Error::OtherList => Some(
-            "the nodes have different peers.json files; list the same names in the same order on \
-             every node, then restart them",
+            "the peers have different peers.json files; list the same names in the same order on \
+             every peer, then restart them",
         ),
         Error::SharedSuccessor(..) | Error::LeftOut(_) => {
-            Some("a node uses a different order than the file; restart all nodes")
+            Some("a peer uses a different order than the file; restart all peers")
         }
         // The next event shows whether this peer takes part.
         Error::AlreadyStarted(_) | Error::GaveWay(_) | Error::Starting | Error::NoGroup => None,

@@ -17,7 +17,7 @@ const GENERATED_MAX: usize = 256;
 /// The time limit for sending the queued texts when the program exits.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 
-pub(crate) const HINT: &str = "type a text to send it to all nodes; help lists the commands";
+pub(crate) const HINT: &str = "type a text to send it to all peers; help lists the commands";
 
 /// The result of sending a text.
 pub(crate) type Sent = anyhow::Result<()>;
@@ -172,7 +172,7 @@ impl Outbox {
 
     fn push(&mut self, text: &str) -> Result<(), String> {
         if self.is_full() {
-            let remedy = "wait until the other nodes are connected";
+            let remedy = "wait until the other peers are connected";
             return Err(format!("{QUEUED_MAX} texts are already waiting; {remedy}"));
         }
         self.queue.push_back(text.to_owned());

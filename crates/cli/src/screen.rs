@@ -77,7 +77,7 @@ impl Screen {
         execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste)?;
 
         let terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?);
-        let is_monochrome = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let is_monochrome = crate::names::is_monochrome();
         Ok(Self { terminal, events: read()?, is_monochrome })
     }
 }

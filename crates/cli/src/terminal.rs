@@ -1,5 +1,9 @@
 //! Restores the settings of the terminal at the end.
 
+mod status_line;
+
+pub(crate) use status_line::StatusLine;
+
 use roundelay_program::output::Printer;
 use rustix::termios::{self, OptionalActions, Termios};
 use rustyline::{Config, DefaultEditor, ExternalPrinter as _};
@@ -25,12 +29,15 @@ impl Terminal {
     /// Creates a line editor, with a printer that prints above the edited line. Returns `None` if
     /// the terminal lacks the necessary features.
     #[expect(clippy::unused_self, reason = "only a caller that can restore the settings may edit")]
-    pub(crate) fn editor(&self) -> Option<(DefaultEditor, Printer)> {
+    pub(crate) fn editor(&self, status: StatusLine) -> Option<(DefaultEditor, Printer)> {
         // Pasted lines are separate commands.
         let config = Config::builder().bracketed_paste(false).build();
         let mut editor = DefaultEditor::with_config(config).ok()?;
         let mut printer = editor.create_external_printer().ok()?;
-        let print = move |text| printer.print(text).map_err(io::Error::other);
+        let print = move |text: String| match status.render(&text) {
+            Some(text) => printer.print(text).map_err(io::Error::other),
+            None => Ok(()),
+        };
         Some((editor, Box::new(print)))
     }
 
@@ -44,4 +51,10 @@ impl Terminal {
             let _ = writeln!(io::stdout());
         }
     }
+}
+
+/// The width of the terminal at standard output, if it has one.
+pub(crate) fn columns() -> Option<usize> {
+    let size = termios::tcgetwinsize(io::stdout()).ok()?;
+    (size.ws_col > 0).then_some(size.ws_col.into())
 }

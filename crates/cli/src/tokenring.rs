@@ -1,16 +1,18 @@
 //! `roundelay tokenring`: a lock for the peers of `machines.txt`.
 
-mod absent;
 mod announcements;
 mod setup;
 
 use crate::{
     args::Tokenring,
-    classic::{Console, Listing, Recovery, force, report_recovery, split_command, unknown_command},
+    classic::{
+        Console, Listing, Recovery, Wait, Waiting,
+        absent::{Absent, StartWithout},
+        describe_change, force, report_recovery, split_command, unknown_command, view_name,
+    },
     input::Command,
     report::{ClassicReport, LockReport, RingStatus, circle},
 };
-use absent::Absent;
 use announcements::{Announcements, FileDifference, LockState};
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{
@@ -33,19 +35,20 @@ use std::{
 use tokio::time::timeout;
 
 const HELP: &str = "\
-start        create the ring and its token; once, at any one node
-             (start without p4,p5: although they are absent; only if they are not running)
-lock         wait for the token and keep it: you have the lock
-unlock       release the lock, or stop waiting for it
-status       show where the token is and who wants the lock
-ring         show the members in ring order
-force p4,p5  recover without a majority; only if p4 and p5 are switched off for good
-help         show this text
-quit         leave the ring
-view: the list of members, with a new number whenever a node joins, leaves or dies
-fence: the number of a grant; it always grows, so a server can refuse a node that had the lock before";
+start                create the ring and its token; once, at any one peer
+start without p4,p5  the same, if p4 and p5 are absent; they join when they come
+lock                 wait for the token and keep it: you have the lock
+unlock               release the lock, or stop waiting for it
+status               show where the token is and who wants the lock
+ring                 show the peers in ring order
+force p4,p5          recover without a majority; only if p4, p5 are off for good
+help                 show this text
+quit                 leave the ring
+view: the list of peers, with a new number whenever one joins, leaves or dies; after start without or force, \
+the numbers are B1, B2, and so on
+fence: the number of a grant; it always grows, so a server can refuse a peer that had the lock before";
 
-const HINT: &str = "type start at one node when all are ready, then lock; help lists the commands";
+const HINT: &str = "type start at one peer when all are ready, then lock; help lists the commands";
 
 /// How long an exiting program waits for the release of its lock.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -53,13 +56,15 @@ const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
 /// Runs the program until the user ends it.
 pub(crate) async fn run(args: Tokenring, mut console: Console) -> anyhow::Result<()> {
     let setup = Setup::ask(&args, &mut console).await?;
-    let (node, events, rumors) = setup.start(&args, &console).await?;
-    if args.data_dir.is_none() {
-        node.allow_absent().await;
-    }
+    let (node, events, rumors, waiting) = setup.start(&args, &mut console).await?;
+    let has_data_dir = args.data_dir.is_some();
     console.hint(HINT).await;
     let mut ring = Ring {
-        monitor: Monitor::new(&node, &setup.peers, &console.output).with_group("force"),
+        monitor: Monitor::new(&node, &setup.peers, &console.output)
+            .with_group("force")
+            .for_peer(has_data_dir),
+        without: StartWithout::new("start without", &node, &setup.peers, has_data_dir).await,
+        waiting,
         announcements: Announcements::new(&node, rumors, Listing::of(&setup.peers)),
         differences: BTreeSet::new(),
         setup,
@@ -88,6 +93,8 @@ struct Ring {
     setup: Setup,
     args: Tokenring,
     absent: Absent,
+    without: StartWithout,
+    waiting: Waiting,
     starting: Option<BoxFuture<'static, Result<View, StartError>>>,
     recovery: Option<Recovery>,
     lock: Lock,
@@ -110,6 +117,8 @@ enum Step {
     Recovered(Result<View, ForceError>),
     /// `start` has waited long enough for absent nodes.
     Absent,
+    /// The line about the current wait is due.
+    Waiting,
     Granted(Result<Guard, LockError>, Instant),
     Lost,
     Command(Command),
@@ -137,6 +146,7 @@ impl Program for Ring {
             result = maybe(&mut self.recovery) => Step::Recovered(result),
             () = self.absent.due.expired() => Step::Absent,
             step = self.lock.changed(started) => step,
+            () = self.waiting.due.expired() => Step::Waiting,
             command = self.console.input.command("quit", pending) => Step::Command(command),
         })
     }
@@ -159,6 +169,10 @@ impl Program for Ring {
             Step::Started(Err(error)) => output.error(refusal(&error)).await,
             Step::Recovered(result) => report_recovery(result, output).await,
             Step::Absent => self.on_absent().await,
+            Step::Waiting => {
+                let wait = self.wait().await;
+                self.waiting.show(wait, &self.console).await;
+            }
             Step::Granted(grant, since) => self.on_grant(grant, since).await,
             Step::Command(Command::Line(line)) => {
                 self.on_command(line.trim()).await;
@@ -210,6 +224,31 @@ impl Ring {
             || matches!(self.lock, Lock::Waiting { .. })
     }
 
+    async fn wait(&self) -> Option<Wait> {
+        let status = self.node.brief_status().await;
+        if let Some(wait) = Wait::of_group(&status, &self.monitor, self.without.command()) {
+            return Some(wait);
+        }
+        if self.monitor.view.is_none() {
+            let is_starting = self.starting.is_some();
+            let event = if is_starting {
+                "all peers to agree to the start"
+            } else {
+                "any one peer to type start"
+            };
+            return Some(Wait::for_event(event));
+        }
+        if let Some(silent) = status.lock.and_then(|lock| lock.waiting_for) {
+            return Wait::for_ids(&[silent], &self.monitor, " to respond");
+        }
+
+        let Lock::Waiting { .. } = self.lock else { return None };
+        let mut holders = self.announcements.nodes_in(LockState::Holds);
+        holders.retain(|name| *name != self.setup.name);
+        Wait::for_peers(holders, " to release the lock")
+            .or_else(|| Some(Wait::for_event("the token to reach this peer")))
+    }
+
     async fn on_command(&mut self, line: &str) {
         if self.monitor.view.is_none()
             && let Some(absent) = self.absent.answer(line)
@@ -227,7 +266,7 @@ impl Ring {
                 self.starting = Some(async move { node.start_group().await }.boxed());
             }
             ("start", rest) if let Some(names) = rest.strip_prefix("without") => {
-                match absent::parse(names, &self.setup.name, &self.setup.peers) {
+                match self.without.parse(names, &self.console).await {
                     Ok(names) => self.start_without(names),
                     Err(reason) => output.error(reason).await,
                 }
@@ -236,7 +275,7 @@ impl Ring {
             ("unlock", "") => self.on_unlock().await,
             ("status", "") => self.on_status().await,
             ("ring", "") => self.on_ring().await,
-            ("force", names) => match force(&self.node, names) {
+            ("force", names) => match force(&self.node, &self.console.whole_names(names)) {
                 Ok(recovery) => self.recovery = Some(recovery),
                 Err(reason) => output.error(reason).await,
             },
@@ -282,9 +321,9 @@ impl Ring {
             }
             Lock::Free => {
                 if self.monitor.view.is_some() {
-                    self.console.hint(&self.announcements.describe_lock()).await;
+                    output.note("you are waiting for the token; unlock stops waiting").await;
                 } else if !self.monitor.is_outside {
-                    output.note("waiting for the ring to start; type start at any one node…").await;
+                    output.note("waiting for the ring to start; type start at any one peer…").await;
                 }
                 self.monitor.explain_wait().await;
                 self.announcements.announce(LockState::Waits);
@@ -388,14 +427,14 @@ impl Ring {
     }
 
     async fn on_view(&mut self, view: &View) {
-        let change = self.monitor.describe_change(view);
+        let change = describe_change(&self.monitor, view);
         let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&ring_order(view))));
         if let Some(before) = self.monitor.show_view(view, shown).await {
             let gone = before.members.iter().filter(|member| view.position(member.id).is_none());
             gone.for_each(|member| self.announcements.forget(member.name.as_str()));
         } else if view.lease != self.args.lease {
             let text = format!(
-                "this ring uses a lease of {:?}, from the node that started it; this node's --lease {:?} has no effect",
+                "this ring uses a lease of {:?}, from the peer that started it; this peer's --lease {:?} has no effect",
                 view.lease, self.args.lease
             );
             self.console.output.line(text).await;
@@ -474,7 +513,9 @@ fn ring_order(view: &View) -> Vec<String> {
 /// Describes a fence. After view 1 it is a long number, so its view and grant number are added.
 fn describe_fence(view: Option<&View>, fence: u64) -> String {
     match view.map(|view| (view.number, tokenring::grant_number(view, fence))) {
-        Some((view @ 2.., Some(number))) => format!("view {view}, no. {number}: fence {fence}"),
+        Some((view @ 2.., Some(number))) => {
+            format!("{}, no. {number}: fence {fence}", view_name(view))
+        }
         _ => format!("fence {fence}"),
     }
 }
@@ -490,23 +531,23 @@ fn refusal(error: &StartError) -> String {
             "{to} started the ring at the same time; its start counts, and there is nothing to do"
         ),
         StartError::OtherList => {
-            "cannot start the ring: the nodes have different machines.txt files; \
-             list the same names in the same order at every node, then restart them"
+            "cannot start the ring: the peers have different machines.txt files; \
+             list the same names in the same order at every peer, then restart them"
                 .into()
         }
         StartError::SharedSuccessor(first, second, next) => format!(
-            "cannot start the ring: {first} and {second} both have {next} as their next node; \
+            "cannot start the ring: {first} and {second} both have {next} as their next peer; \
              restart one of them with a different --next"
         ),
         StartError::LeftOut(names) => {
             let names: Vec<&str> = names.iter().map(Name::as_str).collect();
             format!(
-                "cannot start the ring: it would leave out {}; restart nodes with a different \
+                "cannot start the ring: it would leave out {}; restart peers with a different \
                  --next, so that one ring connects all of them",
                 names.join(", ")
             )
         }
-        StartError::NoGroup => "cannot start the ring: this node has stopped".into(),
+        StartError::NoGroup => "cannot start the ring: this peer has stopped".into(),
     }
 }
 

@@ -28,6 +28,7 @@ use crate::{Shutdown, args::Format, log, text::escape_lines};
 use bytes::Bytes;
 use serde::Serialize;
 use std::{
+    fmt::Debug,
     io::{self, Write},
     sync::Arc,
     thread,
@@ -66,6 +67,13 @@ pub struct Output {
     lines: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
+    wording: Option<Arc<dyn Reword>>,
+}
+
+/// Adapts the sentences that several programs share to the users of one program.
+pub trait Reword: Debug + Send + Sync {
+    /// Returns the text to print. `text` is escaped already.
+    fn reword(&self, text: &str) -> String;
 }
 
 /// Prints a text above the line that a user is typing.
@@ -85,7 +93,7 @@ impl Output {
             .spawn(move || writer::run(queue, printer, for_writer))
             .expect("the system can start a thread");
 
-        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared }
+        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared, wording: None }
     }
 
     /// Passes each line to `print`, in a task instead of a thread. So `print` must not block.
@@ -101,7 +109,13 @@ impl Output {
             }
         });
 
-        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared: Arc::default() }
+        Self {
+            format,
+            lines,
+            room: Arc::new(Semaphore::new(ROOM_KIB)),
+            shared: Arc::default(),
+            wording: None,
+        }
     }
 
     /// Captures the text output for a test.
@@ -109,6 +123,18 @@ impl Output {
     pub(crate) fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
         let (sender, lines) = std::sync::mpsc::channel();
         (Self::to(Format::Human, move |text| drop(sender.send(text))), lines)
+    }
+
+    /// Returns an output that rewords its texts for people. Do not use it for the texts of users.
+    #[must_use]
+    pub fn reworded(&self, wording: Arc<dyn Reword>) -> Self {
+        Self { wording: self.is_human().then_some(wording), ..self.clone() }
+    }
+
+    /// Returns an output that rewords nothing.
+    #[must_use]
+    pub fn verbatim(&self) -> Self {
+        Self { wording: None, ..self.clone() }
     }
 
     /// The request that ends the program early.
@@ -224,7 +250,11 @@ impl Output {
         }
     }
 
-    async fn send(&self, line: Line) {
+    async fn send(&self, mut line: Line) {
+        if let (Some(wording), Line::Out(text) | Line::Err(text)) = (&self.wording, &mut line) {
+            *text = wording.reword(text);
+        }
+
         let bytes = match &line {
             Line::Out(text) | Line::Err(text) => text.len(),
             Line::Bytes(bytes) => bytes.len(),

@@ -139,7 +139,7 @@ Examples:
       write group.key, readable only by you
   scp group.key web2:
       copy it to every machine
-  roundelay agent --name web1 --listen 10.0.0.4 --group-key group.key
+  roundelay agent --data-dir data --listen 10.0.0.4 --group-key group.key
 
 To replace the key of a running group, use a file that contains both keys. An agent presents the first \
 key and trusts both, and reads the file again every ten seconds:

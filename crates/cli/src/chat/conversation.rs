@@ -1,8 +1,10 @@
 //! The messages of a chat, in total order, and the texts that are being sent.
 
 use super::{
-    item::{Item, Message, Tick, pending_rows},
-    link::NEW_GROUP,
+    item::{Columns, Item, Message, Tick},
+    link::{NEW_GROUP, State},
+    presence::Presence,
+    queue::Queue,
 };
 use crate::screen::{sanitize, without_emoji_selectors};
 use ratatui::text::Line;
@@ -35,6 +37,12 @@ struct Row {
 /// The conversation and the visible part of it.
 #[derive(Default)]
 pub(super) struct Conversation {
+    pub(super) columns: Columns,
+    pub(super) presence: Presence,
+    /// The name of the agent, and the name under which its messages wait in the queue.
+    node: String,
+    sender: String,
+    queue: Queue,
     items: VecDeque<Item>,
     /// The number of the first item.
     first: u64,
@@ -63,14 +71,55 @@ impl Conversation {
         self.mark_join();
     }
 
+    /// Sets the name of the agent.
+    pub(super) fn set_node(&mut self, node: &str) {
+        self.node = sanitize(node);
+        self.columns.fit(0, 0, &self.node);
+    }
+
+    /// Updates the participants, the ticks and the waiting messages.
+    pub(super) fn on_state(&mut self, state: &State) {
+        let before = mem::replace(&mut self.presence, Presence::of(&state.members));
+        if before.is_unknown() {
+            // The colors are the same in every chat if they do not depend on who has spoken first.
+            self.columns = Columns::default();
+        }
+        self.columns.names.learn(self.presence.sorted().into_iter().map(|(name, _)| name));
+
+        let changes = self.presence.changes(&before);
+        if before.is_unknown() || !changes.is_empty() {
+            self.fit_columns();
+        }
+        for (change, names) in changes {
+            self.push(Item::Presence(change, names));
+        }
+
+        // A later delivery may have overtaken the state.
+        let wait = state.order_wait.as_ref().filter(|_| state.position >= self.last);
+        self.queue = wait.map(|wait| Queue::new(wait, &mut self.columns)).unwrap_or_default();
+        self.sender = sanitize(&state.sender);
+        self.set_stable(state.stable);
+    }
+
+    /// Measures all messages again, because a new name can change the short form of others.
+    fn fit_columns(&mut self) {
+        self.columns.fit(0, 0, &self.node);
+        for item in &self.items {
+            if let Item::Message(message) = item {
+                self.columns.fit(message.position, message.time, &message.sender);
+            }
+        }
+    }
+
     /// Adds an event of the total order.
-    pub(super) fn deliver(&mut self, kind: Kind, node: &str) {
+    pub(super) fn deliver(&mut self, kind: Kind) {
+        self.queue = Queue::default();
         match kind {
-            Kind::Message(message) => self.on_message(message, node),
+            Kind::Message(message) => self.on_message(message),
             Kind::Missed(v1::Missed { from, to, .. }) => {
                 self.last = to;
                 self.note(format!(
-                    "missed any messages at positions {from} to {to}: this agent does not store them any longer"
+                    "missed any messages at positions {from} to {to}: they are no longer stored here"
                 ));
             }
             Kind::Loss(v1::Loss { after, .. }) => {
@@ -90,11 +139,12 @@ impl Conversation {
         self.stable = 0;
     }
 
-    fn on_message(&mut self, message: v1::Message, node: &str) {
-        let v1::Message { position, sender, payload, .. } = message;
+    fn on_message(&mut self, message: v1::Message) {
+        let v1::Message { position, time, sender, payload, .. } = message;
         let text = sanitize(&String::from_utf8_lossy(&payload));
-        let here = sender == node;
         let sender = sanitize(&sender);
+        let here = sender == self.node;
+        self.columns.fit(position, time, &sender);
 
         let confirmed = self.own.iter().position(|own| own.position == Some(position));
         if let Some(index) = confirmed {
@@ -107,7 +157,7 @@ impl Conversation {
         }
         self.last = position;
         let tick = Tick::None;
-        let number = self.push(Item::Message(Message { position, sender, text, tick }));
+        let number = self.push(Item::Message(Message { position, time, sender, text, tick }));
         self.numbers.insert(position, number);
         if confirmed.is_some() {
             self.update_tick(number);
@@ -144,7 +194,7 @@ impl Conversation {
     }
 
     /// All members have the messages up to this position.
-    pub(super) fn set_stable(&mut self, position: u64) {
+    fn set_stable(&mut self, position: u64) {
         self.stable = position;
         for number in mem::take(&mut self.unstable) {
             self.update_tick(number);
@@ -202,7 +252,7 @@ impl Conversation {
     fn message(&self, position: u64) -> Option<&Message> {
         match self.item(*self.numbers.get(&position)?)? {
             Item::Message(message) => Some(message),
-            Item::Joined | Item::Note(_) => None,
+            Item::Joined | Item::Presence(..) | Item::Note(_) => None,
         }
     }
 
@@ -282,7 +332,8 @@ impl Conversation {
         let (number, position) = (self.first..before).rev().find_map(|number| {
             let Item::Message(message) = self.item(number)? else { return None };
             let matches = message.text.to_lowercase().contains(&text)
-                || message.sender.to_lowercase() == text;
+                || message.sender.to_lowercase() == text
+                || self.columns.names.short(&message.sender).to_lowercase() == text;
             matches.then_some((number, message.position))
         })?;
         self.found = Some(number);
@@ -303,12 +354,18 @@ impl Conversation {
         let mut rows = Vec::new();
         let mut bottom = self.bottom;
         if bottom.is_none() {
-            for own in self.own.iter().rev().filter(|own| own.delivered_at.is_none()) {
+            // Texts are sent one at a time, so only the first one can be in the queue.
+            let mut own = self.own.iter().filter(|own| own.delivered_at.is_none()).peekable();
+            own.next_if(|own| self.queue.contains(&self.sender, &own.text));
+            for own in own.rev() {
                 if rows.len() >= height {
                     break;
                 }
-                rows.extend(pending_rows(&own.text, width).into_iter().rev());
+                rows.extend(
+                    self.columns.pending(None, &self.node, &own.text, width).into_iter().rev(),
+                );
             }
+            rows.extend(self.queue.rows(&self.columns, width).into_iter().rev());
             bottom = self.end().checked_sub(1).map(|item| Row { item, below: 0 });
         }
 
@@ -332,7 +389,8 @@ impl Conversation {
     /// The rows of an item, at least one.
     fn rows(&self, number: u64, width: usize) -> Vec<Line<'static>> {
         let found = self.found == Some(number);
-        self.item(number).map_or_else(|| vec![Line::default()], |item| item.rows(width, found))
+        self.item(number)
+            .map_or_else(|| vec![Line::default()], |item| item.rows(&self.columns, width, found))
     }
 }
 
@@ -357,31 +415,35 @@ pub(super) mod tests {
 
     fn with_messages(count: u64) -> Conversation {
         let mut conversation = Conversation::default();
-        (1..=count).for_each(|n| conversation.deliver(message(n, "b", &format!("no {n}")), "a"));
+        conversation.set_node("a");
+        (1..=count).for_each(|n| conversation.deliver(message(n, "b", &format!("no {n}"))));
         conversation
     }
 
     #[test]
     fn confirmation_and_message_in_any_order() {
-        let mut conversation = Conversation::default();
+        let mut conversation = with_messages(0);
         conversation.submit("one");
         conversation.submit("two");
-        assert_eq!(shown(&conversation, 9), ["    …   one", "    …   two"]);
+        assert_eq!(shown(&conversation, 9), ["  …         a │ one", "  …         a │ two"]);
         // The message arrives before the confirmation.
-        conversation.deliver(message(1, "a", "one"), "a");
-        assert_eq!(shown(&conversation, 9), ["    1   a: one", "    …   two"]);
+        conversation.deliver(message(1, "a", "one"));
+        assert_eq!(shown(&conversation, 9), ["  1       1 a │ one", "  …         a │ two"]);
         conversation.on_sent(Ok(1));
-        assert_eq!(shown(&conversation, 9), ["    1✓  a: one", "    …   two"]);
+        assert_eq!(shown(&conversation, 9), ["  1 ✓     1 a │ one", "  …         a │ two"]);
         // The confirmation arrives first.
         conversation.on_sent(Ok(3));
-        conversation.deliver(message(2, "b", "two"), "a");
-        assert_eq!(shown(&conversation, 9), ["    1✓  a: one", "    2   b: two", "    …   two"]);
-        conversation.deliver(message(3, "a", "two"), "a");
-        assert_eq!(shown(&conversation, 9)[2..], ["    3✓  a: two"]);
+        conversation.deliver(message(2, "b", "two"));
+        assert_eq!(
+            shown(&conversation, 9),
+            ["  1 ✓     1 a │ one", "  2       2 b │ two", "  …         a │ two"]
+        );
+        conversation.deliver(message(3, "a", "two"));
+        assert_eq!(shown(&conversation, 9)[2..], ["  3 ✓     3 a │ two"]);
         // The text gets no position.
         conversation.submit("three");
         conversation.on_sent(Err("why\u{7}".into()));
-        assert_eq!(shown(&conversation, 9)[3..], ["    -   not confirmed: three (why\\u{7})"]);
+        assert_eq!(shown(&conversation, 9)[3..], ["not confirmed: three (why\\u{7})"]);
         assert_eq!(conversation.pending(), 0);
     }
 
@@ -391,30 +453,33 @@ pub(super) mod tests {
         let submit = |conversation: &mut Conversation, position| {
             conversation.submit("x");
             conversation.on_sent(Ok(position));
-            conversation.deliver(message(position, "a", "x"), "a");
+            conversation.deliver(message(position, "a", "x"));
         };
         submit(&mut conversation, 3);
         submit(&mut conversation, 4);
         conversation.set_stable(3);
-        assert_eq!(shown(&conversation, 3), ["    2   b: no 2", "    3✓✓ a: x", "    4✓  a: x"]);
+        assert_eq!(
+            shown(&conversation, 3),
+            ["  2       2 b │ no 2", "  3 ✓✓    3 a │ x", "  4 ✓     4 a │ x"]
+        );
         // An unknown stable position removes no ticks.
         conversation.set_stable(0);
-        assert_eq!(shown(&conversation, 2), ["    3✓✓ a: x", "    4✓  a: x"]);
+        assert_eq!(shown(&conversation, 2), ["  3 ✓✓    3 a │ x", "  4 ✓     4 a │ x"]);
         conversation.set_stable(5);
         submit(&mut conversation, 5);
-        assert_eq!(shown(&conversation, 2), ["    4✓✓ a: x", "    5✓✓ a: x"]);
+        assert_eq!(shown(&conversation, 2), ["  4 ✓✓    4 a │ x", "  5 ✓✓    5 a │ x"]);
         // The positions of the former group say nothing about this one.
         conversation.switch_group();
         submit(&mut conversation, 1);
-        assert_eq!(shown(&conversation, 1), ["    1✓  a: x"]);
+        assert_eq!(shown(&conversation, 1), ["  1 ✓     1 a │ x"]);
     }
 
     #[test]
     fn line_marks_start_of_chat() {
         for joined in [0, 2, 3] {
-            let mut conversation = Conversation::default();
+            let mut conversation = with_messages(0);
             conversation.join(joined);
-            (1..=3).for_each(|n| conversation.deliver(message(n, "b", "x"), "a"));
+            (1..=3).for_each(|n| conversation.deliver(message(n, "b", "x")));
             let rows = shown(&conversation, 9);
             assert!(rows[joined as usize].starts_with("── you joined here ──"), "{rows:?}");
             assert_eq!(rows.len(), 4);
@@ -425,25 +490,25 @@ pub(super) mod tests {
     fn scrolled_view_stays_in_place() {
         let mut conversation = with_messages(20);
         // This text takes two rows.
-        conversation.deliver(message(21, "b", "a text that is longer than its row"), "a");
-        let first_row = "   21   b: a text that is longer than";
-        assert_eq!(shown(&conversation, 2), [first_row, "        its row"]);
+        conversation.deliver(message(21, "b", "a text that is longer than its row"));
+        let first_row = " 21      21 b │ a text that is longer";
+        assert_eq!(shown(&conversation, 2), [first_row, "              │ than its row"]);
         conversation.scroll_up(1, WIDTH, 2);
-        assert_eq!(shown(&conversation, 2), ["   20   b: no 20", first_row]);
+        assert_eq!(shown(&conversation, 2), [" 20      20 b │ no 20", first_row]);
         conversation.scroll_up(3, WIDTH, 2);
-        let there = ["   17   b: no 17", "   18   b: no 18"];
+        let there = [" 17      17 b │ no 17", " 18      18 b │ no 18"];
         assert_eq!(shown(&conversation, 2), there);
-        conversation.deliver(message(22, "b", "new"), "a");
+        conversation.deliver(message(22, "b", "new"));
         assert_eq!(shown(&conversation, 2), there);
         assert_eq!(conversation.items_below(), 4);
         // Scrolling stops at the first row, and follows the end again when it gets there.
         conversation.scroll_up(1000, WIDTH, 2);
-        assert_eq!(shown(&conversation, 2), ["    1   b: no 1", "    2   b: no 2"]);
+        assert_eq!(shown(&conversation, 2), ["  1       1 b │ no 1", "  2       2 b │ no 2"]);
         for _ in 0..21 {
             conversation.scroll_down(1, WIDTH);
         }
-        conversation.deliver(message(23, "b", "newer"), "a");
-        assert_eq!(shown(&conversation, 1), ["   23   b: newer"]);
+        conversation.deliver(message(23, "b", "newer"));
+        assert_eq!(shown(&conversation, 1), [" 23      23 b │ newer"]);
         // Everything fits.
         conversation.scroll_up(1, WIDTH, 100);
         assert_eq!(conversation.items_below(), 0);
@@ -451,11 +516,11 @@ pub(super) mod tests {
 
     #[test]
     fn large_positions_leave_room() {
-        let mut conversation = Conversation::default();
-        conversation.deliver(message(1_234_567, "b", &"x".repeat(60)), "a");
+        let mut conversation = with_messages(0);
+        conversation.deliver(message(1_234_567, "b", &"x".repeat(20)));
         let rows = shown(&conversation, 9);
-        let indented = |count| format!("          {}", "x".repeat(count));
-        assert_eq!(rows, ["1234567   b:".into(), indented(30), indented(30)]);
+        assert_eq!(rows[0], format!("1234567    1234567 b │ {}", "x".repeat(17)));
+        assert_eq!(rows[1], "                     │ xxx");
     }
 
     #[test]
@@ -465,7 +530,7 @@ pub(super) mod tests {
         assert_eq!(search(false), Some(19));
         assert_eq!(search(true), Some(18));
         assert_eq!(search(false), Some(19));
-        assert!(shown(&conversation, 4).contains(&"   19   b: no 19".to_owned()));
+        assert!(shown(&conversation, 4).contains(&" 19      19 b │ no 19".to_owned()));
         assert_eq!(conversation.search("nowhere", false, WIDTH, 4), None);
     }
 
@@ -475,8 +540,8 @@ pub(super) mod tests {
         conversation.submit("first");
         conversation.switch_group();
         conversation.on_sent(Ok(1));
-        conversation.deliver(message(1, "a", "first"), "a");
-        assert_eq!(shown(&conversation, 1), ["    1✓  a: first"]);
+        conversation.deliver(message(1, "a", "first"));
+        assert_eq!(shown(&conversation, 1), ["  1 ✓     1 a │ first"]);
     }
 
     #[test]
@@ -484,12 +549,12 @@ pub(super) mod tests {
         let mut conversation = with_messages(10);
         conversation.scroll_up(5, WIDTH, 3);
         let more = ITEMS_MAX as u64 + 50;
-        (11..=more).for_each(|n| conversation.deliver(message(n, "b", "x"), "a"));
+        (11..=more).for_each(|n| conversation.deliver(message(n, "b", "x")));
         assert_eq!((conversation.items.len(), conversation.numbers.len()), (ITEMS_MAX, ITEMS_MAX));
         // The visible rows were dropped.
-        assert_eq!(shown(&conversation, 1), ["   51   b: x"]);
+        assert_eq!(shown(&conversation, 1), ["   51       51 b │ x"]);
         conversation.scroll_up(1, WIDTH, 3);
         conversation.scroll_down(1, WIDTH);
-        assert_eq!(shown(&conversation, 1), ["   54   b: x"]);
+        assert_eq!(shown(&conversation, 1), ["   54       54 b │ x"]);
     }
 }

@@ -12,23 +12,58 @@ use ratatui::{
     text::Line,
     widgets::Paragraph,
 };
+use roundelay_program::output::PeerState;
 use tui_input::Input;
 
 const PROMPT: &str = "> ";
+/// The list of participants must leave the texts this width.
+const TEXT_WIDTH_MIN: usize = 32;
 
 pub(super) fn draw(page: &mut Page, frame: &mut Frame<'_>) {
     // A low terminal shows the input first, then the hint, then the title.
     let [rest, input] = Layout::vertical([Fill(1), Length(1)]).areas(frame.area());
     let [rest, hint] = Layout::vertical([Fill(1), Length(1)]).areas(rest);
-    let [top, conversation] = Layout::vertical([Length(1), Fill(1)]).areas(rest);
+    let [top, rest] = Layout::vertical([Length(1), Fill(1)]).areas(rest);
 
-    frame.render_widget(title(&page.presence(), top.width.into()), top);
+    let list = participants(page, rest.height.into());
+    let list_width = list_width(page, &list, rest.width.into());
+    let [conversation, side] = Layout::horizontal([Fill(1), Length(list_width)]).areas(rest);
+
+    frame.render_widget(title(&page.title(list_width == 0), top.width.into()), top);
+    frame.render_widget(Paragraph::new(list), side);
     draw_conversation(page, frame, conversation);
     frame.render_widget(hint_line(page), hint);
     draw_input(&shown_input(&page.input), frame, input);
 }
 
+/// One row for each participant, as far as they fit.
+fn participants(page: &Page, height: usize) -> Vec<Line<'static>> {
+    let row = |(name, state): &(&str, PeerState)| {
+        let name = page.conversation.columns.name(name);
+        Line::from(match state {
+            PeerState::Up => vec!["  ● ".green(), name],
+            PeerState::Suspect => vec!["  ◌ ".yellow(), name],
+            PeerState::Down | PeerState::Left => vec!["  ○ ".dim(), name.not_bold().dim()],
+        })
+    };
+
+    let all = page.conversation.presence.sorted();
+    let shown = if all.len() > height { height.saturating_sub(1) } else { all.len() };
+    let more = (shown < all.len()).then(|| Line::from(format!("  +{}", all.len() - shown)).dim());
+    all[..shown].iter().map(row).chain(more).collect()
+}
+
+/// The width of the list of participants, or 0 if the title names them instead.
+fn list_width(page: &Page, list: &[Line<'_>], width: usize) -> u16 {
+    let needed = list.iter().map(Line::width).max().unwrap_or(0);
+    let fits = page.conversation.columns.width() + TEXT_WIDTH_MIN + needed <= width;
+    if fits && page.disconnected.is_none() { needed as u16 } else { 0 }
+}
+
 fn draw_conversation(page: &mut Page, frame: &mut Frame<'_>, area: Rect) {
+    let [heading, area] = Layout::vertical([Length((area.height > 2).into()), Fill(1)]).areas(area);
+    frame.render_widget(page.conversation.columns.heading(), heading);
+
     let width = usize::from(area.width);
     let height = usize::from(area.height);
 
@@ -73,7 +108,6 @@ mod tests {
         screen,
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
-    use roundelay_program::output::PeerState;
     use tokio::sync::mpsc::{Receiver, channel};
 
     fn page() -> (Page, Receiver<String>) {
@@ -130,10 +164,25 @@ mod tests {
         type_in(&mut page, "o");
 
         let (rows, cursor) = screen::drawn(80, 24, |frame| draw(&mut page, frame));
-        assert_eq!(rows[0], "web1 · online: web1, web2, web3");
-        assert!(rows[1].starts_with("── you joined here ──"));
-        assert_eq!(rows[2..4], ["    1   web2: hello", "    …   hi"]);
+        assert_eq!(rows[0], "web1 · 3 online");
+        assert_eq!(rows[1], format!("{:74}● web1", "  # Lamport"));
+        assert!(rows[2].starts_with("── you joined here ──"));
+        assert_eq!(rows[3], format!("{:74}● web3", "  1       1 web2 │ hello"));
+        assert_eq!(rows[4], "  …         web1 │ hi");
         assert_eq!((rows[23].as_str(), cursor), ("> more", 4));
+    }
+
+    #[test]
+    fn arrivals_and_departures_are_shown() {
+        use PeerState::{Down, Left, Suspect, Up};
+        let (mut page, _sent) = page();
+        for states in [[Up, Up, Down], [Up, Suspect, Up], [Up, Up, Up], [Up, Left, Down]] {
+            page.on_update(state(true, states));
+        }
+
+        let rows = drawn(&mut page, 56, 24);
+        let rows: Vec<&str> = rows[3..7].iter().map(|row| row.trim()).collect();
+        assert_eq!(rows, ["→ │ web3 joined", "← │ web2 left", "← │ web3 went offline", ""]);
     }
 
     #[test]
@@ -144,7 +193,7 @@ mod tests {
         assert_eq!(hint(&mut page), "delivery is waiting for web2");
         page.on_update(state(false, [PeerState::Up, PeerState::Down, PeerState::Down]));
         assert_eq!(hint(&mut page), "no majority: messages are not delivered without web2, web3");
-        assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · offline: web2, web3 · online: web1");
+        assert_eq!(drawn(&mut page, 56, 24)[0], "web1 · 2 offline: web2, web3 · 1 online: web1");
         page.on_update(Update::Disconnected("it has ended".into()));
         assert_eq!(hint(&mut page), "reconnecting: it has ended");
         assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · disconnected");
@@ -267,7 +316,10 @@ mod tests {
         assert_eq!(sent.try_recv().unwrap(), text);
 
         page.on_update(Update::Delivered(message(1, "web2", text)));
-        assert_eq!(drawn(&mut page, 80, 24)[2..4], ["    1   web2: I ❤ you", "    …   I ❤ you"]);
+        assert_eq!(
+            drawn(&mut page, 80, 24)[3..5],
+            ["  1       1 web2 │ I ❤ you", "  …         web1 │ I ❤ you"]
+        );
 
         type_in(&mut page, "/search ❤\u{fe0f}\n");
         assert!(page.hint().1.starts_with("found at 1"));
@@ -305,6 +357,6 @@ mod tests {
     fn long_title_is_marked_as_cut() {
         let (mut page, _sent) = page();
         page.on_update(state(true, [PeerState::Up; 3]));
-        assert_eq!(drawn(&mut page, 20, 24)[0], "web1 · online: web1…");
+        assert_eq!(drawn(&mut page, 20, 24)[0], "web1 · 3 online: we…");
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
-    api::v1::delivery::Kind,
+    api::v1::{OrderWait, delivery::Kind},
     connection::{Agent, NoAgent},
     link::{self, Patience, Target},
     streams::{BATCH_MAX, Batch, Item, Notice, order},
@@ -62,6 +62,11 @@ pub(super) struct State {
     pub(super) quorum: bool,
     /// All members have the messages up to this position. 0 if unknown.
     pub(super) stable: u64,
+    /// The last position that the agent has delivered.
+    pub(super) position: u64,
+    pub(super) order_wait: Option<OrderWait>,
+    /// The member that sends the messages of this chat: the agent itself, unless it observes.
+    pub(super) sender: String,
     pub(super) waiting_for: Vec<String>,
     pub(super) members: Vec<MemberLine>,
 }
@@ -179,10 +184,17 @@ impl Session {
             let status = calls::status(agent).await?;
             let members = calls::members(agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();
-            let view = status.view;
-            let quorum = status.quorum;
             let stable = status.stable;
-            let state = State { view, quorum, stable, waiting_for: status.waiting_for, members };
+            let state = State {
+                view: status.view,
+                quorum: status.quorum,
+                stable,
+                position: status.position,
+                order_wait: status.order_wait,
+                sender: if status.through.is_empty() { status.node } else { status.through },
+                waiting_for: status.waiting_for,
+                members,
+            };
             self.update(Update::State(state)).await;
             let pause =
                 if (1..last).contains(&stable) { FAST_POLL_INTERVAL } else { POLL_INTERVAL };

@@ -4,10 +4,7 @@ use super::{
     conversation::Conversation,
     link::{QUEUE_FULL, State, Update},
 };
-use crate::{
-    report::{MemberLine, Role},
-    screen::{self, sanitize},
-};
+use crate::{report::Role, screen::sanitize};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use roundelay_program::output::{PeerState, escape};
 use std::{collections::VecDeque, ops::ControlFlow};
@@ -20,13 +17,17 @@ const LINE_BYTES_MAX: usize = 16 << 10;
 const HISTORY_MAX: usize = 100;
 
 const HELP: &str = "\
-/search TEXT      find the last message that contains TEXT, or whose sender does
-/search           find the match before that
-PageUp, PageDown  scroll through the messages; Esc returns to the end
-Up, Down          recall the lines that you typed before
-Tab               complete a command or a member's name
-/quit             leave, like Ctrl-C and Ctrl-D; the agent keeps running
-Anything else is sent: … means on its way, ✓ delivered, ✓✓ delivered at all members.";
+/search TEXT  find the last match
+/search       find the match before that
+PageUp, Esc   scroll back, and return to the end
+Up, Down      recall the lines that you typed
+Tab           complete a command or a name
+/quit         close this screen, like Ctrl-C
+#             the position, equal everywhere
+Lamport       the sender's logical clock
+…             the message waits for its turn
+✓ and ✓✓      it has arrived here, and everywhere
+● ◌ ○         online, silent, offline";
 
 const COMMANDS: [&str; 3] = ["/help", "/quit", "/search"];
 
@@ -37,7 +38,7 @@ pub(super) struct Page {
     node: String,
     state: Option<State>,
     /// The reason if the chat is disconnected.
-    disconnected: Option<String>,
+    pub(super) disconnected: Option<String>,
     texts: Sender<String>,
     pub(super) input: Input,
     history: VecDeque<String>,
@@ -76,15 +77,16 @@ impl Page {
                 if self.node.is_empty() {
                     self.conversation.join(position);
                 }
+                self.conversation.set_node(&node);
                 self.node = node;
                 self.disconnected = None;
             }
-            Update::Delivered(kind) => self.conversation.deliver(kind, &self.node),
+            Update::Delivered(kind) => self.conversation.deliver(kind),
             Update::NewGroup => {
                 self.conversation.switch_group();
             }
             Update::State(state) => {
-                self.conversation.set_stable(state.stable);
+                self.conversation.on_state(&state);
                 self.state = Some(state);
             }
             Update::Sent(sent) => self.conversation.on_sent(sent),
@@ -156,7 +158,8 @@ impl Page {
         let known: Vec<String> = if is_command {
             COMMANDS.map(str::to_owned).into()
         } else {
-            members.map(|line| escape(&line.name)).collect()
+            let names = &self.conversation.columns.names;
+            members.map(|line| escape(names.short(&line.name).trim_start_matches('…'))).collect()
         };
         let matches: Vec<String> = known.into_iter().filter(|one| one.starts_with(&word)).collect();
         let Some(first) = matches.first() else { return };
@@ -324,13 +327,15 @@ impl Page {
             return Some(format!("reconnecting: {}", sanitize(reason)));
         }
         let state = self.state.as_ref()?;
-        let silent = state.names(|it| it.role == Role::Member && it.state != PeerState::Up);
+        let silent =
+            state.members.iter().filter(|it| it.role == Role::Member && it.state != PeerState::Up);
+        let silent = self.list(silent.map(|it| &it.name));
         if state.view == 0 && !state.waiting_for.is_empty() {
-            let names = screen::list(&state.waiting_for);
+            let names = self.list(&state.waiting_for);
             return Some(format!("the group starts once these have joined: {names}"));
         }
         if state.view == 0 {
-            return Some("this agent is not in the group at the moment; it is rejoining".into());
+            return Some("not in the group at the moment; rejoining…".into());
         }
         if !state.quorum {
             return Some(format!("no majority: messages are not delivered without {silent}"));
@@ -338,25 +343,34 @@ impl Page {
         (!silent.is_empty()).then(|| format!("delivery is waiting for {silent}"))
     }
 
-    /// Lists the members that are online and offline.
-    pub(super) fn presence(&self) -> String {
-        let node = sanitize(&self.node);
+    /// Counts the participants that are online and offline, and can name them.
+    pub(super) fn title(&self, with_names: bool) -> String {
+        let names = &self.conversation.columns.names;
+        let node = names.short(&sanitize(&self.node)).to_owned();
         if self.disconnected.is_some() {
             return format!("{node} · disconnected");
         }
-        let Some(state) = &self.state else { return node };
-        let here = state.names(|it| it.state == PeerState::Up);
-        let absent = state.names(|it| it.state != PeerState::Up);
-        // The longer list comes last, because it may be cut off.
-        let absent = if absent.is_empty() { absent } else { format!(" · offline: {absent}") };
-        format!("{node}{absent} · online: {here}")
-    }
-}
 
-impl State {
-    /// Lists the members that match a predicate.
-    fn names(&self, matches: fn(&MemberLine) -> bool) -> String {
-        screen::list(self.members.iter().filter(|line| matches(line)).map(|line| &line.name))
+        let all = self.conversation.presence.sorted();
+        let part = |word: &str, states: &[PeerState]| {
+            let matching = all.iter().filter(|(_, state)| states.contains(state));
+            let matching: Vec<&str> = matching.map(|(name, _)| names.short(name)).collect();
+            match matching.len() {
+                0 => String::new(),
+                count if with_names => format!(" · {count} {word}: {}", matching.join(", ")),
+                count => format!(" · {count} {word}"),
+            }
+        };
+
+        // The longest list comes last, because it may be cut off.
+        let offline = part("offline", &[PeerState::Down, PeerState::Left]);
+        let silent = part("silent", &[PeerState::Suspect]);
+        format!("{node}{offline}{silent}{}", part("online", &[PeerState::Up]))
+    }
+
+    fn list<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> String {
+        let names: Vec<String> = names.into_iter().map(|name| sanitize(name)).collect();
+        self.conversation.columns.list(&names)
     }
 }
 

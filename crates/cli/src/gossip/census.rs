@@ -2,7 +2,7 @@
 
 use crate::classic::publish_hint;
 use roundelay::{Node, Rumor};
-use roundelay_program::node::Timer;
+use roundelay_program::{node::Timer, output::counted};
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},
@@ -60,8 +60,7 @@ impl Census {
     pub(super) async fn result(&mut self) -> String {
         self.deadline.expired().await;
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        let nodes = if names.len() == 1 { "node" } else { "nodes" };
-        format!("{} {nodes} answered: {}", names.len(), names.join(", "))
+        format!("{} answered: {}", counted(names.len(), "peer"), names.join(", "))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     args::{Gossip, StrategyArg},
-    classic::{Console, check_name, find},
+    classic::{Console, check_name, find, read_peers},
 };
 use roundelay::{Name, NodeId, Strategy};
 use roundelay_client::address::Address;
@@ -28,6 +28,8 @@ pub(super) enum Topology {
     /// The members of a joined network. The `first` node is the one that the others join.
     Network {
         first: bool,
+        /// The value of `--join`.
+        contact: String,
     },
 }
 
@@ -37,7 +39,7 @@ pub(super) async fn ask(args: &Gossip, console: &mut Console) -> anyhow::Result<
     if let Some(target) = &args.join {
         return joining(args, target, strategy, console).await;
     }
-    let peers = Peers::read(&args.identity.machines, args.identity.name())?;
+    let peers = read_peers(&args.identity.machines, args.identity.name())?;
     check_name(&peers, args.identity.name(), &args.shared)?;
     let (name, neighbors) = ask_names(args, &peers, console).await?;
     let topology = Topology::Neighbors(neighbors.iter().map(|it| NodeId::from_name(it)).collect());
@@ -66,13 +68,14 @@ async fn joining(
     // With both addresses given, the file is not needed.
     let peers = if listen.is_none() || !Address::has_port(target) || args.identity.machines.exists()
     {
-        let read = Peers::read(&args.identity.machines, args.identity.name());
+        let read = read_peers(&args.identity.machines, args.identity.name());
         read.map_err(|Usage(reason)| {
             Usage(format!("{reason}; or do without: --listen HOST:PORT --join HOST:PORT"))
         })?
     } else {
         Peers::of(Vec::new())
     };
+    let contact = target.to_owned();
     let target = if Address::has_port(target) {
         Address::parse(target)
     } else {
@@ -82,11 +85,11 @@ async fn joining(
     let parse = |name: &str| own_entry(name, &peers, listen);
     let own = match args.identity.name() {
         Some(name) => parse(name).map_err(Usage)?,
-        None => console.ask("node name", parse).await?,
+        None => console.ask("peer name", parse).await?,
     };
     Ok(Setup {
         name: own.name.to_string(),
-        topology: Topology::Network { first: own.address == target },
+        topology: Topology::Network { first: own.address == target, contact },
         gossip: roundelay::Gossip::join([target.to_string()]).strategy(strategy),
         // The network knows the addresses of the others.
         peers: Peers::of(vec![own]),
@@ -123,7 +126,7 @@ async fn ask_names(
     if name.is_none() || args.neighbors.is_none() {
         console.introduce(peers).await;
     }
-    let name = console.ask_name(peers, name, "node name").await?;
+    let name = console.ask_name(peers, name, "peer name").await?;
     let mut neighbors: Vec<String> = Vec::new();
     if args.neighbors.is_some() {
         for neighbor in given {
@@ -154,7 +157,7 @@ fn check_neighbor(
 ) -> Result<String, String> {
     let peer = find(peers, text)?;
     if text == own {
-        return Err(format!("{text} is this node itself; name a different one"));
+        return Err(format!("{text} is this peer itself; name a different one"));
     }
     if before.iter().any(|name| name == text) {
         return Err(format!("{text} is listed twice; list each neighbor once"));

@@ -144,22 +144,22 @@ fn describe_ring(members: &[String], started: bool, next: &str) -> String {
     if started {
         return escape(&circle(members));
     }
-    format!("not started; nodes: {}; next after this one: {}", names(members), escape(next))
+    format!("not started; peers: {}; next after this one: {}", names(members), escape(next))
 }
 
 fn ring_status(status: &RingStatus) -> String {
     if status.started && status.view.is_none() {
-        return "the ring was started, and this node waits to join it".into();
+        return "the ring was started, and this peer waits to join it".into();
     }
     if !status.started {
-        return "the ring has not started; type start at any one node".into();
+        return "the ring has not started; type start at any one peer".into();
     }
 
     let mut lines = vec![match (status.fence, &status.passed_to) {
         (Some(fence), _) => format!("you have the lock (fence {fence})"),
-        _ if status.token => format!("this node has the token (hop {})", status.hop),
-        (_, Some(name)) => format!("this node passed the token on to {}", escape(name)),
-        (_, None) => "this node has not had the token yet".into(),
+        _ if status.token => format!("this peer has the token (hop {})", status.hop),
+        (_, Some(name)) => format!("this peer passed the token on to {}", escape(name)),
+        (_, None) => "this peer has not had the token yet".into(),
     }];
 
     if status.waiting {
@@ -180,7 +180,7 @@ fn rumor_status(status: &RumorStatus) -> String {
     format!(
         "connected neighbors: {neighbors}\n\
          rumors: {said} sent, {waiting} waiting to be sent, {heard} received, {repaired} repaired, {missing} missing\n\
-         duplicates received: {}\nstored for other nodes: {} ({} bytes)",
+         duplicates received: {}\nstored for other peers: {} ({} bytes)",
         status.duplicates, status.retained, status.retained_bytes
     )
 }
@@ -189,8 +189,8 @@ fn describe_peer(peer: &PeerLine) -> String {
     let PeerLine { name, address, state, pushed } = peer;
     let role = match pushed {
         None => "",
-        Some(true) => ", receives rumors from this node",
-        Some(false) => ", receives only digests from this node",
+        Some(true) => ", receives rumors from this peer",
+        Some(false) => ", receives only digests from this peer",
     };
     format!("{} ({address}) {}{role}", escape(name), state.describe())
 }

@@ -109,14 +109,16 @@ impl Announcements {
         self.locks.remove(name);
     }
 
+    /// The nodes that have announced this state.
+    pub(super) fn nodes_in(&self, wanted: LockState) -> Vec<String> {
+        let nodes = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
+        nodes.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Names the holder of the lock and the nodes that wait for it.
     pub(super) fn describe_lock(&self) -> String {
-        let nodes_in = |wanted: LockState| {
-            let nodes = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
-            nodes.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
-        };
-        let holder = nodes_in(LockState::Holds);
-        let waiting = nodes_in(LockState::Waits);
+        let holder = self.nodes_in(LockState::Holds).join(", ");
+        let waiting = self.nodes_in(LockState::Waits).join(", ");
         let holder = if holder.is_empty() { "nobody" } else { &holder };
         let separator = if waiting.is_empty() { "" } else { "; waiting for it: " };
         format!("{holder} has the lock{separator}{waiting}")

@@ -2,7 +2,7 @@
 
 use crate::{
     args::{ModeArg, Tokenring},
-    classic::{Console, check_name, find},
+    classic::{Console, Exercise, Waiting, check_name, find, read_group},
 };
 use roundelay::{Builder, Events, Gossip, Group, Mode, Node, Rumors, Trigger};
 use roundelay_program::{files::Peers, node::with_data_dir};
@@ -18,8 +18,7 @@ impl Setup {
     /// Checks the flags, and asks for missing ones.
     pub(super) async fn ask(args: &Tokenring, console: &mut Console) -> anyhow::Result<Self> {
         let name = args.identity.name();
-        let peers = Peers::read(&args.identity.machines, name)?;
-        peers.check_group()?;
+        let peers = read_group(&args.identity.machines, name)?;
         check_name(&peers, name, &args.shared)?;
         if let Some(next) = &args.next {
             peers.named(next)?;
@@ -44,8 +43,8 @@ impl Setup {
     pub(super) async fn start(
         &self,
         args: &Tokenring,
-        console: &Console,
-    ) -> anyhow::Result<(Node, Events, Rumors)> {
+        console: &mut Console,
+    ) -> anyhow::Result<(Node, Events, Rumors, Waiting)> {
         let mode = match args.mode {
             ModeArg::Circulate => Mode::Circulate,
             ModeArg::Rest => Mode::Rest,
@@ -55,7 +54,8 @@ impl Setup {
         let configure = |builder: Builder| {
             with_data_dir(builder.group(group).gossip(Gossip::all_links()), args.data_dir.clone())
         };
-        console.start(&self.peers, &self.name, &args.shared, configure).await
+        let exercise = Exercise::of_group("tokenring", &self.peers, args.data_dir.is_some());
+        console.start(exercise, &self.peers, &self.name, &args.shared, configure).await
     }
 }
 
@@ -63,8 +63,8 @@ impl Setup {
 fn check_next(text: &str, own: &str, peers: &Peers) -> Result<String, String> {
     let next = find(peers, text)?;
     if text == own && peers.list.len() > 1 {
-        let remedy = "name the node that gets the token after it";
-        return Err(format!("{text} is this node itself; {remedy}"));
+        let remedy = "name the peer that gets the token after it";
+        return Err(format!("{text} is this peer itself; {remedy}"));
     }
     Ok(next.name.to_string())
 }

@@ -21,19 +21,19 @@ fn two_machines_chat() {
     group.spawn(1, "chat").pipe(&before.join("\n")).prints(0, "   40  web2: number 40");
 
     let mut terminal = open(&group, "chat");
-    terminal.wait_text("   40   web2: number 40\n── you joined here ─");
-    terminal.wait_text("web1 · online: web1, web2");
+    terminal.wait_text("web2 │ number 40\n── you joined here ─");
+    terminal.wait_text("web1 · 2 online");
     terminal.press("hello\r");
-    terminal.wait_text("   41✓✓ web1: hello");
+    terminal.wait_text(" 41 ✓✓   41 web1 │ hello");
     assert_eq!(group.ok(1, "send \u{1b}[2J\u{1b}]0;x\u{7}\u{202e}gotcha"), "42\n");
-    terminal.wait_text("   42   web2: \\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{202e}gotcha");
-    assert!(terminal.parser.screen().contents().contains("   41✓✓ web1: hello"));
+    terminal.wait_text(" 42      42 web2 │ \\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{202e}gotcha");
+    assert!(terminal.parser.screen().contents().contains(" 41 ✓✓   41 web1 │ hello"));
 
     // PageUp to the first message, and back to the end.
     terminal.press("\u{1b}[5~\u{1b}[5~\u{1b}[5~");
-    terminal.wait_text("    1   web2: number 1\n");
+    terminal.wait_text("  1       1 web2 │ number 1 ");
     terminal.press("\u{1b}[6~");
-    terminal.wait("what follows", |screen| !shown(screen).contains("    1   web2: number 1\n"));
+    terminal.wait("what follows", |screen| !shown(screen).contains("│ number 1 "));
     terminal.press("/search number 7\r");
     terminal.wait_text("found at 7");
     terminal.press("\u{1b}");
@@ -42,13 +42,13 @@ fn two_machines_chat() {
     terminal.resize(30, 100);
     terminal.wait("the line at the new end", |screen| {
         let rows: Vec<String> = screen.rows(0, 100).collect();
-        rows[29].starts_with('>') && rows[1..28].concat().contains("number 17")
+        rows[29].starts_with('>') && rows[1..28].concat().contains("number 18")
     });
     // Pasted lines need a confirmation.
     terminal.press("\u{1b}[200~a\rb\u{1b}[201~");
     terminal.wait_text("send 2 lines as 2 messages (a…)? y or n");
     terminal.press("y");
-    terminal.wait_text("   44✓✓ web1: b");
+    terminal.wait_text(" 44 ✓✓   44 web1 │ b");
     terminal.press("\u{3}");
     terminal.expect_restored();
 }
@@ -61,15 +61,15 @@ fn chat_survives_agent_restart() {
     let mut group = Group::listed(1, "");
     let mut terminal = open(&group, "chat");
     terminal.press("one\r");
-    terminal.wait_text("    1✓✓ web1: one");
+    terminal.wait_text("  1 ✓✓    1 web1 │ one");
     group.kill(&[0]);
     terminal.wait_text("reconnecting: no agent at");
     terminal.press("two\r");
-    terminal.wait_text("…   two");
+    terminal.wait_text("…         web1 │ two");
     // Without a data directory, the restarted agent creates another group whose positions start at
     // 1.
     group.start_listed(0, "");
-    terminal.wait_text("numbering starts again\n    1✓✓ web1: two");
+    terminal.wait_text("numbering starts again\n  1 ✓✓    1 web1 │ two");
     terminal.press("/quit\r");
     terminal.expect_restored();
 
@@ -87,13 +87,13 @@ fn chat_without_colors_keeps_other_styles() {
     let mut terminal = Terminal::open_with(&group.dir, "NO_COLOR=1", &command);
     terminal.press("needle\r");
     terminal.wait_text("── you joined here ─");
-    terminal.wait_text("    1✓✓ web1: needle");
+    terminal.wait_text("  1 ✓✓    1 web1 │ needle");
 
     terminal.press("/search needle\r");
     terminal.wait("a highlighted message with a bold name", |screen| {
-        // The message is below the title and the line "you joined here".
-        let cell = |column| screen.cell(2, column).unwrap();
-        (0..20).all(|column| cell(column).inverse()) && (8..12).all(|column| cell(column).bold())
+        // The message is below the title, the heading and the line "you joined here".
+        let cell = |column| screen.cell(3, column).unwrap();
+        (0..20).all(|column| cell(column).inverse()) && (12..16).all(|column| cell(column).bold())
     });
 
     terminal.press("\u{3}");

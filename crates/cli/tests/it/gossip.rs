@@ -310,9 +310,9 @@ fn count_reaches_distant_nodes() {
             node.wait_text("answered: ") == text
         });
     };
-    count(&mut line[0], "4 nodes answered: p1, p2, p3, p4");
+    count(&mut line[0], "4 peers answered: p1, p2, p3, p4");
     line[3].signal("KILL");
-    count(&mut line[0], "3 nodes answered: p1, p2, p3");
+    count(&mut line[0], "3 peers answered: p1, p2, p3");
 }
 
 #[test]
@@ -324,6 +324,7 @@ fn node_accepts_new_neighbors() {
     nodes[0].say(&format!("/register b\n/register c\n/register c 127.0.0.1:{c}\n/register b"));
     nodes[0].wait_text(&format!("b (127.0.0.1:{b}) is a neighbor now"));
     nodes[0].wait_text(&format!("c (127.0.0.1:{c}) is a neighbor now"));
+    nodes[0].wait_text("c is up");
     nodes[0].say("hello");
     for node in &mut nodes[1..] {
         node.wait_text(": hello");

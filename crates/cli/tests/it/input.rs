@@ -8,8 +8,8 @@ fn malformed_machines_files_are_explained() {
     let dir = Dir::new();
     let long = format!("{} h", "n".repeat(65));
     for (text, reason) in [
-        ("", "machines.txt:1:1: the file lists no nodes"),
-        ("# nobody\n", "machines.txt:1:1: the file lists no nodes"),
+        ("", "machines.txt:1:1: the file lists no peers"),
+        ("# nobody\n", "machines.txt:1:1: the file lists no peers"),
         ("p1\n", "machines.txt:1:3: the host of p1 is missing"),
         ("p1 h 1\np2 h 2 3\n", "machines.txt:2:8: unexpected \"3\""),
         ("p1 h port\n", "machines.txt:1:6: \"port\" is not a port"),
@@ -29,7 +29,7 @@ fn malformed_machines_files_are_explained() {
     }
     let many: Vec<String> = (1..=65).map(|n| format!("p{n} 127.0.0.1 {n}\n")).collect();
     dir.write("machines.txt", many.concat());
-    dir.run("tokenring").is_refused("lists 65 nodes, but a group can have at most 64");
+    dir.run("tokenring").is_refused("lists 65 peers, but a group can have at most 64");
     dir.write("machines.txt", b"p1 h 1\np2 \xff 2\n");
     dir.run("tokenring").is_refused("machines.txt:2:4: this is not UTF-8");
     dir.write("machines.txt", b"\xff\xfep\x001\x00");
@@ -40,10 +40,10 @@ fn malformed_machines_files_are_explained() {
 fn malformed_peers_files_are_explained() {
     let dir = Dir::new();
     for (text, reason) in [
-        ("", "peers.json:1:1: the file lists no nodes"),
+        ("", "peers.json:1:1: the file lists no peers"),
         ("{\n\"p1\": \"h:1\",\n", "peers.json:3:1: this is not JSON"),
         ("7", "peers.json:1:2: the host of 7 is missing"),
-        ("[]", "peers.json:1:1: the file lists no nodes"),
+        ("[]", "peers.json:1:1: the file lists no peers"),
         ("[{\"name\":\"p1\",\"host\":\"h\"}]", "peers.json:1:2: \"port\" is missing"),
         (
             "[{\"name\":\"p1\",\"host\":\"h\",\"port\":\"x\"}]",
@@ -103,7 +103,7 @@ fn all_programs_read_all_formats() {
 fn unreadable_files_are_named() {
     let dir = Dir::new();
     dir.run("tokenring")
-        .is_refused("machines.txt does not exist; create it, with one line per node");
+        .is_refused("machines.txt does not exist; create it, with one line per peer");
     dir.run("gossip --machines x/y.txt").is_refused("x/y.txt does not exist; ");
     dir.run("multicast --peers .").is_refused("cannot read .: ");
 }
@@ -116,13 +116,13 @@ fn unknown_and_duplicate_names_are_refused() {
     dir.run("tokenring --name p1 --next p9").is_refused(unknown);
     dir.start("tokenring").pipe("p9\n").is_refused(unknown);
     dir.start("tokenring --name p1").pipe("p9\n").is_refused(unknown);
-    let itself = "p1 is this node itself; name the node that gets the token after it";
+    let itself = "p1 is this peer itself; name the peer that gets the token after it";
     dir.start("tokenring").pipe("p1\np1\n").is_refused(itself);
     dir.run("gossip p9").is_refused(unknown);
     dir.run("gossip --name p9").is_refused(unknown);
     dir.run("gossip --name p1 --neighbors p2,p9").is_refused(unknown);
     dir.run("gossip --name p1 --neighbors p2,p2").is_refused("p2 is listed twice");
-    dir.run("gossip --name p1 --neighbors p1").is_refused("p1 is this node itself");
+    dir.run("gossip --name p1 --neighbors p1").is_refused("p1 is this peer itself");
     dir.start("gossip").pipe("p1\n2\np2\np9\n").is_refused(unknown);
     dir.start("gossip").pipe("p1\n2\np2\np2\n").is_refused("p2 is listed twice");
     dir.start("gossip").pipe("p1\n3\n").is_refused("\"3\" is not a number from 0 to 2");
@@ -213,8 +213,17 @@ fn different_files_are_reported() {
         let (short, (full, ports)) = (Dir::new(), Dir::listing(["a", "b", "c"]));
         short.list(&["a", "b"], &ports);
         let (mut a, mut b) = (short.start(first), full.start(second));
-        a.wait_text("b has a different file: it also lists c");
-        b.wait_text("a has a different file: it does not list c");
+        for (peer, text) in [
+            (&mut a, "b has a different file: it also lists c"),
+            (&mut b, "a has a different file: it does not list c"),
+        ] {
+            // Gossip works with different files, so they are no error there.
+            if first.starts_with("gossip") {
+                peer.wait_text(text);
+            } else {
+                peer.wait_stderr(text);
+            }
+        }
     }
 }
 

@@ -12,6 +12,7 @@ mod agent;
 mod bench;
 mod chaos;
 mod chat;
+mod classroom;
 mod client;
 mod dashboard;
 mod data_dir;

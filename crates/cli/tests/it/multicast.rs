@@ -136,7 +136,7 @@ fn single_script_forms_a_group() {
     let output =
         dir.start("multicast p1 --no-generate").pipe("a\nquit\nexit\nhelp\n?\n/quit\n").ok();
     let lines: Vec<&str> = output.lines().map(str::trim).collect();
-    assert_eq!(lines[1], "all nodes are connected: p1");
+    assert_eq!(lines[1], "all peers are connected: p1");
     // A script can send the words that are commands at a terminal.
     for (at, text) in ["a", "quit", "exit", "help", "?"].iter().enumerate() {
         let start = format!("{}  p1: {text}", at + 1);
@@ -182,7 +182,7 @@ fn rejected_peer_explains_why() {
     let start = |name| dir.start(&format!("multicast {name} --no-generate"));
     let mut all = ["p1", "p2", "p3"].map(start);
     for peer in &mut all {
-        peer.wait_text("all nodes are connected");
+        peer.wait_text("all peers are connected");
     }
     all[1..].iter_mut().for_each(Process::kill);
     all[0].wait_text("no majority without p2, p3");

@@ -52,8 +52,8 @@ fn ctrl_c_and_ctrl_d_leave() {
     for key in ["\u{3}", "\u{4}"] {
         // While a question is open, and with and without a partly typed line.
         for keys in [
-            vec![("node name: ", key)],
-            vec![("node name: ", "p1\r"), ("neighbors: ", "0\r"), ("> ", key)],
+            vec![("peer name: ", key)],
+            vec![("peer name: ", "p1\r"), ("neighbors: ", "0\r"), ("> ", key)],
         ] {
             converse(&dir, "gossip", &keys, 0);
         }
@@ -108,7 +108,7 @@ fn python_sessions_work_unchanged() {
         ("peer name: ", "n1\r"),
         ("next peer name: ", "n1\r"),
         ("next peer name: ", "n2\r"),
-        ("type start at one node", "start\r"),
+        ("type start at one peer", "start\r"),
         ("the ring is n1", "lock\r"),
         ("you have the lock (fence 1", "unlock\r"),
         ("you released the lock", "?\r"),
@@ -116,13 +116,13 @@ fn python_sessions_work_unchanged() {
     ];
     let shown = converse(&dir, "tokenring", &keys, 0);
     assert_contains(&shown, "machines.txt lists n1, n2");
-    assert_contains(&shown, "n1 is this node itself");
+    assert_contains(&shown, "n1 is this peer itself");
     other.wait_peer("n1", "left");
 
     dir.write("words.txt", "1\nalpha\n");
     let mut other = start("gossip n2 --neighbors ''");
     let keys = [
-        ("node name: ", "n1\r"),
+        ("peer name: ", "n1\r"),
         ("number of neighbors: ", "1\r"),
         ("name of neighbor 1: ", "n2\r"),
         ("take random texts from words.txt? (y, n): ", "y\r"),
@@ -142,8 +142,8 @@ fn python_sessions_work_unchanged() {
         ("name: ", "n1\r"),
         ("generate messages? (y, n, or how many per second): ", "1/30\r"),
         ("take random texts from words.txt? (y, n): ", "n\r"),
-        ("all nodes are connected: n1, n2", "hello\r"),
-        ("n1: hello", "quit\r"),
+        ("all peers are connected: n1, n2", "hello\r"),
+        (": hello", "quit\r"),
     ];
     converse(&dir, "multicast --peers machines.txt", &keys, 0);
     other.wait("the message", |event| event["event"] == "delivered" && event["text"] == "hello");
@@ -157,7 +157,7 @@ fn programs_accept_the_flags_of_each_other() {
     let (dir, _) = Dir::listing(["n1"]);
     dir.write("words.txt", "1\nalpha\n");
 
-    let keys = [("generate messages?", "n\r"), ("all nodes are connected", "quit\r")];
+    let keys = [("generate messages?", "n\r"), ("all peers are connected", "quit\r")];
     let shown = converse(&dir, "multicast --name n1 --machines machines.txt", &keys, 0);
     assert!(!shown.contains("words.txt"), "{shown}");
 

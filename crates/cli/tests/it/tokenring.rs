@@ -151,9 +151,9 @@ fn broken_ring_is_explained() {
         // The starting node is on a ring that leaves p3 out.
         ([("p1", "p2"), ("p2", "p1"), ("p3", "p1")], 0, "leave out p3"),
         // The same ring, found by a node that is not on it.
-        ([("p1", "p2"), ("p2", "p1"), ("p3", "p1")], 2, "both have p1 as their next node"),
+        ([("p1", "p2"), ("p2", "p1"), ("p3", "p1")], 2, "both have p1 as their next peer"),
         ([("p1", "p1"), ("p2", "p3"), ("p3", "p1")], 0, "leave out p2, p3"),
-        ([("p1", "p3"), ("p2", "p3"), ("p3", "p2")], 0, "both have p3 as their next node"),
+        ([("p1", "p3"), ("p2", "p3"), ("p3", "p2")], 0, "both have p3 as their next peer"),
     ] {
         let (dir, _) = Dir::listing(THREE);
         let mut peers = dir.start_nodes(THREE, |name| {
@@ -177,7 +177,8 @@ fn different_lists_are_refused() {
     let mut peers = [(&dir, "p1"), (&dir, "p2"), (&longer, "p3")]
         .map(|(dir, name)| dir.start_node(&line(&THREE, name, "")));
     peers[0].say("start");
-    peers[0].wait_error("have different machines.txt files");
+    peers[0].wait_error("p3 has a different file: it also lists p4");
+    peers[2].wait_error("a different file: it does not list p4");
     end_all(&mut peers, "quit");
 }
 
@@ -243,7 +244,7 @@ fn restarted_majority_is_led_to_force() {
     restarted.wait_text("still not in the group");
     for command in ["start", "status", "lock"] {
         restarted.say(command);
-        restarted.wait_text("go to a machine that kept running");
+        restarted.wait_text("go to a peer that kept running");
     }
     survivor.say("status");
     survivor.wait_text("`force p2,p3`");

@@ -85,8 +85,9 @@ Examples:
   roundelay sim story overtaken --without wait-for-clocks
       leave out a rule; an unknown name lists them all
   roundelay sim story my.txt
-      run a script of your own, such as:
+      run a script of your own; --help shows one
 
+A script:
   # The holder dies.
   nodes p1 p2 p3
   parts lock

@@ -34,6 +34,10 @@ const NOT_ADMITTED: &str = "still not in the group: joining needs a majority of 
     them were restarted without their data, go to a machine that kept running: it shows the \
     `force` command to type there";
 
+/// The same for a peer of a classic program.
+const PEER_NOT_ADMITTED: &str = "still not in the group: joining needs a majority of its peers. If most of \
+    them were restarted, go to a peer that kept running: it shows the `force` command to type there";
+
 /// The lines for a change of the role.
 const OBSERVES: &str =
     "this agent is an observer: its clients use a member, until the group needs its vote";
@@ -62,6 +66,15 @@ pub struct Monitor {
     output: Output,
     /// The command of this program for recovery without quorum.
     force: &'static str,
+    audience: Audience,
+}
+
+/// The kind of program whose user reads the advice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Audience {
+    Agent,
+    PeerWithDataDir,
+    Peer,
 }
 
 impl Monitor {
@@ -79,6 +92,7 @@ impl Monitor {
             node: node.clone(),
             output: output.clone(),
             force: "",
+            audience: Audience::Agent,
         }
     }
 
@@ -91,6 +105,13 @@ impl Monitor {
             force,
             ..self
         }
+    }
+
+    /// Gives the advice that applies to a peer of a classic program.
+    #[must_use]
+    pub fn for_peer(self, has_data_dir: bool) -> Self {
+        let audience = if has_data_dir { Audience::PeerWithDataDir } else { Audience::Peer };
+        Self { audience, ..self }
     }
 
     /// Shows the role of the node, and takes the state of observers from gossip. `peers` may create the group.
@@ -128,18 +149,31 @@ impl Monitor {
             // The line about the role says why.
             Event::Out { .. } if node.observes() => self.forget_view(),
             Event::Out { left: false, .. } if self.view.is_some() => {
-                self.show_outside("the others removed this machine from the group; rejoining…")
-                    .await;
+                let noun = if self.audience == Audience::Agent { "machine" } else { "peer" };
+                let text = format!("the others removed this {noun} from the group; rejoining…");
+                self.show_outside(&text).await;
             }
             Event::Out { left: false, .. } => {
                 self.show_outside("the group is already running; joining…").await;
             }
             // A volunteer that is refused keeps working as an observer.
             Event::JoinRefused(JoinRefusal::Full) if node.observes() => {}
+            Event::JoinRefused(JoinRefusal::Unheard { of, by })
+                if of == by && self.audience != Audience::Agent =>
+            {
+                output.error("the group has not removed the previous process of this peer yet; trying again…").await;
+            }
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
             Event::Quorum { regained } => {
                 let change = node.brief_status().await.change.unwrap_or_default();
                 self.on_quorum(regained, &change).await;
+            }
+            Event::Founding(bootstrap::Event::OtherGroup { peer, .. })
+                if self.audience == Audience::Peer =>
+            {
+                let peer = book.name(peer, node);
+                let remedy = "if both groups are still there after a minute, stop all peers of one, and start them again";
+                output.error(format!("{peer} belongs to a different group; {remedy}")).await;
             }
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
                 output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
@@ -185,18 +219,24 @@ impl Monitor {
         self.view.replace(view.clone())
     }
 
-    /// Shows that the node waits for these peers.
+    /// Shows that the node waits for these peers. The classic programs have a line of their own for people.
     pub async fn show_waiting(&self, peers: &[NodeId]) {
-        self.output.report(self.book.waiting(peers, &self.node)).await;
+        if self.audience == Audience::Agent || !self.output.is_human() {
+            self.output.report(self.book.waiting(peers, &self.node)).await;
+        }
     }
 
     /// Shows people why locks and messages wait and what to do, if the group is the cause.
     pub async fn explain_wait(&self) {
         if self.is_outside {
-            self.output.note(NOT_ADMITTED).await;
+            self.output.note(self.not_admitted()).await;
         } else if self.view.is_some() {
             self.advise().await;
         }
+    }
+
+    fn not_admitted(&self) -> &'static str {
+        if self.audience == Audience::Agent { NOT_ADMITTED } else { PEER_NOT_ADMITTED }
     }
 
     /// Shows people what to do if no majority is reachable.
@@ -226,6 +266,11 @@ impl Monitor {
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
 
         let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
+        let advises_force = !regained && !unheard.is_empty() && !force.is_empty();
+        if advises_force && self.audience == Audience::Peer && self.output.is_human() {
+            return self.output.note(lost_peers_text(&unheard, force)).await;
+        }
+
         self.output.report(Report::Quorum { state, unheard, force }).await;
     }
 
@@ -293,7 +338,7 @@ impl Monitor {
         self.first_view.stop();
         self.book.release(&self.output).await;
         if self.is_outside {
-            self.output.line(NOT_ADMITTED).await;
+            self.output.line(self.not_admitted()).await;
         }
     }
 }
@@ -322,6 +367,15 @@ fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> Strin
              without a vote, start an agent with --observer"
         ),
     }
+}
+
+/// The advice for peers that remember nothing, so that restarting them does not restore the majority.
+fn lost_peers_text(unheard: &[String], force: &str) -> String {
+    format!(
+        "no majority without {}, so this peer waits. Only if their programs have ended or were restarted: `{force} {}`",
+        unheard.join(", "),
+        unheard.join(",")
+    )
 }
 
 fn name_taken_text(name: &str, address: Option<&str>) -> String {

@@ -133,6 +133,13 @@ impl PeerBook {
 
     /// The difference between two views, such as "p3 is down; view 2: p1 p2".
     pub(super) fn describe_change(&self, before: &View, view: &View) -> String {
+        let mut changes = self.changes(before, view);
+        changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
+        changes.join("; ")
+    }
+
+    /// One phrase for each member that has come or gone between two views.
+    pub fn changes(&self, before: &View, view: &View) -> Vec<String> {
         let mut changes = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
             changes.push(format!("{} {}", member.name, self.removal_reason(member.id)));
@@ -146,9 +153,7 @@ impl PeerBook {
                 Some(_) => {}
             }
         }
-
-        changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
-        changes.join("; ")
+        changes
     }
 
     /// The name of a peer, or of another node.

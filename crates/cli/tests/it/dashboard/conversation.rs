@@ -16,15 +16,15 @@ fn browser_terminal_and_peer_chat() {
     browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
     browser.wait_health("All 3 members are online");
     let mut terminal = Terminal::open(&dir, &format!("chat --agent=127.0.0.1:{}", ports[1]));
-    terminal.wait_text("p2 · online: p1, p2, p3");
+    terminal.wait_text("p2 · 3 online");
 
     browser.type_keys("from the browser\u{e007}");
-    terminal.wait_text("    1   p1: from the browser");
+    terminal.wait_text("  1       1 p1 │ from the browser");
     terminal.press("from the terminal\r");
-    terminal.wait_text("    2✓✓ p2: from the terminal");
+    terminal.wait_text("  2 ✓✓    2 p2 │ from the terminal");
     browser.wait_text("main", "from the terminal");
     peers[2].say("from a peer");
-    terminal.wait_text("    3   p3: from a peer");
+    terminal.wait_text("  3       3 p3 │ from a peer");
     browser.wait_text("main", "from a peer");
     // The page lists its own message as pending until the agent has answered the request.
     let at =
