@@ -1,7 +1,9 @@
 """A calculator that only the holder of the lock may use, and peers that use it at random times.
 
-    python3 calculator.py serve 9000
-    python3 calculator.py use 9000 10 --name p1 --next p2     # ten requests; one terminal per peer
+In the directory `examples`, with one terminal for each peer and its ten requests:
+
+    python3 ../docs/lecture/calculator.py serve 9000
+    python3 ../docs/lecture/calculator.py use 9000 10 --name p1 --next p2
 
 Everything after the number goes to `roundelay tokenring`, which has to be in the PATH.
 """
@@ -9,6 +11,7 @@ Everything after the number goes to `roundelay tokenring`, which has to be in th
 import json
 import operator
 import random
+import signal
 import socket
 import socketserver
 import subprocess
@@ -26,7 +29,7 @@ class Calculator(socketserver.StreamRequestHandler):
     def handle(self):
         fence, a, sign, b = self.rfile.readline().decode().split()
         if int(fence) < Calculator.largest:
-            answer = f"refused: fence {Calculator.largest} was here before"
+            answer = f"refused: fence {Calculator.largest:,} was here before"
         else:
             Calculator.largest = int(fence)
             answer = SIGNS[sign](float(a), float(b))
@@ -50,6 +53,10 @@ def use(port, requests, arguments):
             for event in map(json.loads, ring.stdout):
                 if event["event"] == kind:
                     return event
+                if event["event"] == "waiting":
+                    print("waiting for", ", ".join(event["for"]), file=sys.stderr)
+                elif event["event"] == "error" and "nothing to do" not in event["message"]:
+                    print(event["message"], file=sys.stderr)
             sys.exit("the ring has ended")
 
         wait("ready")
@@ -61,16 +68,20 @@ def use(port, requests, arguments):
             say("lock")
             fence = wait("acquired")["fence"]
             question = f"{random.randint(1, 9)} {random.choice('+-*/')} {random.randint(1, 9)}"
-            print(f"fence {fence}: {question} = {calculate(port, fence, question)}", flush=True)
+            print(f"fence {fence:,}: {question} = {calculate(port, fence, question)}", flush=True)
             say("unlock")
             wait("released")
 
 
 if __name__ == "__main__":
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: sys.exit())
+
     match sys.argv[1:]:
         case ["serve", port]:
             socketserver.TCPServer.allow_reuse_address = True
             with socketserver.TCPServer(("127.0.0.1", int(port)), Calculator) as server:
+                print(f"the calculator listens on port {port}", flush=True)
                 server.serve_forever()
         case ["use", port, requests, *arguments]:
             use(int(port), int(requests), arguments)

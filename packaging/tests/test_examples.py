@@ -6,12 +6,13 @@ import shutil
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from processes import PROGRAM, ROOT, run, skip
-from transcripts import BLOCK, blocks, is_same_output
+from transcripts import BLOCK, blocks, help_examples, help_text, is_same_output
 
 WITH_TRANSCRIPTS = ["README", "classic", "locks", "jobs", "messages", "values"]
 GUIDES = [*WITH_TRANSCRIPTS, "install", "concepts", "python", "rust", "library", "clients"]
@@ -26,7 +27,7 @@ INTERNAL_TERMS = {
 }
 
 ISOLATED = [
-    *("unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"),
+    *("unshare", "--map-root-user", "--net", "--pid", "--uts", "--kill-child", "--mount-proc"),
     *("sh", "-c", 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && "$@"', "sh"),
 ]
 
@@ -35,14 +36,14 @@ def page(name: str) -> Path:
     return ROOT / ("README.md" if name == "README" else f"docs/{name}.md")
 
 
-@pytest.mark.parametrize("name", WITH_TRANSCRIPTS)
-def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
+def play(player: str, arguments: list[str], tmp_path: Path) -> None:
+    """Runs a script of this directory in new namespaces."""
     if subprocess.run(["env", *ISOLATED, "true"], capture_output=True).returncode != 0:
         skip("the examples need `ip`, and namespaces from `unshare`")
 
-    shutil.copytree(ROOT / "examples", tmp_path / "examples")
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/roundelay").symlink_to(PROGRAM)
+    (tmp_path / "bin/python3").symlink_to(sys.executable)
     variables = [
         f"PATH={tmp_path}/bin:{os.defpath}",
         "USER=root",
@@ -53,8 +54,37 @@ def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
         f"TZ=UTC{time.gmtime().tm_hour - 12:+}",
     ]
 
-    player = Path(__file__).with_name("terminals.py")
-    run(*ISOLATED, "env", "-i", *variables, sys.executable, player, page(name), cwd=tmp_path)
+    script = Path(__file__).with_name(player)
+    run(*ISOLATED, "env", "-i", *variables, sys.executable, script, *arguments, cwd=tmp_path)
+
+
+@pytest.mark.parametrize("name", WITH_TRANSCRIPTS)
+def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
+    for directory in ("examples", "docs/lecture"):
+        shutil.copytree(ROOT / directory, tmp_path / directory)
+    play("terminals.py", [str(page(name))], tmp_path)
+
+
+def test_examples_of_the_help_work_as_typed(tmp_path: Path) -> None:
+    topics = ["", *re.findall(r"^#+ roundelay (.+)", page("commands").read_text(), re.M)]
+    assert "sim story" in topics
+
+    def check(topic: str) -> None:
+        home = tmp_path / f"help-{topic.replace(' ', '-')}"
+        shutil.copytree(ROOT / "examples", home)
+        play("help_examples.py", [topic, *help_examples(help_text(str(PROGRAM), topic))], home)
+
+    with ThreadPoolExecutor(4) as pool:
+        checks = [pool.submit(check, topic) for topic in topics]
+    errors = [str(error) for done in checks if (error := done.exception())]
+    assert not errors, "\n".join(errors)
+
+
+def test_exercises_of_the_lecture_work_as_typed(tmp_path: Path) -> None:
+    text = "".join(path.read_text() for path in (ROOT / "docs/lecture").glob("*.md"))
+    examples = sorted(set(re.findall(r"`(roundelay sim \w+ [^`\nA-Z]+)`", text)))
+    assert examples
+    play("help_examples.py", ["sim", *examples], tmp_path)
 
 
 @pytest.mark.parametrize("name", GUIDES)

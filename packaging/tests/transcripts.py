@@ -15,6 +15,7 @@ A comment in the line before a block changes how it runs:
 """
 
 import re
+import subprocess
 from dataclasses import dataclass, field
 
 BLOCK = re.compile(r"^(?:<!-- ([a-z ]+)(?:: ([^\n]+))? -->\n)?```(\w*)[^\n]*\n(.*?)^```$", re.M | re.S)
@@ -63,6 +64,16 @@ class Block:
 
 def blocks(text: str) -> list[Block]:
     return [Block(*parts) for parts in BLOCK.findall(text)]
+
+
+def help_text(program: str, topic: str) -> str:
+    return subprocess.check_output([program, *topic.split(), "--help"], text=True)
+
+
+def help_examples(text: str) -> list[str]:
+    """The commands below "Examples:", without the explanations beside and below them."""
+    paragraph = re.sub(r"\\\n +", "", text.split("Examples:\n")[1].split("\n\n")[0])
+    return [line.split("  ")[0] for line in re.findall(r"^  (\S.*)", paragraph, re.M)]
 
 
 def lines(text: str) -> list[str]:
