@@ -30,5 +30,5 @@ pub use fleet::MEMBERS_ADVISED_MAX;
 pub use inspector::Inspector;
 pub(crate) use locks::ignored_lease;
 pub use locks::short_ttl;
-pub(crate) use summary::way_in;
 pub use summary::{doubt, embargo, lease_wait, obstacle};
+pub(crate) use summary::{summarize_peers, way_in};

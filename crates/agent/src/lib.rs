@@ -53,7 +53,7 @@ mod systemd;
 pub use self::http::{dashboard, guarded};
 pub use lifecycle::{hosted, reload::ReadSettings, run};
 pub use options::Options;
-pub use picture::labels::Labels;
+pub use picture::{findings::FindingLine, labels::Labels};
 pub use server::entrance::{GUESTS, accept};
 pub use state::AgentState;
 pub use status::order_wait::order_wait;

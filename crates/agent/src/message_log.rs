@@ -3,9 +3,11 @@
 //! The log has two sources: the node, and a member while the agent observes. Both deliver the same order, and they
 //! overlap when the role changes. So each position counts the first time that it arrives.
 
+mod arrivals;
 mod ids;
 
 use crate::payloads::Payloads;
+use arrivals::Arrivals;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use ids::Ids;
@@ -13,6 +15,7 @@ pub(crate) use ids::WINDOW as ID_WINDOW;
 use roundelay::{
     Delivered, Delivery, MessageId, Name, Node,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
+    host::clock::wall_ms,
 };
 use roundelay_client::{
     api::{
@@ -90,6 +93,7 @@ struct Stored {
     /// Messages that were ever added.
     count: u64,
     ids: Ids,
+    arrivals: Arrivals,
 }
 
 #[derive(Clone)]
@@ -266,6 +270,11 @@ impl MessageLog {
         self.change(Stored::start_over);
     }
 
+    /// The minute in which a recent message arrived here, in milliseconds since 1970.
+    pub(crate) fn arrival_ms(&self, position: u64) -> Option<u64> {
+        self.stored().arrivals.minute_ms(position)
+    }
+
     /// How many messages were delivered here.
     pub(crate) fn count(&self) -> u64 {
         self.stored().count
@@ -367,7 +376,13 @@ impl MessageLog {
         let mut stored = self.stored();
         let mut result = T::default();
 
-        self.end.send_modify(|end| result = change(&mut stored, end));
+        self.end.send_modify(|end| {
+            let before = *end;
+            result = change(&mut stored, end);
+
+            let first = if end.generation == before.generation { before.last + 1 } else { 1 };
+            stored.arrivals.note(first, wall_ms());
+        });
         stored.trim();
         result
     }

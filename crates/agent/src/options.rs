@@ -19,6 +19,8 @@ pub struct Options {
     pub creates_alone: bool,
     /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
     pub is_stateless: bool,
+    /// Whether this is a peer of `roundelay multicast`, whose page shows only the ordered messages.
+    pub is_classic: bool,
     /// The `--lease` of the agent, if it has that setting.
     pub lease_ms: Option<u64>,
     /// The addresses to call in place of those that members advertise. The demo cuts its network there.

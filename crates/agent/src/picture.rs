@@ -3,6 +3,7 @@
 //! Each part comes from the calls that the commands use, so both tell the same. The parts are read independently, and
 //! only while a page is open. A silent member therefore delays only the parts that need its answer.
 
+pub(crate) mod findings;
 mod health;
 mod history;
 mod jobs;
@@ -20,6 +21,7 @@ use parts::{Name, Parts, Reading};
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::{self, agent_server::Agent};
 use roundelay_client::api::{readiness::Subject, versions};
+use roundelay_program::files::Peer;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, watch},
@@ -44,6 +46,8 @@ pub(crate) struct Picture<A> {
     pub(crate) parts: Arc<Parts>,
     pub(crate) labels: watch::Sender<Labels>,
     pub(crate) history: Mutex<History>,
+    /// The peers in the file of a classic program. None for an agent.
+    pub(crate) peers: Option<Vec<Peer>>,
 }
 
 impl<A: Agent> Picture<A> {
@@ -94,20 +98,38 @@ impl<A: Agent> Picture<A> {
     }
 
     async fn health(&self) -> Result<Reading, Status> {
-        let request = v1::DiagnoseRequest { brief: true, recent: true };
-        let mut diagnosis = self.agent.diagnose(Request::new(request)).await?.into_inner();
-        diagnosis.summary = self.labels.borrow().in_text(&diagnosis.summary);
-        Ok(Reading::new(&health::describe(diagnosis, &self.status().await?), 0))
+        let diagnosis = self.diagnose().await?;
+        let status = self.status().await?;
+        Ok(Reading::new(&health::describe(diagnosis, &status, &self.labels.borrow()), 0))
     }
 
-    async fn machines(&self, count: &watch::Sender<usize>) -> Result<Reading, Status> {
-        let list = self.agent.members(Request::new(v1::MembersRequest {})).await?.into_inner();
-        let items = list.members.len();
-        let is_old = list.view == 0 && list.members.iter().any(|node| node.member);
-        count.send_replace(items);
+    async fn diagnose(&self) -> Result<v1::Diagnosis, Status> {
+        if self.peers.is_none() {
+            let request = v1::DiagnoseRequest { brief: true, recent: true };
+            return Ok(self.agent.diagnose(Request::new(request)).await?.into_inner());
+        }
+
+        let peers = self.members().await?.members;
+        let (severity, summary) = crate::health::summarize_peers(&self.status().await?, &peers);
+        Ok(v1::Diagnosis { summary, severity: severity.into(), ..<_>::default() })
+    }
+
+    /// Reads the machines, and gives the new ones their labels.
+    async fn members(&self) -> Result<v1::MembersResponse, Status> {
+        let mut list = self.agent.members(Request::new(v1::MembersRequest {})).await?.into_inner();
+        machines::add_absent(&mut list.members, self.peers.as_deref().unwrap_or_default());
+
         self.labels.send_modify(|labels| {
             labels.update(list.members.iter().map(|node| node.name.as_str()));
         });
+        Ok(list)
+    }
+
+    async fn machines(&self, count: &watch::Sender<usize>) -> Result<Reading, Status> {
+        let list = self.members().await?;
+        let items = list.members.len();
+        let is_old = list.view == 0 && list.members.iter().any(|node| node.member);
+        count.send_replace(items);
 
         let doubt = is_old.then(|| "no member answers".into());
         Ok(Reading {
@@ -158,7 +180,7 @@ impl<A: Agent> Picture<A> {
         let items = total + jobs::HISTORY_ITEMS * shown.len();
         Ok(Reading {
             doubt: crate::health::doubt(&self.status().await?),
-            ..Reading::new(&jobs::describe(&shown, total), items)
+            ..Reading::new(&jobs::describe(&shown, total, &self.labels.borrow()), items)
         })
     }
 

@@ -183,6 +183,7 @@ impl AgentState {
             parts: Arc::default(),
             labels: <_>::default(),
             history: <_>::default(),
+            peers: self.options.is_classic.then(|| self.options.listed.clone()),
         }
     }
 

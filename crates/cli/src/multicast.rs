@@ -88,7 +88,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     open_port(&node, guests, &console).await;
     let listed = peers.list.clone();
     let security = args.shared.security.clone();
-    let options = Options { listed, security, ..Options::default() };
+    let options = Options { listed, security, is_classic: true, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &console.shutdown));
     let serving = tokio::spawn(Arc::clone(&state).serve(incoming));
     let mut order = Order {

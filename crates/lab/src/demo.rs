@@ -3,6 +3,7 @@
 
 mod check;
 mod children;
+mod grid;
 mod network;
 pub mod node;
 mod report;
@@ -320,7 +321,6 @@ impl Supervisor {
         match event {
             Event::Rumor { origin, sequence, hops, text } => {
                 check = self.rumors.received(node, &origin, sequence, hops, &text);
-                self.notes.on_rumor(node, &text, hops);
                 self.show_checked(DemoReport::Heard { node: node_name(node), text, hops }).await;
             }
             Event::Delivered { position, sender, sequence, text } => {

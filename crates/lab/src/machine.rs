@@ -1,7 +1,10 @@
 //! The resources of this machine: clocks, temporary files, ports and cores.
 
 use anyhow::Context as _;
-use rustix::time::{ClockId, clock_gettime};
+use rustix::{
+    process::{Resource, Rlimit, getrlimit, setrlimit},
+    time::{ClockId, clock_gettime},
+};
 use std::{
     fs,
     hash::{BuildHasher, RandomState},
@@ -41,6 +44,12 @@ impl Drop for TempDir {
         // Leftovers are harmless: nothing uses them any more, and the system removes them.
         let _ = fs::remove_dir_all(&self.0);
     }
+}
+
+/// Raises the limit of open files. If it stays too low, opening a connection reports that.
+pub(crate) fn raise_file_limit() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 /// Finds free loopback addresses, and reserves them for about a minute. A reserved port is in the

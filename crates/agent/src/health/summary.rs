@@ -3,7 +3,7 @@
 use super::finding::{Check, is_problem, without_remedy};
 use roundelay_client::api::{
     readiness::Subject,
-    v1::{Finding, Reason, Severity, StatusResponse},
+    v1::{Finding, Member, Reason, Severity, StatusResponse},
     versions,
 };
 use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
@@ -80,13 +80,13 @@ pub(super) fn summarize(
     }
 
     let online = match members {
-        0 => "The group has a majority".into(),
-        1 => "The only member is online".into(),
-        _ => format!("All {members} members are online"),
+        0 => "the group has a majority".into(),
+        1 => "1 member is online".into(),
+        _ => format!("{members} members are online"),
     };
     let gone = missing(status, false);
     if !gone.is_empty() {
-        return (Severity::Problem, format!("{online}; gone: {}", first_names(&gone)));
+        return (Severity::Problem, format!("{}; {online}", names_are(&gone, "machine", "gone")));
     }
     let Some(findings) = findings else {
         return (Severity::Unknown, "Checking the group…".into());
@@ -102,9 +102,44 @@ pub(super) fn summarize(
         let count = counted(problems.len(), "problem");
         (Severity::Problem, format!("{count}: {}", first_names(&problems)))
     } else if !warnings.is_empty() {
-        (Severity::Warning, format!("{online}; {}", counted(warnings.len(), "warning")))
+        let count = counted(warnings.len(), "warning");
+        (Severity::Warning, format!("{count}: {}; {online}", first_names(&warnings)))
+    } else if members == 0 {
+        (Severity::Good, "The group has a majority".into())
     } else {
-        (Severity::Good, online)
+        (Severity::Good, all_online(members, "member"))
+    }
+}
+
+/// Describes the peers of a classic program in one line. They have no locks, and no operator who would read findings.
+pub(crate) fn summarize_peers(status: &StatusResponse, peers: &[Member]) -> (Severity, String) {
+    if status.view > 0 && !status.quorum {
+        return (Severity::Problem, "No majority: messages are waiting".into());
+    }
+    if let Some(problem) = outage(status) {
+        return (Severity::Problem, problem);
+    }
+
+    let absent: Vec<&str> = peers.iter().filter(|it| !it.member).map(|it| &*it.name).collect();
+    if absent.is_empty() {
+        (Severity::Good, all_online(peers.len(), "peer"))
+    } else {
+        (Severity::Warning, names_are(&absent, "peer", "absent"))
+    }
+}
+
+fn all_online(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("The only {noun} is online"),
+        _ => format!("All {count} {noun}s are online"),
+    }
+}
+
+/// Says that machines are in a state. The number of several comes first, because a screen may cut their names off.
+fn names_are(names: &[&str], noun: &str, state: &str) -> String {
+    match names {
+        [name] => format!("{name} is {state}"),
+        _ => format!("{} are {state}: {}", counted(names.len(), noun), first_names(names)),
     }
 }
 
@@ -181,6 +216,18 @@ mod tests {
         assert_eq!(summary(Some(&[])), (Severity::Good, "All 3 members are online".into()));
         assert_eq!(summary(Some(&failed)), (Severity::Problem, "1 problem: job backup".into()));
         assert_eq!(summary(Some(&paused)).0, Severity::Warning);
+    }
+
+    #[test]
+    fn headline_begins_with_what_is_wrong() {
+        let gone = |name: &str| MissingMember { name: name.into(), ..<_>::default() };
+        let status = StatusResponse { missing: ["c", "d", "e"].map(gone).into(), ..working() };
+        let (_, text) = summarize(&status, 2, Some(&[]));
+        assert_eq!(text, "3 machines are gone: c, d, e; 2 members are online");
+
+        let paused = [Check::Job.finds("backup", Severity::Warning, String::new())];
+        let (_, text) = summarize(&working(), 3, Some(&paused));
+        assert_eq!(text, "1 warning: job backup; 3 members are online");
     }
 
     #[test]

@@ -41,6 +41,7 @@ pub(crate) struct Source {
     status: Arc<StatusSource>,
     /// The members that a file lists.
     pub(crate) listed: Vec<Peer>,
+    pub(crate) is_classic: bool,
     /// A story that the page shows beside the group. The demo has one.
     pub(crate) story: watch::Sender<Option<Story>>,
     /// The last chapter that the user has finished by pressing Next.
@@ -62,6 +63,7 @@ impl Source {
             log,
             status,
             listed,
+            is_classic: options.is_classic,
             story: <_>::default(),
             chapter_read: <_>::default(),
             watchers,
@@ -166,6 +168,7 @@ impl Feed {
                     sender: message.sender,
                     sequence: message.sequence.to_string(),
                     text: text(&message.payload),
+                    arrived_ms: log.arrival_ms(message.position),
                 }),
                 Kind::Missed(missed) => new.happened.push(Happened::Missed {
                     from: missed.from.to_string(),

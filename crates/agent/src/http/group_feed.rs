@@ -25,7 +25,8 @@ pub(super) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
     let own = feed::updates(Arc::clone(&source));
     let (sender, mut receiver) = mpsc::channel(QUEUE_MAX);
     // The first update names the member that serves the page.
-    let first = serde_json::json!({ "self": source.node.name().as_str() }).to_string();
+    let name = source.node.name().as_str();
+    let first = serde_json::json!({ "self": name, "classic": source.is_classic }).to_string();
 
     let mut tasks = JoinSet::new();
     tasks.spawn(follow_others(source, sender.clone()));

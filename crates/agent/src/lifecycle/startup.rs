@@ -129,6 +129,7 @@ impl Startup {
             data_dir: args.data_dir.clone(),
             creates_alone: self.decision == Decision::CreateAlone,
             is_stateless: args.data_dir.is_none(),
+            is_classic: false,
             lease_ms: args.lease.chosen_ms(),
             relays: self.peers.list.iter().map(address).zip(relays).collect(),
         }

@@ -1,5 +1,6 @@
 //! The summary and the findings, the most urgent first.
 
+use super::{findings::FindingLine, labels::Labels};
 use crate::{
     event_log::Level,
     health::{embargo, sort_by_urgency},
@@ -13,27 +14,50 @@ pub(super) struct Health {
     node: String,
     summary: String,
     level: Level,
-    findings: Vec<Finding>,
+    #[serde(flatten)]
+    findings: Findings,
     age_ms: u64,
     outdated: bool,
 }
 
 #[derive(Serialize)]
-pub(super) struct Finding {
+pub(super) struct Findings {
+    findings: Vec<Finding>,
+    lines: Vec<FindingLine>,
+}
+
+#[derive(Serialize)]
+struct Finding {
     subject: String,
     level: Level,
     text: String,
 }
 
-pub(super) fn describe(diagnosis: v1::Diagnosis, status: &v1::StatusResponse) -> Health {
+pub(super) fn describe(
+    diagnosis: v1::Diagnosis,
+    status: &v1::StatusResponse,
+    labels: &Labels,
+) -> Health {
     let level = diagnosis.severity().into();
     let v1::Diagnosis { summary, mut findings, age_ms, outdated, .. } = diagnosis;
     sort_by_urgency(&mut findings);
 
-    let embargo =
-        embargo(status).map(|text| Finding { subject: "locks".into(), level: Level::Wait, text });
-    let findings = embargo.into_iter().chain(findings.into_iter().map(Finding::from)).collect();
+    if let Some(text) = embargo(status) {
+        let severity = Severity::Warning.into();
+        findings
+            .insert(0, v1::Finding { subject: "locks".into(), severity, text, ..<_>::default() });
+    }
+
+    let summary = labels.in_text(&summary);
+    let findings = Findings::new(findings, labels);
     Health { node: status.node.clone(), summary, level, findings, age_ms, outdated }
+}
+
+impl Findings {
+    pub(super) fn new(findings: Vec<v1::Finding>, labels: &Labels) -> Self {
+        let lines = FindingLine::list(&findings, labels);
+        Self { findings: findings.into_iter().map(Finding::from).collect(), lines }
+    }
 }
 
 impl From<v1::Finding> for Finding {

@@ -1,6 +1,6 @@
 //! The jobs with their histories and next runs, those with a problem first.
 
-use super::health::Finding;
+use super::{health::Findings, labels::Labels};
 use crate::{event_log::Level, health::jobs::findings_of};
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1;
@@ -27,7 +27,8 @@ struct Job {
     state: &'static str,
     level: Level,
     next_ms: Option<u64>,
-    findings: Vec<Finding>,
+    #[serde(flatten)]
+    findings: Findings,
     /// The newest first.
     runs: Vec<Run>,
 }
@@ -49,15 +50,15 @@ pub(super) fn most_urgent(mut jobs: Vec<v1::JobInfo>) -> Vec<v1::JobInfo> {
     jobs
 }
 
-pub(super) fn describe(jobs: &[v1::JobInfo], total: usize) -> Jobs {
-    Jobs { list: jobs.iter().map(job).collect(), total }
+pub(super) fn describe(jobs: &[v1::JobInfo], total: usize, labels: &Labels) -> Jobs {
+    Jobs { list: jobs.iter().map(|it| job(it, labels)).collect(), total }
 }
 
 fn has_problem(job: &v1::JobInfo) -> bool {
     job.findings.iter().any(|finding| !finding.warning)
 }
 
-fn job(job: &v1::JobInfo) -> Job {
+fn job(job: &v1::JobInfo, labels: &Labels) -> Job {
     // Version 0.1.1 knows only the lock and the last run.
     let name = if job.name.is_empty() { &job.lock } else { &job.name };
     let history = if job.history.is_empty() { job.last.as_slice() } else { &job.history };
@@ -77,7 +78,7 @@ fn job(job: &v1::JobInfo) -> Job {
         state,
         level,
         next_ms: job.next_ms.filter(|_| job.paused_ms.is_none()),
-        findings: findings_of(job).map(Finding::from).collect(),
+        findings: Findings::new(findings_of(job).collect(), labels),
         runs: runs.collect(),
     }
 }

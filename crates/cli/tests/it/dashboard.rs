@@ -2,6 +2,7 @@
 //! browser.
 
 mod access;
+mod chat;
 mod conversation;
 mod cost;
 mod health;
@@ -196,8 +197,8 @@ fn browser_shows_events() {
     // A message from the browser has the same position everywhere.
     browser.type_keys("hello from the browser\u{e007}");
     see("chat", "hello from the browser");
-    browser
-        .wait("return document.querySelector('.talk li:last-child .note').textContent === '2 ✓✓'");
+    browser.wait_text(".talk li:last-child .place", "#2");
+    browser.wait_text(".talk li:last-child .receipt", "✓✓");
     for index in 0..3 {
         let message = group.spawn(index, "deliveries --from 2 --output json").wait_for("delivered");
         assert_eq!([&message["sender"], &message["text"]], ["web1", "hello from the browser"]);
@@ -220,7 +221,7 @@ fn browser_shows_events() {
     browser.wait_count("figure path[d^=M]", 6);
     browser.save_screenshot("dashboard-events");
     next.release();
-    browser.wait_health("All 2 members are online; gone: web3");
+    browser.wait_health("web3 is gone; 2 members are online");
     see("overview", "not in the group");
     group.stop();
 }

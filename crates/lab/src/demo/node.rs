@@ -1,7 +1,7 @@
 //! One process of the demo: an agent, and a client that uses its lock, rumors and ordered messages.
 //!
 //! It reads commands from standard input: `work`, `rest` and `quit`. A tour adds `keep` (hold the lock from the next grant
-//! on), `hush` (send no more random messages), `send TEXT`, `publish TEXT` and the `story` for the dashboard. The process
+//! on), `hush` (send no more random messages), `send TEXT` and the `story` for the dashboard. The process
 //! exits when its input ends.
 
 use super::report::DemoReport;
@@ -180,7 +180,6 @@ impl Worker {
                 self.state.close_messages();
             }
             ("hush", "") => self.hushed.request(),
-            ("publish", text) => self.state.publish(text.to_owned().into()).await?,
             ("send", text) => self.state.submit(text.to_owned().into()).await?,
             ("story", story) => self.state.show_story(serde_json::from_str(story)?),
             _ => anyhow::bail!("unknown command {line:?}"),

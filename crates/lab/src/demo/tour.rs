@@ -1,28 +1,29 @@
 //! The guided tour: the token passes, a holder is killed, another one is cut off, a rumor spreads, and messages are
 //! ordered. The tour explains what the group does, and checks each statement.
 
-use super::{Ended, Supervisor, report::DemoReport};
+use super::{Ended, Supervisor, grid, report::DemoReport};
 use crate::node_name;
+use anyhow::Context as _;
 use futures_util::future::OptionFuture;
-use roundelay_agent::dashboard::update::Story;
-use roundelay_program::{
-    Shutdown,
-    output::{counted, join_with_and},
-};
+use roundelay_agent::dashboard::update::{Spread, Story};
+use roundelay_program::{Shutdown, output::join_with_and};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufRead as _},
     thread,
     time::Duration,
 };
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
 
 /// The lease during a tour. It is short, because the user waits twice for it to expire.
 pub(super) const LEASE: Duration = Duration::from_secs(3);
 /// The message that the isolated node sends. It is delivered after the partition heals.
 const QUESTION: &str = "is anybody there?";
 /// The rumor that the tour follows.
-const NEWS: &str = "I am back!";
+const NEWS: &str = "pass it on!";
 /// The message that all nodes send at the same time.
 const CLAIM: &str = "me first!";
 /// The tour kills one node and isolates another, and a majority of the view must remain.
@@ -33,6 +34,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 const READING_TIME: Duration = Duration::from_secs(4);
 /// How long the browser gets to open a page before something happens there.
 const PAGE_TIME: Duration = Duration::from_millis(700);
+/// The additional time for a chapter whose page plays the hops of a rumor.
+const PLAYING_TIME: Duration = Duration::from_secs(5);
 const CHAPTERS: usize = 6;
 
 /// The events that only the tour waits for.
@@ -42,19 +45,11 @@ pub(super) struct Notes {
     pub(super) chapter_read: usize,
     /// The position of [`QUESTION`].
     question: Option<u64>,
-    /// The hops that [`NEWS`] took to each node.
-    news: BTreeMap<usize, u32>,
     /// The position of each node's [`CLAIM`].
     claims: BTreeMap<String, u64>,
 }
 
 impl Notes {
-    pub(super) fn on_rumor(&mut self, node: usize, text: &str, hops: u32) {
-        if text == NEWS {
-            self.news.insert(node, hops);
-        }
-    }
-
     pub(super) fn on_delivery(&mut self, position: u64, sender: &str, text: &str) {
         match text {
             QUESTION => self.question = Some(position),
@@ -83,6 +78,8 @@ struct Tour<'a> {
     /// The deadline that `--for` sets.
     end: Option<Instant>,
     story: Story,
+    /// The chapters as they were at their ends, before the faults of the next ones.
+    finished: Vec<Story>,
     /// Receives a value each time the user presses Enter.
     enter: Option<mpsc::Receiver<()>>,
     has_browser: bool,
@@ -98,7 +95,8 @@ pub(super) async fn run(
 ) -> anyhow::Result<bool> {
     let enter = interactive.then(read_enter);
     let story = Story::default();
-    match (Tour { demo, shutdown, end, story, enter, has_browser }).play().await {
+    let tour = Tour { demo, shutdown, end, story, finished: Vec::new(), enter, has_browser };
+    match tour.play().await {
         Ok(()) => Ok(false),
         Err(Stop::Early) => Ok(true),
         Err(Stop::Error(error)) => Err(error),
@@ -262,25 +260,40 @@ impl Tour<'_> {
     }
 
     async fn spread_rumor(&mut self) -> Result<(), Stop> {
-        let alive = self.alive();
-        let origin = *alive.last().expect("a node is alive");
+        let spread = tokio::select! {
+            spread = timeout(STEP_TIMEOUT, Box::pin(grid::spread(NEWS))) => {
+                spread.context("the rumor has not reached every node in time")??
+            }
+            () = self.shutdown.requested() => return Err(Stop::Early),
+        };
+
         let text = format!(
-            "{} publishes “{NEWS}” Each agent passes a rumor on to its neighbors. That takes one hop in a small \
-             group, and a few in a large one. Rumors need no majority, and have no common order.",
-            node_name(origin)
+            "In a small group, all agents are neighbors. So this chapter starts {} other nodes with few links. \
+             {} publishes “{NEWS}” A node passes a new rumor on to its neighbors, and drops further copies. Rumors \
+             need no majority, and have no common order.",
+            grid::NODES,
+            grid::name(grid::ORIGIN)
         );
-        self.chapter("A rumor spreads", "gossip", text).await;
-        self.wait_for_page().await?;
+        self.turn_page("A rumor spreads", "gossip", text).await;
+        self.story.spread = Some(spread.clone());
+        self.confirm_hops(spread).await;
 
-        self.demo.notes.news.clear();
-        self.demo.children.command(origin, &format!("publish {NEWS}")).await;
-        self.until("the rumor reaches every process", |demo| demo.notes.news.len() == alive.len())
-            .await?;
+        // This chapter is complete at once, so a double click on Next could skip it.
+        self.wait_for_page().await
+    }
 
-        let hops = self.demo.notes.news.values().max().map_or(0, |hops| *hops as usize);
-        let hops = counted(hops, "hop");
-        self.confirm(format!("{} each got it exactly once, within {hops}", list(&alive))).await;
-        Ok(())
+    async fn confirm_hops(&mut self, Spread { text, nodes }: Spread) {
+        let mut by_hops = BTreeMap::<u32, Vec<&str>>::new();
+        for node in &nodes {
+            by_hops.entry(node.hops).or_default().push(&node.name);
+            let heard =
+                DemoReport::Heard { node: node.name.clone(), text: text.clone(), hops: node.hops };
+            self.demo.show_checked(heard).await;
+        }
+
+        for (hops, names) in by_hops.range(1..) {
+            self.confirm(format!("hop {hops} reached {}", join_with_and(names))).await;
+        }
     }
 
     async fn order_messages(&mut self) -> Result<(), Stop> {
@@ -360,8 +373,10 @@ impl Tour<'_> {
         Err(Stop::Early)
     }
 
-    /// Waits until the user has read the text.
+    /// Ends a chapter, and waits until the user has read it.
     async fn pause(&mut self) -> Result<(), Stop> {
+        self.finished.push(Story { earlier: Vec::new(), ..self.story.clone() });
+
         // The pauses must not use up the time that `--for` allows.
         let has_time = self.end.is_none_or(|end| Instant::now() + 2 * STEP_TIMEOUT < end);
         let (hint, end) = match self.enter {
@@ -370,7 +385,8 @@ impl Tour<'_> {
                 ("or Enter in the terminal", None)
             }
             None if self.has_browser && has_time => {
-                ("or wait a moment", Some(Instant::now() + READING_TIME))
+                let playing = self.story.spread.as_ref().map_or(Duration::ZERO, |_| PLAYING_TIME);
+                ("or wait a moment", Some(Instant::now() + READING_TIME + playing))
             }
             None => return Ok(()),
         };
@@ -398,6 +414,12 @@ impl Tour<'_> {
 
     /// Begins a chapter, and opens this page of the dashboard.
     async fn chapter(&mut self, title: &str, page: &str, text: String) {
+        self.turn_page(title, page, text).await;
+        self.update_dashboards().await;
+    }
+
+    /// Begins a chapter in the terminal. The dashboards get it with their next update.
+    async fn turn_page(&mut self, title: &str, page: &str, text: String) {
         let number = self.story.number + 1;
         self.story = Story {
             number,
@@ -406,12 +428,13 @@ impl Tour<'_> {
             text,
             page: page.into(),
             seen: Vec::new(),
+            spread: None,
+            earlier: self.finished.clone(),
             ..self.story.clone()
         };
 
         let Story { title, text, .. } = self.story.clone();
         self.demo.output.report(DemoReport::Chapter { number, of: CHAPTERS, title, text }).await;
-        self.update_dashboards().await;
     }
 
     /// Reports a statement that the tour has checked.

@@ -1,71 +1,225 @@
-// The chat: totally ordered messages of all members.
+// @ts-check
+// The chat: the totally ordered messages with their positions and Lamport times, and below them those that still wait.
 
+import { composer } from "./composer.js";
 import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
-import { send } from "./source.js";
+import { peopleList } from "./presence.js";
 
-/** An input line that sends its text through the agent. `onSend` returns a callback for the result. */
-export function composer(path, label, button, onSend) {
-  const input = h("input", { type: "text", maxlength: 4000, autocomplete: "off", placeholder: label, "aria-label": label });
-  const error = h("p", { class: "error", role: "alert" });
-  const attempt = async (text) => {
-    try {
-      return await send(path, text);
-    } catch (reason) {
-      setText(error, `“${text}” is not confirmed: ${reason.message}`);
-      return null;
-    }
-  };
-  const submit = async (event) => {
-    event.preventDefault();
-    const text = input.value.trim();
-    if (!text) return;
-    input.value = "";
-    setText(error, "");
-    const done = onSend?.(text);
-    const number = await attempt(text);
-    done?.(number);
-  };
-  return h("form", { class: "composer", onsubmit: submit }, input, h("button", { type: "submit" }, button), error);
+/** @import { Group } from "./group.js" */
+/** @import { Message, Notice, View } from "./picture.d.ts" */
+/** @typedef {{ key: string, make(): HTMLElement, update?(item: HTMLElement): void }} Row */
+/** @typedef {{ key: string, text: string, after: bigint, position?: bigint }} Draft a text that this page is sending */
+
+const MESSAGES_MAX = 300;
+const NAMES_MAX = 5;
+/** A long run of one sender repeats its heading at every multiple of this position. */
+const RUN_MAX = 10n;
+/** The list follows new messages while the reader is within this many pixels of its end. */
+const END_MARGIN = 2;
+const MINUTES = new Intl.DateTimeFormat([], { timeStyle: "short" });
+
+/** @param {number | null} [time] */
+const timeOfDay = (time) => (time ? h("time", { class: "note", title: new Date(time).toDateString() }, MINUTES.format(time)) : "");
+
+/**
+ * @param {Group} group
+ * @param {string[]} names
+ */
+function firstNames(group, names) {
+  const more = names.length > NAMES_MAX ? [`${digits(names.length - NAMES_MAX)} more`] : [];
+  return list([...names.slice(0, NAMES_MAX).map((name) => group.label(name)), ...more]);
 }
 
+/**
+ * @param {Group} group
+ * @param {{ sender: string, text: string, position?: string, time?: string, arrived_ms?: number | null }} message
+ * @returns {HTMLElement}
+ */
+function bubble(group, { sender, text, position, time, arrived_ms: arrived }) {
+  const kinds = ["said", sender === group.self ? "own" : "", position ? "" : "pending"];
+
+  return h("li", { class: kinds.join(" "), "--hue": group.hue(sender) },
+    h("span", { class: "place", title: `Position in the order, the same at every ${group.facts.member}` }, position ? `#${digits(position)}` : "…"),
+    h("span", { class: "sender" }, chip(group, sender), timeOfDay(arrived)),
+    h("p", { dir: "auto" }, text),
+    h("span", { class: "stamp note" },
+      h("span", { class: "lamport", title: "The clock of the sender when it sent this. A smaller time comes first." }, time ? `Lamport ${digits(time)}` : ""),
+      h("span", { class: "receipt" })));
+}
+
+/**
+ * @param {Group} group
+ * @param {Message} message
+ * @param {boolean} continues whether it needs no heading, because the row above has the same sender and minute
+ * @returns {Row}
+ */
+function messageRow(group, message, continues) {
+  /** @param {HTMLElement} item */
+  function update(item) {
+    item.classList.toggle("continues", continues);
+    if (item.classList.contains("everywhere")) return;
+
+    const isStable = message.place <= BigInt(group.ownState()?.order?.stable ?? 0);
+    const missing = isStable ? [] : group.ring.filter((name) => !message.held.has(name));
+    const isEverywhere = group.ring.length > 0 && missing.length === 0;
+
+    const receipt = item.querySelector(".receipt");
+    setText(receipt, isEverywhere ? "✓✓" : "✓");
+    set(receipt, { title: isEverywhere ? `Every ${group.facts.member} has it` : `Not confirmed by ${firstNames(group, missing) || "the others"}` });
+    item.classList.toggle("everywhere", isEverywhere);
+  }
+  return { key: `${message.position} ${message.time} ${message.text}`, make: () => bubble(group, message), update };
+}
+
+/**
+ * @param {Group} group
+ * @param {Notice} notice
+ * @returns {Row}
+ */
+const noticeRow = (group, { number, names, verb, time }) =>
+  ({ key: `notice ${number}`, make: () => h("li", { class: "notice" }, `${firstNames(group, names)} ${verb} `, timeOfDay(time)) });
+
+/**
+ * @param {string} text
+ * @returns {Row}
+ */
+const remarkRow = (text) => ({ key: text, make: () => h("li", { class: "notice" }, text) });
+
+/**
+ * The last delivered messages, with the notices between them.
+ * @param {Group} group
+ */
+function deliveredRows(group) {
+  /** @type {Message[]} */
+  const messages = group.messages.slice(-MESSAGES_MAX);
+  const first = messages[0]?.place ?? 1n;
+  const notices = group.presence.notices.filter(({ after }) => after >= first - 1n).sort((a, b) => Number(a.after - b.after));
+
+  /** @type {Row[]} */
+  const rows = [];
+  for (const [at, message] of messages.entries()) {
+    const above = messages[at - 1];
+    const due = notices.splice(0, notices.findLastIndex(({ after }) => after < message.place) + 1);
+    const between = due.map((notice) => noticeRow(group, notice));
+    if (message.place !== (above?.place ?? 0n) + 1n) between.push(remarkRow(`Some positions before #${digits(message.position)} are not shown`));
+
+    const isSameRun = above?.sender === message.sender && above.arrived_ms === message.arrived_ms;
+    const continues = isSameRun && !between.length && message.place % RUN_MAX !== 0n;
+    rows.push(...between, messageRow(group, message, continues));
+  }
+  return [...rows, ...notices.map((notice) => noticeRow(group, notice))];
+}
+
+/**
+ * The messages in the queue of the agent, and the drafts that it does not list yet.
+ * @param {Group} group
+ * @param {Draft[]} drafts
+ * @returns {Row[]}
+ */
+function waitingRows(group, drafts) {
+  const state = group.ownState();
+  /** @type {Message[]} */
+  const recent = group.messages.slice(-MESSAGES_MAX);
+  // The update of another member can bring a message that still waits here.
+  const queue = (state?.order?.queue ?? []).filter((one) => !recent.some(({ sender, time }) => sender === one.sender && time === one.time));
+
+  // A draft is known only by its text until the agent has answered. The agent shortens long texts.
+  /** @type {{ text: string, place?: bigint }[]} */
+  const copies = [...recent, ...queue].filter(({ sender }) => sender === group.self);
+  const unlisted = drafts.filter(({ text, after }) => {
+    const at = copies.findIndex((copy) => (copy.place === undefined || copy.place > after) && copy.text.slice(0, 50) === text.slice(0, 50));
+    if (at >= 0) copies.splice(at, 1);
+    return at < 0;
+  });
+
+  const awaited = [state?.order?.waits_for, state?.waiting_for, state?.quorum ? [] : state?.missing].find((names) => names?.length);
+  const status = awaited ? `waits for ${firstNames(group, awaited)}` : "waits for its turn";
+  const update = (/** @type {HTMLElement} */ item) => setText(item.querySelector(".receipt"), status);
+  return [
+    ...queue.map((one) => ({ key: `waiting ${one.sender} ${one.time}`, make: () => bubble(group, one), update })),
+    ...unlisted.map(({ key, text }) => ({ key, make: () => bubble(group, { sender: group.self, text }), update })),
+  ];
+}
+
+/**
+ * Says why no message can be delivered, if that is so.
+ * @param {Group} group
+ */
+function obstacle(group) {
+  const state = group.ownState();
+  if (!state || state.quorum || group.facts.isSilent) return "";
+  if (state.view) return `Messages wait until a majority of the ${group.facts.member}s can reach each other again.`;
+  if (!state.waiting_for.length) return `Messages wait until this ${group.facts.server} has joined the others.`;
+
+  // The terminal knows whether `/start without` is possible, and names its condition.
+  const remedy = group.facts.isClassic ? " The terminal of this peer says what you can do." : "";
+  return `The chat waits for ${firstNames(group, state.waiting_for)}.${remedy}`;
+}
+
+/** @type {View["open"]} */
 function open(root, group, redraw) {
-  const waiting = new Set();
-  const lines = h("ol", { class: "talk", role: "log", "aria-label": "Messages", tabindex: 0 });
-  const form = composer("/api/send", "Message to all members", "Send", (text) => {
-    const line = { text, key: crypto.randomUUID?.() ?? String(Math.random()) };
-    waiting.add(line);
+  /** @type {Set<Draft>} */
+  const drafts = new Set();
+  const lastPlace = () => group.messages.at(-1)?.place ?? 0n;
+  let sent = 0;
+  /** The last position that the reader has seen, and whether the list stays at its end. */
+  let read = 0n;
+  let follows = true;
+  let top = 0;
+
+  function follow() {
+    follows = true;
+    top = 0;
     redraw();
-    return (number) => {
-      line.position = number;
-      if (number === null) waiting.delete(line);
+  }
+
+  /** @param {string} text */
+  function onSend(text) {
+    /** @type {Draft} */
+    const draft = { key: `draft ${sent++}`, text, after: lastPlace() };
+    drafts.add(draft);
+    follow();
+
+    return (/** @type {string | null} */ position) => {
+      draft.position = BigInt(position ?? 0);
       redraw();
     };
-  });
+  }
+
+  const lines = h("ol", { class: "talk", role: "log", "aria-label": "Messages", tabindex: 0, onscroll: redraw });
+  const unread = h("button", { type: "button", class: "unread", onclick: follow });
+  const stall = h("p", { class: "stall", role: "status" });
+  const form = composer("/api/send", `Message to all ${group.facts.member}s`, "Send", onSend);
+  const people = peopleList(group);
+  const rule = `Sorted by Lamport time: a message waits until the clock of every ${group.facts.member} has reached its time.`;
   root.append(h("section", { class: "card conversation" },
-    h("div", { class: "head" }, h("h1", {}, "Chat"), h("span", { class: "note" }, "same order and numbers at every member")), lines, form));
+    h("div", { class: "head" }, h("h1", {}, "Chat"), h("span", { class: "note" }, rule)), people, lines, h("footer", {}, unread, stall, form)));
   // On touch screens, the keyboard would cover half of the page.
-  if (!matchMedia("(pointer: coarse)").matches) form.querySelector("input").focus({ preventScroll: true });
+  if (!matchMedia("(pointer: coarse)").matches) form.querySelector("input")?.focus({ preventScroll: true });
 
   return () => {
-    const atEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 60;
-    // A text is no longer pending once it was delivered here.
-    for (const line of waiting) if (group.messages.some((one) => one.position === line.position)) waiting.delete(line);
-    const all = [...group.messages.slice(-300), ...waiting];
-    keyed(lines, all.length ? all : [{ key: "" }], (one) => one.key ?? one.position, (one) => {
-      if (one.key === "") return h("li", { class: "none" }, "No messages yet.");
-      if (one.key) return h("li", { class: "own pending" }, h("p", {}, one.text), h("span", { class: "note" }, "sending…"));
-      return h("li", { "--hue": group.hue(one.sender), class: one.sender === group.self ? "own" : null },
-        chip(group, one.sender), h("p", {}, one.text), h("span", { class: "note" }));
-    }, (item, one) => {
-      // Skips messages that all members have already delivered.
-      if (one.key !== undefined || item.allOf === group.ring) return;
-      const missing = group.ring.filter((name) => !one.held.has(name));
-      setText(item.lastChild, `${digits(one.position)} ${missing.length ? "✓" : "✓✓"}`);
-      set(item.lastChild, { title: missing.length ? `not delivered yet at ${list(missing)}` : "delivered at all members" });
-      item.allOf = missing.length ? null : group.ring;
-    });
-    if (atEnd) lines.scrollTop = lines.scrollHeight;
+    // Only the reader scrolls up. A smaller window also moves the end out of sight.
+    const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < END_MARGIN;
+    follows = isAtEnd || (follows && lines.scrollTop >= top);
+    for (const draft of drafts) if (draft.position !== undefined && draft.position <= lastPlace()) drafts.delete(draft);
+
+    const rows = [...deliveredRows(group), ...waitingRows(group, [...drafts])];
+    keyed(lines, rows.length ? rows : [remarkRow("No messages yet. Write the first one.")], (/** @type {Row} */ row) => row.key,
+      (/** @type {Row} */ row) => row.make(), (/** @type {HTMLElement} */ item, /** @type {Row} */ row) => row.update?.(item));
+    setText(stall, obstacle(group));
+    people.update();
+
+    if (follows) {
+      read = lastPlace();
+      lines.scrollTop = lines.scrollHeight;
+    }
+    top = lines.scrollTop;
+
+    const count = group.messages.length - 1 - group.messages.findLastIndex(({ place }) => place <= read);
+    setText(unread, `${digits(count)} new ${count === 1 ? "message" : "messages"} ↓`);
+    set(unread, { hidden: count ? null : "" });
   };
 }
 
+/** @type {View} */
 export default { title: "Chat", open };

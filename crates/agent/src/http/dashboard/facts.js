@@ -19,6 +19,17 @@ export class Facts {
   isSilent = false;
   /** The reason that the agent has given for sending none. */
   refusal = "";
+  /** Whether a peer of `roundelay multicast` serves the page. */
+  isClassic = false;
+
+  /** The words for the program that serves the page, and for a member of its group. */
+  get server() {
+    return this.isClassic ? "peer" : "agent";
+  }
+
+  get member() {
+    return this.isClassic ? "peer" : "member";
+  }
 
   /** The clock of the agent minus that of the page. */
   #offset = 0;
@@ -66,7 +77,7 @@ export class Facts {
       const since = this.time ? ` since ${this.clock(this.time)}` : "";
       return { level: "bad", text: `No answer from ${health?.node ?? "the agent"}${since}` };
     }
-    if (!health || this.doubt("health")) return { level: "plain", text: "Asking the agent…" };
+    if (!health || this.doubt("health")) return { level: "plain", text: `Asking the ${this.server}…` };
     return { level: health.level, text: health.summary };
   }
 }

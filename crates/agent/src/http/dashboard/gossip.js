@@ -1,7 +1,7 @@
 // Gossip: the origin, spread and coverage of messages.
 
 import { animates, chip, h, keyed, s, set, setText } from "./draw.js";
-import { composer } from "./chat.js";
+import { composer } from "./composer.js";
 import { drawMembers } from "./members.js";
 import { treesCard } from "./trees.js";
 

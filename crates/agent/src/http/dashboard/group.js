@@ -1,18 +1,19 @@
 // The state of the page: the picture from the agent, and the updates of the members for the drawings.
 
+import { hueOf, updateHues } from "./colors.js";
 import { shorten } from "./draw.js";
 import { Facts } from "./facts.js";
+import { Presence } from "./presence.js";
 
 const MESSAGES_MAX = 10_000;
 const RUMORS_MAX = 60;
 /** With more nodes outside the ring, only those that need attention are drawn. */
 const OUTSIDE_MAX = 8;
-/** The colors of members. The first ones differ the most. */
-const HUES = [255, 25, 150, 320, 80, 200, 285, 115, 0, 230, 175, 50];
 const BY_NAME = new Intl.Collator("en", { numeric: true });
 
 export class Group {
   facts = new Facts();
+  presence = new Presence();
   #machines = new Map();
   /** The time in milliseconds. */
   now = () => performance.now();
@@ -39,6 +40,7 @@ export class Group {
     const now = this.now();
     if (update.self) {
       this.self = update.self;
+      this.facts.isClassic = Boolean(update.classic);
       for (const member of this.members.values()) member.hasReported = false;
       return;
     }
@@ -66,7 +68,11 @@ export class Group {
   /** Handles an update of the picture. */
   show(update) {
     this.facts.take(update);
-    if (update.parts.machines) this.#machines = new Map(update.parts.machines.list.map((machine) => [machine.name, machine]));
+    if (!update.parts.machines) return;
+
+    this.#machines = new Map(update.parts.machines.list.map((machine) => [machine.name, machine]));
+    updateHues(this.#machines);
+    this.presence.update(this.#machines, this.messages, update.time_ms);
   }
 
   #delivered(member, message, now) {
@@ -78,6 +84,7 @@ export class Group {
       // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];
+      this.presence.notices = [];
       known = undefined;
     }
     if (!known) {
@@ -121,16 +128,18 @@ export class Group {
     return this.#machines.get(name)?.label ?? shorten(name.length > 16 ? name.replace(/\.\D.*/s, "") : name);
   }
 
-  /** The chapter of the tour, if the agent of this page is in one. */
-  story() {
-    return this.members.get(this.self)?.state?.story;
+  /** @returns {import("./picture.d.ts").MemberState | null | undefined} */
+  ownState() {
+    return this.members.get(this.self)?.state;
   }
 
-  /** The color of a machine, which depends only on its name. Hosts that differ in their last number get different ones. */
+  /** The chapter of the tour, if the agent of this page is in one. */
+  story() {
+    return this.ownState()?.story;
+  }
+
   hue(name) {
-    const [, stem, number, domain = ""] = /^(.*?)(\d{0,9})(\.\D.*)?$/s.exec(name);
-    const hash = [...stem + domain].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 65_521, 0);
-    return HUES[(hash + Number(number)) % HUES.length];
+    return hueOf(name, this.#machines);
   }
 
   /** Whether a machine is drawn as present. */

@@ -3,7 +3,7 @@
 
 import { badge, card, lasting, moment, searchField, show, table } from "./cards.js";
 import { chip, digits, h, setText } from "./draw.js";
-import { findingItem } from "./findings.js";
+import { showFindings } from "./findings.js";
 
 /** @import { Group } from "./group.js" */
 /** @import { Job, Run, View } from "./picture.d.ts" */
@@ -42,7 +42,7 @@ function jobItem(group, job, opened) {
 
   return h("li", { class: "job" },
     h("div", { class: "head" }, h("h2", { class: "text" }, job.name), badge(job.level, job.state)),
-    h("ul", { class: "findings" }, ...job.findings.map(findingItem)),
+    showFindings(h("ul", { class: "findings" }), job.lines, job.findings),
     h("dl", {},
       fact("Schedule", job.schedule || "none"),
       last ? fact("Last run", moment(last.called_ms), " on ", chip(group, last.machine), `: ${last.result}`) : fact("Last run", "never"),

@@ -1,6 +1,6 @@
 // The frame of the page: selects the view and schedules drawing.
 
-import { h, set, setText } from "./draw.js";
+import { h, keyed, set, setText } from "./draw.js";
 import { Group } from "./group.js";
 import overview from "./overview.js";
 import machines from "./machines.js";
@@ -12,19 +12,24 @@ import order from "./order.js";
 import gossip from "./gossip.js";
 import chat from "./chat.js";
 import events from "./events.js";
+import spread from "./spread.js";
 import { storyCard } from "./story.js";
 import { begin } from "./source.js";
 
 const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat };
 /** A tour leaves out the pages for operators. */
 const TOUR_VIEWS = ["ring", "order", "gossip", "chat"];
+/** A peer of `roundelay multicast` has only ordered messages. */
+const CLASSIC_VIEWS = ["chat", "order"];
 const group = new Group();
 const main = document.getElementById("main");
 const nav = document.querySelector("nav");
 const health = document.getElementById("health");
-const story = storyCard(group);
+const story = storyCard(group, redraw);
 main.before(story);
 let draw = () => {};
+/** Everything that the open view was made for. */
+let opened = [];
 let isScheduled = false;
 /** The list of machines from which the chips have their labels. */
 let labeled = null;
@@ -34,7 +39,10 @@ function drawPage() {
   document.body.classList.toggle("silent", group.facts.isSilent);
   set(health, { class: level, title: text });
   setText(health, text);
+  // The first update says which views there are.
+  document.body.classList.toggle("loading", group.self === null && !group.facts.isSilent);
   story.update();
+  open();
   draw();
   if (labeled !== group.facts.parts.machines) {
     labeled = group.facts.parts.machines;
@@ -52,24 +60,26 @@ function redraw() {
   });
 }
 
+/** Opens the view that the address selects, unless it is open. */
 function open() {
-  const names = group.story() ? TOUR_VIEWS : Object.keys(VIEWS);
+  const names = group.facts.isClassic ? CLASSIC_VIEWS : group.story() ? TOUR_VIEWS : Object.keys(VIEWS);
   const name = names.find((name) => location.hash === `#${name}`) ?? names[0];
-  for (const link of nav.children) {
-    set(link, { "aria-current": link.hash === `#${name}` ? "page" : null });
-  }
-  document.title = `${VIEWS[name].title} · Roundelay`;
+  keyed(nav, names, String, (one) => h("a", { href: `#${one}` }, VIEWS[one].title),
+    (link, one) => set(link, { "aria-current": one === name ? "page" : null }));
+
+  const shown = story.shownGroup(name);
+  const view = name === "gossip" && shown.story()?.spread ? spread : VIEWS[name];
+  const wanted = [view, shown, group.self];
+  if (wanted.every((part, at) => part === opened[at])) return;
+
+  opened = wanted;
+  document.title = `${view.title} · Roundelay`;
   main.replaceChildren();
   main.className = name;
-  draw = VIEWS[name].open(main, group, redraw);
-  // Until it is drawn, a view has controls that may not apply, and they could take the focus.
-  drawPage();
+  draw = view.open(main, shown, redraw);
 }
 
-for (const [name, view] of Object.entries(VIEWS)) {
-  nav.append(h("a", { href: `#${name}`, class: TOUR_VIEWS.includes(name) ? null : "operator" }, view.title));
-}
-addEventListener("hashchange", open);
+addEventListener("hashchange", drawPage);
 // This address selects no view but moves to the content of the current one.
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
@@ -87,4 +97,4 @@ theme.addEventListener("click", () => {
 });
 
 begin({ group, redraw });
-open();
+drawPage();

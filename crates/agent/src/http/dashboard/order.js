@@ -177,7 +177,7 @@ function describe(group, message) {
   const missing = group.ring.filter((name) => !message.held.has(name));
   const times = [...message.held.values()];
   const within = times.includes(null) ? "" : ` within ${span(Math.max(...times) - Math.min(...times))}`;
-  const all = missing.length ? `not delivered yet at ${list(missing.map((name) => group.label(name)))}` : `delivered at all ${group.ring.length} members${within}`;
+  const all = missing.length ? `not delivered yet at ${list(missing.map((name) => group.label(name)))}` : `delivered at all ${group.ring.length} ${group.facts.member}s${within}`;
   return `“${message.text}”: position ${digits(message.position)}, sent by ${group.label(message.sender)} at Lamport time ${message.time}; ${all}. Underlined messages happened before it, dotted ones after it; the others may be concurrent.`;
 }
 
@@ -190,10 +190,10 @@ function open(root, group, redraw) {
   root.append(
     h("section", { class: "card wide" }, h("div", { class: "head" }, h("h1", {}, "Total order"), h("span", { class: "note" }, "Lamport time beside each message, position below")),
       frame, detail),
-    h("section", { class: "card half" }, h("h2", {}, "Latest messages, identical at every member"), h("table", {},
+    h("section", { class: "card half" }, h("h2", {}, `Latest messages, identical at every ${group.facts.member}`), h("table", {},
       h("thead", {}, h("tr", {}, h("th", {}, "Position"), h("th", {}, "Time"), h("th", {}, "From"), h("th", {}, "Text"))), rows)),
     h("section", { class: "card narrow" }, h("h2", {}, "Not delivered yet"), held, late,
-      h("p", { class: "note" }, "A message is delivered once the clock of every member has reached its time and a majority has received it.")),
+      h("p", { class: "note" }, `A message is delivered once the clock of every ${group.facts.member} has reached its time and a majority has received it.`)),
   );
 
   return () => {
@@ -210,7 +210,7 @@ function open(root, group, redraw) {
     const queue = (order?.queue ?? []).slice(0, 8);
     setText(late, queue.length && order.waits_for.length ? `The first one is waiting for ${list(order.waits_for.map((name) => group.label(name)))}.` : "");
     keyed(held, queue.length ? queue : [{}], (one) => (one.sender ? `${one.sender} ${one.sequence}` : ""), (one) =>
-      one.sender ? h("li", {}, h("span", { class: "number" }, one.time), chip(group, one.sender), h("span", { class: "text" }, `message ${one.sequence} of this member`))
+      one.sender ? h("li", {}, h("span", { class: "number" }, one.time), chip(group, one.sender), h("span", { class: "text" }, one.text))
         : h("li", { class: "none" }, "None: every message received is delivered"));
   };
 }

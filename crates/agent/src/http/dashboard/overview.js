@@ -4,7 +4,7 @@
 import { badge, card, chips, lasting, moment, show, table } from "./cards.js";
 import { chip, digits, h, set, setText } from "./draw.js";
 import { eventList } from "./events.js";
-import { findingItem } from "./findings.js";
+import { showFindings } from "./findings.js";
 import { noJobs } from "./jobs.js";
 import { noLocks, withoutHistory } from "./locks.js";
 import { describe, ringPicture } from "./ring.js";
@@ -49,14 +49,14 @@ function health(group) {
     set(frame, { "data-level": level });
     set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
 
-    const { findings = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
+    const { findings = [], lines = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
     const checked = findings.length && !group.facts.isSilent ? [`checked ${lasting(ageMs)} ago`] : [];
     setText(age, [...checked, ...(outdated ? ["checking now…"] : [])].join("; "));
     problems.classList.toggle("outdated", outdated);
 
     const good = findings.filter(isGood);
-    show(problems, findings.filter((finding) => !isGood(finding)), findingItem);
-    show(passed, good, findingItem);
+    showFindings(problems, lines.filter((line) => !isGood(findings[line.findings[0]])), findings);
+    showFindings(passed, lines.filter((line) => isGood(findings[line.findings[0]])), findings);
     setText(count, `${good.length} ${good.length === 1 ? "check has" : "checks have"} passed`);
     set(details, { hidden: good.length ? null : "" });
   }

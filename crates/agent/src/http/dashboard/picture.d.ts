@@ -5,11 +5,15 @@ export type Level = "plain" | "good" | "wait" | "bad";
 
 export interface Finding { subject: string; level: Level; text: string }
 
+/** One line for the equal findings at these indexes. */
+export interface FindingLine { subject: string; observation: string; findings: number[] }
+
 export interface Health {
   node: string;
   summary: string;
   level: Level;
   findings: Finding[];
+  lines: FindingLine[];
   age_ms: number;
   outdated: boolean;
 }
@@ -17,6 +21,7 @@ export interface Health {
 export interface Machine {
   name: string;
   label: string;
+  color: number;
   role: "member" | "observer" | "not in the group";
   state: string;
   level: Level;
@@ -60,6 +65,7 @@ export interface Job {
   level: Level;
   next_ms: number | null;
   findings: Finding[];
+  lines: FindingLine[];
   runs: Run[];
 }
 
@@ -100,6 +106,46 @@ export type Freshness = { [name in keyof Parts]?: { read_ms: number | null; doub
 
 /** Has only the parts that have changed. */
 export interface Update { time_ms: number; freshness: Freshness; parts: Parts }
+
+// The updates of members, as `update.rs` defines them, and what the page adds to them.
+
+export interface Waiting { time: string; sender: string; sequence: string; text: string }
+
+export interface Message extends Waiting {
+  position: string;
+  arrived_ms?: number | null;
+  place: bigint;
+  /** The members that have delivered it, and when the page learned that, unless it was before the page opened. */
+  held: Map<string, number | null>;
+}
+
+export interface MemberState {
+  view: string | null;
+  quorum: boolean;
+  waiting_for: string[];
+  missing: string[];
+  order: { stable: string; clocks: [string, string][]; queue: Waiting[]; waits_for: string[] } | null;
+  story?: Story;
+}
+
+/** A line of the chat about machines that came or went after a position. */
+export interface Notice { number: number; names: string[]; verb: string; after: bigint; time: number }
+
+export interface SpreadNode { name: string; column: number; row: number; neighbors: string[]; hops: number; from: string | null }
+
+export interface Story {
+  number: number;
+  of: number;
+  title: string;
+  text: string;
+  page: string;
+  killed: string[];
+  isolated: string[];
+  seen: string[];
+  next: string | null;
+  spread: { text: string; nodes: SpreadNode[] } | null;
+  earlier: Story[];
+}
 
 /** A page draws itself into `root`, and returns the function that updates it. */
 export interface View {

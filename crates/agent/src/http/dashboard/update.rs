@@ -20,6 +20,8 @@ pub(crate) const LOCKS_MAX: usize = 100;
 const QUEUE_MAX: usize = 50;
 /// Longer texts are truncated.
 const TEXT_BYTES_MAX: usize = 2000;
+/// The limit for a waiting message, which every update repeats.
+const WAITING_BYTES_MAX: usize = 200;
 
 /// The changes at a member since its last update.
 #[derive(Debug, Default, Serialize)]
@@ -89,6 +91,29 @@ pub struct Story {
     pub seen: Vec<String>,
     /// The note beside the Next button, while the tour waits for the user.
     pub next: Option<String>,
+    /// The message that this chapter follows. The page then shows nothing else.
+    pub spread: Option<Spread>,
+    /// The finished chapters, for the Back button.
+    pub earlier: Vec<Self>,
+}
+
+/// The way of one published message through a network.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spread {
+    pub text: String,
+    pub nodes: Vec<SpreadNode>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpreadNode {
+    pub name: String,
+    /// Its place in the drawing.
+    pub column: usize,
+    pub row: usize,
+    pub neighbors: Vec<String>,
+    pub hops: u32,
+    /// The neighbor whose copy came first; none for the origin.
+    pub from: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -116,6 +141,10 @@ struct LockState {
 struct Order {
     clock: String,
     position: String,
+    /// The last position that all members have received.
+    stable: String,
+    /// The clocks of all members, as far as this one knows them.
+    clocks: Vec<(String, String)>,
     queue: Vec<Waiting>,
     waits_for: Vec<String>,
 }
@@ -125,6 +154,7 @@ struct Waiting {
     time: String,
     sender: String,
     sequence: String,
+    text: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -144,6 +174,9 @@ pub struct Delivered {
     pub sender: String,
     pub sequence: String,
     pub text: String,
+    /// The minute of its arrival at this member, in milliseconds of Unix time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub arrived_ms: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -294,12 +327,22 @@ fn order(status: &multicast::Status, name: impl Fn(&NodeId) -> String) -> Order 
         time: waiting.time.to_string(),
         sender: name(&waiting.sender),
         sequence: waiting.sequence.to_string(),
+        text: preview(&waiting.payload, WAITING_BYTES_MAX),
     };
+    // Every clock is needed, but only the receipts of a majority.
+    let awaited = match &status.head {
+        Some(head) if !head.clocks.is_empty() => head.clocks.clone(),
+        Some(head) if !head.receipts.is_empty() => head.receipts.clone(),
+        _ => status.waiting_for.iter().map(|(id, _)| *id).collect(),
+    };
+
     Order {
         clock: status.clock.to_string(),
         position: status.position.to_string(),
+        stable: status.stable.to_string(),
+        clocks: status.clocks.iter().map(|(id, time)| (name(id), time.to_string())).collect(),
         queue: status.queue.iter().take(QUEUE_MAX).map(waiting).collect(),
-        waits_for: status.waiting_for.iter().map(|(id, _)| name(id)).collect(),
+        waits_for: awaited.iter().map(&name).collect(),
     }
 }
 

@@ -14,7 +14,7 @@ fn browser_terminal_and_peer_chat() {
     let mut peers = dir.start_nodes(names, |name| format!("multicast {name} --no-generate"));
     all_join(&mut peers);
     browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
-    browser.wait_health("All 3 members are online");
+    browser.wait_health("All 3 peers are online");
     let mut terminal = Terminal::open(&dir, &format!("chat --agent=127.0.0.1:{}", ports[1]));
     terminal.wait_text("p2 · 3 online");
 
@@ -27,8 +27,7 @@ fn browser_terminal_and_peer_chat() {
     terminal.wait_text("  3       3 p3 │ from a peer");
     browser.wait_text("main", "from a peer");
     // The page lists its own message as pending until the agent has answered the request.
-    let at =
-        "[...document.querySelectorAll('.talk .note')].map((note) => parseInt(note.textContent))";
+    let at = "[...document.querySelectorAll('.talk .place')].map((it) => it.textContent.slice(1))";
     browser.wait(&format!("return {at}.join() === '1,2,3'"));
     for peer in &mut peers {
         for (position, text) in (1..).zip(["from the browser", "from the terminal", "from a peer"])

@@ -36,14 +36,14 @@
 
   /** The picture has 10,000 machines, which it sends once. */
   const machines = { view: "3", summary: "50 members, 9,950 observers", list: Array.from({ length: 10_000 }, (_, at) => (
-    { name: `web${at + 1}`, label: `web${at + 1}`, role: at < MEMBERS ? "member" : "observer", state: "online", level: "good", address: `10.0.0.${at}:7464` })) };
+    { name: `web${at + 1}`, label: `web${at + 1}`, color: at, role: at < MEMBERS ? "member" : "observer", state: "online", level: "good", address: `10.0.0.${at}:7464` })) };
   const picture = (isFirst) => {
     const holders = [{ name: after(fence, 0), fence: String(fence + 1), since_ms: null, remarks: [] }];
     const waiters = [1, 2, 3].map((next) => ({ name: after(fence, next), count: 1 }));
     const grants = Array.from({ length: 90 }, (_, age) => ({ name: after(fence + 2 * MEMBERS, -age), fence: String(fence + 90 - age), slot: null,
       since_ms: Date.now() - 333 * (age + 1), until_ms: age ? Date.now() - 333 * age : null })).reverse();
     const list = [{ name: "nightly", state: "held", level: "good", mode: "", at: null, holders, grants, waiters, waiting: 3, obstacle: "", sentence: "" }];
-    const health = { node: NAMES[0], summary: "All 50 members are online", level: "good", findings: [], age_ms: 0, outdated: false };
+    const health = { node: NAMES[0], summary: "All 50 members are online", level: "good", findings: [], lines: [], age_ms: 0, outdated: false };
     const parts = { health, locks: { list, total: 1, notes: [], watched_ms: 0 }, jobs: { list: [], total: 0 }, events: [] };
     const freshness = Object.fromEntries([...Object.keys(parts), "machines"].map((name) => [name, { read_ms: Date.now(), doubt: null }]));
     return { time_ms: Date.now(), freshness, parts: isFirst ? { ...parts, machines } : parts };

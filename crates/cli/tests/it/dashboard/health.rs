@@ -22,7 +22,7 @@ fn dead_member_is_shown() {
     assert_eq!(group.json(0, "status")["missing"][0]["name"], "web3");
     assert_contains(&group.run(0, "doctor").stdout, "web3: gone");
     if let Some(browser) = &browser {
-        browser.wait_health("All 2 members are online; gone: web3");
+        browser.wait_health("web3 is gone; 2 members are online");
     }
     group.stop();
 }

@@ -51,6 +51,7 @@ fn pictures_agree_with_the_checker() {
     tour.begin("The order is the same everywhere", "order");
     tour.shows_the_order();
     tour.inspect();
+    tour.turns_back();
 
     // The group keeps running after the tour.
     tour.demo.wait_for("progress");
@@ -87,11 +88,11 @@ impl Tour {
     }
 
     fn next(&self) {
-        self.browser.wait_count(".next [aria-disabled=false]", 1);
+        self.browser.wait_count(".forward[aria-disabled=false]", 1);
         self.inspect();
         // A double click must not skip a chapter.
         self.browser
-            .run("const next = document.querySelector('.next button'); next.click(); next.click()");
+            .run("const next = document.querySelector('.forward'); next.click(); next.click()");
     }
 
     /// Checks that the chapter needs no scrolling.
@@ -137,16 +138,41 @@ impl Tour {
         self.shows(&format!(".member:nth-child({}) .fault", &name[1..]), &json!([fault]));
     }
 
+    /// The page has one picture, with the hops that the demo has seen.
     fn shows_the_rumor(&mut self) {
-        for node in SURVIVORS {
-            let is_wanted = |it: &Value| it["node"] == node && it["text"] == "I am back!";
-            let hops = self.demo.find("the rumor", is_wanted)["hops"].take();
-
-            self.browser.wait(&format!(
-                "const row = [...document.querySelectorAll('.rumors li')].find((it) => it.textContent.startsWith('n5I am back!'));
-                 return row?.querySelector('i[title^={node}]')?.textContent === '{hops}'"
-            ));
+        let mut hops = Vec::new();
+        for node in (1..=15).map(|number| format!("g{number}")) {
+            hops.push(
+                self.demo.find("the rumor", |it| it["node"] == node)["hops"].as_u64().unwrap(),
+            );
         }
+        assert!(hops.iter().max() >= Some(&3), "{hops:?}");
+
+        let label = |hops| if hops == 0 { "origin".into() } else { format!("hop {hops}") };
+        self.shows(".hearer.reached :last-child", &hops.into_iter().map(label).collect());
+        self.browser.wait_count(".hop.reached", 14);
+        self.browser.wait_count("main .card", 1);
+    }
+
+    /// Earlier chapters have their pictures of that time.
+    fn turns_back(&self) {
+        let press = |button: &str, chapter: usize| {
+            self.browser.run(&format!("document.querySelector('.story .{button}').click()"));
+            self.browser.wait_text(".story", &format!("{chapter} of 6"));
+        };
+
+        press("back", 5);
+        self.browser.wait_text("main", "pass it on!");
+        press("back", 4);
+        press("back", 3);
+        self.browser.wait_count(".wall[d^=M]", 1);
+        self.shows_online(&["n1", "n2", "n4"]);
+        self.browser.save_screenshot("tour-back");
+
+        for chapter in 4..=6 {
+            press("forward", chapter);
+        }
+        self.browser.wait_text("main.order", "me first!");
     }
 
     fn shows_the_order(&mut self) {

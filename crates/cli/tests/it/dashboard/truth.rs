@@ -37,11 +37,13 @@ impl Page {
         let problems = || {
             let findings = group.run(self.index, "doctor").stdout;
             let problems = findings.lines().filter_map(|line| line.strip_prefix("WRONG  "));
-            problems.map(|line| line.replace('`', "")).collect::<Vec<_>>()
+            let mut problems: Vec<_> = problems.map(|line| line.replace('`', "")).collect();
+            problems.sort();
+            problems
         };
         let without_digits = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
-        let shown = "return [...document.querySelectorAll('.findings .bad:has(b)')]
-            .map((item) => `${item.children[1].textContent}: ${item.children[2].textContent}`).join('|')";
+        let shown = "return [...document.querySelectorAll('.findings .bad .remedy p')]
+            .map((item) => item.textContent).sort().join('|')";
 
         self.browser.show("overview");
         wait_until("the findings of doctor on the page", || {
@@ -175,7 +177,7 @@ fn failed_jobs_and_drain(page: &mut Page) {
     group.run(1, "lock report --every 1h -- false");
 
     page.see("jobs", "overdue");
-    page.see("jobs", "on web2 failed with exit code 1");
+    page.see("jobs", "the run on web2 failed with exit code 1");
     page.browser.wait(
         "const heads = [...document.querySelectorAll('.job .head')].map((it) => it.textContent);
          return heads.join() === 'reportfailed,syncoverdue,backupsucceeded'",

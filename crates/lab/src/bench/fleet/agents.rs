@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stre
 use roundelay::{file, roles::SIZE_DEFAULT};
 use roundelay_client::api::v1;
 use roundelay_program::Usage;
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
+use rustix::process::{Pid, Signal, kill_process};
 use std::{
     env,
     fs::{self, File},
@@ -50,9 +50,8 @@ pub(super) struct View {
 impl Agents {
     /// Prepares a fleet whose agents write their output into the directory `logs`.
     pub(super) fn new(logs: Option<PathBuf>) -> anyhow::Result<Self> {
-        // The benchmark has a connection to every agent. A limit that stays too low fails there.
-        let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+        // The benchmark has a connection to every agent.
+        machine::raise_file_limit();
 
         let (_, dir) = temporary_key()?;
         let logs = logs.unwrap_or_else(|| dir.0.clone());

@@ -140,6 +140,7 @@ impl Recorder<'_> {
         match event {
             stack::Event::Order(multicast::Event::Delivered(delivery)) => {
                 delivered.push(Delivered {
+                    arrived_ms: None,
                     position: delivery.position.to_string(),
                     time: delivery.time.to_string(),
                     sender: self.name(delivery.sender),
