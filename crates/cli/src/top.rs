@@ -1,6 +1,7 @@
 //! `roundelay top`: a live overview of problems, locks, jobs and machines.
 
 mod draw;
+mod findings;
 mod snapshot;
 mod table;
 
@@ -113,6 +114,9 @@ async fn on_screen(target: AgentTarget, patience: Patience) -> anyhow::Result<Ex
             events = screen.events() => {
                 if events.is_empty() || events.iter().any(is_quit) {
                     break;
+                }
+                for key in events.iter().filter_map(Event::as_key_press_event) {
+                    page.findings.on_key(key.code);
                 }
             }
             snapshot = snapshots.recv() => page.update(snapshot.context("the display stopped updating")?),

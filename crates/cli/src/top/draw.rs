@@ -1,6 +1,7 @@
 //! Draws the screen of `roundelay top`.
 
 use super::{
+    findings::{Findings, colored},
     snapshot::{Rates, Snapshot},
     table::{self, Row, Table},
 };
@@ -8,15 +9,8 @@ use crate::{
     report::{JobLine, LockLine, MemberLine, Role, job_row},
     screen::{line, list, sanitize},
 };
-use ratatui::{
-    Frame,
-    style::Stylize as _,
-    text::{Line, Span},
-    widgets::Paragraph,
-};
+use ratatui::{Frame, style::Stylize as _, text::Line, widgets::Paragraph};
 use roundelay_agent::Labels;
-use roundelay_agent::health::sort_by_urgency;
-use roundelay_client::api::v1::{self, Severity};
 use roundelay_program::output::{PeerState, first_names, grouped, lasting};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,6 +24,7 @@ pub(super) struct Page {
     snapshot: Snapshot,
     labels: Labels,
     rates: Rates,
+    pub(super) findings: Findings,
     /// The reason if the last request failed.
     error: Option<String>,
 }
@@ -38,7 +33,11 @@ impl Page {
     pub(super) fn new(snapshot: Snapshot) -> Self {
         let mut rates = Rates::default();
         rates.add(&snapshot);
-        Self { labels: snapshot.labels(), snapshot, rates, error: None }
+
+        let labels = snapshot.labels();
+        let mut findings = Findings::default();
+        findings.update(&snapshot, &labels);
+        Self { snapshot, labels, rates, findings, error: None }
     }
 
     /// Shows a new snapshot. After an error, the previous one stays visible.
@@ -47,6 +46,7 @@ impl Page {
         if let Ok(snapshot) = snapshot {
             self.rates.add(&snapshot);
             self.labels = snapshot.labels();
+            self.findings.update(&snapshot, &self.labels);
             self.snapshot = snapshot;
         }
     }
@@ -57,7 +57,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let width = usize::from(frame.area().width);
     let height = usize::from(frame.area().height);
 
-    let mut body = findings(page, width, height / 3);
+    let mut body = page.findings.draw(width, height.saturating_sub(3));
     if snapshot.doubt.is_some() && snapshot.work.is_some() {
         let cause = if snapshot.status.quorum {
             "Until the agent is in its group"
@@ -78,7 +78,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
         format!("No answer from the agent; this is the state of {age} ago").red()
     } else {
         colored(
-            sanitize(&labels.in_text(&snapshot.diagnosis.summary)),
+            line::fit(&sanitize(&labels.in_text(&snapshot.diagnosis.summary)), width),
             snapshot.diagnosis.severity(),
         )
     };
@@ -88,7 +88,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     rows.resize(height.saturating_sub(1), Line::default());
     rows.push(match &page.error {
         Some(reason) => Line::from(format!("reconnecting: {}", sanitize(reason))).bold(),
-        None => Line::from("press q to exit").dim(),
+        None => Line::from(format!("press q to exit{}", page.findings.keys())).dim(),
     });
     frame.render_widget(Paragraph::new(rows), frame.area());
 }
@@ -107,61 +107,6 @@ fn title(page: &Page) -> String {
         sanitize(page.labels.of(&status.node)),
         sanitize(&status.listen)
     )
-}
-
-fn colored(text: String, severity: Severity) -> Span<'static> {
-    match severity {
-        Severity::Unknown => text.into(),
-        Severity::Good => text.green(),
-        Severity::Warning => text.yellow(),
-        Severity::Problem => text.red(),
-    }
-}
-
-/// The problems and warnings, in at most `height` lines. A finding is shown whole or not at all, because a part of it
-/// could be a command without its condition.
-fn findings(
-    Page { snapshot, labels, .. }: &Page,
-    width: usize,
-    height: usize,
-) -> Vec<Line<'static>> {
-    let v1::Diagnosis { findings, outdated, age_ms, .. } = &snapshot.diagnosis;
-    let describe = |it: &v1::Finding| {
-        let text = format!("{}: {}", it.subject, it.text);
-        if *outdated {
-            (Severity::Unknown, format!("{} ago, {text}", lasting(*age_ms)))
-        } else {
-            (it.severity(), text)
-        }
-    };
-
-    let mut sorted = findings.clone();
-    sort_by_urgency(&mut sorted);
-    let mut findings: Vec<_> =
-        sorted.iter().filter(|it| it.severity() > Severity::Good).map(describe).collect();
-    findings.extend(snapshot.embargo.clone().map(|text| (Severity::Warning, text)));
-
-    let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
-    findings.extend(blocked.map(|lock| {
-        (Severity::Warning, format!("lock {}: {}", lock.lock, labels.in_text(&lock.obstacle)))
-    }));
-
-    let mut lines = Vec::new();
-    for (index, (severity, text)) in findings.iter().enumerate() {
-        let text = sanitize(text);
-        let wrapped =
-            textwrap::wrap(&text, textwrap::Options::new(width.max(20)).subsequent_indent("  "));
-
-        if lines.len() + wrapped.len() >= height {
-            let left = findings.len() - index;
-            lines.push(
-                Line::from(format!("… and {left} more; `roundelay top --once` explains all")).dim(),
-            );
-            break;
-        }
-        lines.extend(wrapped.into_iter().map(|line| Line::from(colored(line.into(), *severity))));
-    }
-    lines
 }
 
 fn locks(Page { snapshot, labels, rates, .. }: &Page) -> Table {
@@ -276,6 +221,8 @@ fn rate(rate: Option<f64>) -> String {
 mod tests {
     use super::{super::snapshot::Work, *};
     use crate::report::{Detail, MemberList};
+    use crossterm::event::KeyCode;
+    use roundelay_client::api::v1::{self, Severity};
     use std::time::Instant;
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
@@ -342,12 +289,23 @@ mod tests {
             text: text.into(),
             ..<_>::default()
         };
-        snapshot.diagnosis.findings = vec![problem("full"), problem(&"very long ".repeat(60))];
+        let long = format!("slow disk. {}", "very long ".repeat(200));
+        snapshot.diagnosis.findings = vec![problem("is full; make room"), problem(&long)];
 
-        let rows = drawn(&Page::new(snapshot), 80, 24);
-        assert_eq!(rows[2..4], ["disk: full", "… and 1 more; `roundelay top --once` explains all"]);
+        let mut page = Page::new(snapshot);
+        let rows = drawn(&page, 80, 24);
+        assert_eq!(rows[2..4], ["▸ disk is full", "disk slow disk"]);
         assert!(rows[6].starts_with("nightly web1"), "{rows:#?}");
         assert_eq!(rows[18], "… and 9 more; `roundelay top --once` lists all");
         assert!(rows[22].starts_with("web1 up"), "{rows:#?}");
+
+        page.findings.on_key(KeyCode::Enter);
+        assert_eq!(drawn(&page, 80, 24)[2..4], ["▾ disk is full", "disk: is full; make room"]);
+        page.findings.on_key(KeyCode::Down);
+        assert_eq!(drawn(&page, 80, 24)[4], "… `roundelay top --once` explains all");
+
+        for size in 0..10 {
+            assert_eq!(drawn(&page, size, size).len(), usize::from(size));
+        }
     }
 }

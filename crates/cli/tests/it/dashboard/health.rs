@@ -1,7 +1,9 @@
 //! The dashboard agrees with `status`, `doctor` and `locks`.
 
 use crate::harness::{
-    Group, assert_contains, wait_until,
+    Group, assert_contains,
+    terminal::{Terminal, has_terminal},
+    wait_until,
     web::{self, Browser},
 };
 use serde_json::{Value, json};
@@ -25,6 +27,32 @@ fn dead_member_is_shown() {
         browser.wait_health("web3 is gone; 2 members are online");
     }
     group.stop();
+}
+
+#[test]
+fn equal_findings_are_one_line_that_unfolds() {
+    const HEADLINE: &str = "2 machines are gone: ip-10-9-0-4, ip-10-9-0-5; 3 members are online";
+    const REMEDY: &str = "roundelay forget ip-10-9-0-5.eu-west-1.compute.internal";
+
+    let Some(browser) = Browser::start().filter(|_| has_terminal()) else { return };
+    let mut group = Group::in_cloud(5, "");
+    group.kill(&[3, 4]);
+
+    browser.open(&format!("http://{}/", group.address(0)));
+    browser.wait_health(HEADLINE);
+    browser.wait_text(".findings summary", "ip-10-9-0-4, ip-10-9-0-5");
+    assert_eq!(browser.run("return document.body.innerText.includes('forget')"), false);
+    browser.run("document.querySelector('.findings summary').click()");
+    browser.wait_text("main", REMEDY);
+    browser.save_screenshot("dashboard-findings");
+
+    let mut top = Terminal::open(&group.dir, &format!("top --agent {}", group.address(0)));
+    top.wait_text(HEADLINE);
+    top.wait_text("ip-10-9-0-4, ip-10-9-0-5  gone; the group works without it");
+    top.press("\r");
+    top.wait_text(REMEDY);
+    top.press("q");
+    top.expect_restored();
 }
 
 /// The lease outlasts the test, so a slow machine cannot miss it.
