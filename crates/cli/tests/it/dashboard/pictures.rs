@@ -1,7 +1,7 @@
 //! The screenshots of the documentation. `make pictures` writes them. Other runs check that those of the guide can still be made.
 
 use crate::{
-    harness::{Dir, Group, PROGRAM, Process, secs, web::Browser},
+    harness::{Dir, Group, PROGRAM, Process, all_join, secs, web::Browser},
     lecture::{Reader, serve_by_program},
 };
 use std::{
@@ -115,6 +115,41 @@ fn pictures_of_the_readme() {
          document.querySelector('svg.ring').style.maxHeight = '410px'",
     );
     film(&browser);
+}
+
+#[test]
+#[ignore = "has only the seconds until the peers go on without the silent one; run `make pictures`"]
+fn picture_of_the_chat() {
+    const SIZE: (u32, u32) = (1080, 610);
+
+    let browser = Browser::start().expect("a browser");
+    let names = ["p1", "p2", "p3", "p4", "p5"];
+    let (dir, ports) = Dir::listing(names);
+    let mut peers = dir.start_nodes(names, |name| format!("multicast {name} --no-generate"));
+    all_join(&mut peers);
+    browser.resize(SIZE);
+    browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+    browser.wait_health("All 5 peers are online");
+
+    for (index, text) in [
+        (1, "Does everybody see the same order?"),
+        (2, "Your question is number 1 here."),
+        (0, "Here too."),
+        (0, "And each answer has a larger Lamport time than the question."),
+        (4, "I have to go. Try Ctrl-Z on one of the peers!"),
+    ] {
+        peers[index].say(text);
+        browser.wait_text(".said:last-child:not(.pending)", text);
+    }
+    peers[4].say("/quit");
+    browser.wait_text(".talk", "p5 left");
+    browser.wait_health("p5 is absent");
+
+    peers[3].signal("STOP");
+    peers[1].say("p4, are you still there?");
+    browser.wait_text(".pending", "waits for p4");
+    picture(&browser, "chat", SIZE);
+    browser.wait_count(".pending", 1);
 }
 
 #[test]
