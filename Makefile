@@ -180,7 +180,9 @@ fmt:
 
 clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
-	$(CARGO) check -p roundelay --no-default-features --locked
+	$(CARGO) check -p roundelay -p roundelay-client --no-default-features --locked
+	@crates=$$($(CARGO) tree --locked --package roundelay-client --edges normal,build --prefix none) && \
+	  if echo "$$crates" | grep -E '^(cc|rustls|redb) '; then echo 'the client must need no C compiler, TLS or database'; exit 1; fi
 	@features=$$($(CARGO) tree --locked --package roundelay-cli --edges normal --format '{p} {f}') && \
 	  if echo "$$features" | grep -w simulated; then echo 'only tests may turn on the feature `simulated`'; exit 1; fi
 

@@ -3,13 +3,15 @@
 import re
 import shutil
 import signal
+import socket
+import ssl
 import tarfile
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from processes import ROOT, Process, reserved, run
+from processes import ROOT, Process, group, reserved, run
 from walking import walk
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
@@ -106,3 +108,42 @@ def test_features_are_optional(clone: Path, tmp_path: Path) -> None:
     check_join(build_example(tmp_path, "join"))
     for feature in ("tls", "disk", "recording"):
         run("cargo", "build", f"--features=roundelay/{feature}", cwd=tmp_path)
+
+
+def server_context(certificate: Path) -> ssl.SSLContext:
+    """Creates a certificate for localhost, and returns the settings of its server."""
+    key = certificate.with_suffix(".key")
+    request = (
+        "openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost "
+        "-addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE"
+    )
+    run(*request.split(), "-keyout", key, "-out", certificate)
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key)
+    # A client that exits with unread tickets resets its connection.
+    context.num_tickets = 0
+    return context
+
+
+def test_client_works_beside_rustls_with_ring(clone: Path, tmp_path: Path) -> None:
+    run("cargo", "init", "--name=application", "--vcs=none", cwd=tmp_path)
+    shutil.copy(clone / "Cargo.lock", tmp_path)
+    shutil.copy(Path(__file__).with_name("beside_ring.rs"), tmp_path / "src/main.rs")
+    run("cargo", "add", "--path", clone / "crates/client", cwd=tmp_path)
+    run("cargo", "add", "tokio", "--features=macros,rt", cwd=tmp_path)
+    run("cargo", "add", "rustls@0.23", "--no-default-features", "--features=ring,std", cwd=tmp_path)
+
+    assert not re.search("aws-lc|redb", run("cargo", "tree", cwd=tmp_path))
+    run("cargo", "build", cwd=tmp_path)
+
+    context = server_context(certificate := tmp_path / "server.pem")
+    with group(1) as (agent,), socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(60)
+        program = ["env", f"ROUNDELAY_AGENT={agent.address}", TARGET / "debug/application"]
+        with (
+            Process(*program, certificate, f"127.0.0.1:{server.getsockname()[1]}") as application,
+            context.wrap_socket(server.accept()[0], server_side=True) as connection,
+        ):
+            assert connection.recv(100) == b"locked"
+            assert application.wait() == 0

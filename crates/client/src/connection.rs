@@ -1,6 +1,7 @@
 //! Connects to an agent.
 
 use crate::{
+    Credentials,
     address::{Address, Endpoint, is_localhost, is_loopback},
     api::{
         ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
@@ -11,7 +12,7 @@ use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use roundelay::{
-    Credentials, CredentialsError, Node,
+    CredentialsError,
     host::net::{SharedSocket, TcpStream, reset_stream_duration},
 };
 use socket2::SockRef;
@@ -31,7 +32,7 @@ use tokio::{
     net::UnixStream,
     time::{Instant, sleep, timeout, timeout_at},
 };
-use tonic::{Code, Status, body::Body};
+use tonic::{Code, Status, body::Body, codegen::Service};
 
 /// The time limit for a call that a working agent answers at once.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,9 +90,10 @@ pub struct Unsupported(String);
 #[error("{0}")]
 pub struct Misconfigured(pub String);
 
+#[cfg(feature = "internal")]
 impl MemberTarget {
     /// The member at `address`, which is called with the credentials of `node`.
-    pub fn new(node: &Node, address: String) -> Self {
+    pub fn new(node: &roundelay::Node, address: String) -> Self {
         Self { address, credentials: node.credentials() }
     }
 }
@@ -312,7 +314,7 @@ pub struct Connection {
     calls: SendRequest<Body>,
 }
 
-impl tower::Service<http::Request<Body>> for Connection {
+impl Service<http::Request<Body>> for Connection {
     type Response = http::Response<hyper::body::Incoming>;
     type Error = hyper::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, hyper::Error>> + Send>>;

@@ -23,6 +23,13 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
 
 mod client;
+#[cfg(not(feature = "internal"))]
+mod credentials;
+
+#[cfg(not(feature = "internal"))]
+use credentials::Credentials;
+#[cfg(feature = "internal")]
+use roundelay::Credentials;
 
 pub use client::{
     Client,
@@ -61,6 +68,7 @@ pub mod series;
 pub mod streams;
 #[doc(hidden)]
 pub mod values;
+#[cfg(feature = "internal")]
 #[doc(hidden)]
 pub mod web;
 #[doc(hidden)]

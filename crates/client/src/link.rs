@@ -1,10 +1,10 @@
 //! A connection to the agent that survives its restart. This implements the table in `docs/outages.md`.
 
 use crate::{
+    Credentials,
     api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
 };
-use roundelay::Credentials;
 use std::{env, fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
