@@ -219,6 +219,12 @@ fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
             .http2()
             .max_concurrent_streams(UNAUTHENTICATED_CALLS_MAX)
             .initial_connection_window_size(UNAUTHENTICATED_BYTES_MAX);
+    } else {
+        // The locks of a client share a connection, which has to outlast a burst of cancelled requests.
+        builder
+            .http2()
+            .max_pending_accept_reset_streams(CALLS_MAX as usize)
+            .max_local_error_reset_streams(None);
     }
     if !allows_http2 {
         // Only one request at a time.
