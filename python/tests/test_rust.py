@@ -1,4 +1,4 @@
-"""This client has the calls of the Rust client, and passes the same transcripts."""
+"""This client and the Rust client have the same calls, and pass the same transcripts."""
 
 import inspect
 import json
@@ -17,6 +17,8 @@ from roundelay._streams.history import Gap, Reader
 from roundelay._streams.ledger import Ledger
 
 CRATE = ROOT / "crates/client"
+#: The public interface of the Rust client.
+RUST = "".join(path.read_text() for path in (CRATE / "src/client.rs", *(CRATE / "src/client").rglob("*.rs")))
 STATUS = {"group": 1, "view": 1, "origin": 1, "quorum": True}
 
 
@@ -91,23 +93,57 @@ def calls_of(module: object) -> dict[str, list[str]]:
     return {name: list(inspect.signature(getattr(module, name)).parameters) for name in names}
 
 
-def test_python_has_every_call_of_rust() -> None:
-    blocks = re.findall(r"^impl Client \{$.*?^\}$", (CRATE / "src/client.rs").read_text(), re.M | re.S)
-    rust = set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
+def rust_block(heading: str) -> str:
+    return re.search(rf"^{heading} \{{$.*?^\}}$", RUST, re.M | re.S)[0]
 
+
+def rust_methods(name: str) -> dict[str, str]:
+    """Returns the public methods of a type, with their signatures."""
+    return dict(re.findall(r"^    pub (?:async )?fn (\w+)([^{]*)", rust_block(f"impl {name}"), re.M))
+
+
+def rust_options(call: str) -> set[str]:
+    """Returns the arguments of a call, and the methods of its builder."""
+    signature = rust_methods("Client")[call]
+    builder = re.search(r"-> (\w+Builder)", signature)
+    return {*re.findall(r"(\w+): ", signature), *(rust_methods(builder[1]) if builder else ())}
+
+
+def public_fields(result: type) -> set[str]:
+    return {name for name in inspect.get_annotations(result) if not name.startswith("_")}
+
+
+def test_both_have_the_same_calls() -> None:
     # In Python, these are the options `agent`, `timeout`, `every` and `schedule`.
-    assert rust - set(calls_of(roundelay)) == {"connect", "connect_to", "with_timeout", "job"}
+    options = {"connect", "connect_to", "with_timeout", "job"}
+    assert set(rust_methods("Client")) - options == set(calls_of(roundelay))
 
 
-def test_python_has_every_option_of_rust() -> None:
-    source = "".join(path.read_text() for path in (CRATE / "src").rglob("*.rs"))
-    calls = re.findall(r"^    pub fn (\w+)\(&self.* -> (\w+Builder) ", source, re.M)
-    assert calls
+@pytest.mark.parametrize("call", calls_of(roundelay))
+def test_both_have_the_same_options(call: str) -> None:
+    rust = rust_options(call) | {"agent", "timeout"}
+    if call == "lock":
+        # Rust has `JobBuilder::name`, the variants of `Schedule`, and `Guard::lost`.
+        rust |= rust_options("job") - {"lock"} | {"job", "every", "now", "on_lost"}
+    if call == "publish":
+        # This is another way to call `set`.
+        rust.add("retain")
 
-    for call, builder in calls:
-        block = re.search(rf"^impl {builder} \{{$.*?^\}}$", source, re.M | re.S)[0]
-        options = set(re.findall(r"^    pub fn (\w+)", block, re.M))
-        assert options <= set(calls_of(roundelay)["lock" if call == "job" else call]), call
+    assert rust == set(calls_of(roundelay)[call])
+
+
+@pytest.mark.parametrize("result", ["Hold", "Holder", "Member", "Job", "Run"])
+def test_both_have_the_same_results(result: str) -> None:
+    rust = set(re.findall(r"^    pub (\w+):", rust_block(f"pub struct {result}"), re.M))
+    only_rust = {"lock", "next"} if result == "Job" else set()
+
+    # Rust fails instead of returning jobs that may be old.
+    assert rust - only_rust == public_fields(getattr(roundelay, result)) - {"may_be_old", *only_rust}
+
+
+def test_both_describe_a_grant_alike() -> None:
+    rust = set(rust_methods("Guard")) - {"check", "lost", "release", "finish"}
+    assert rust == public_fields(roundelay.Lock) - {"name"}
 
 
 def test_asyncio_has_the_same_calls_and_options() -> None:

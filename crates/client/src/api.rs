@@ -14,7 +14,8 @@ pub use errors::{
 
 use prost::Message;
 use roundelay::{LockName, Topic};
-use std::{marker::PhantomData, ops::RangeInclusive, time::Duration};
+use rustix::process::getuid;
+use std::{env, marker::PhantomData, ops::RangeInclusive, time::Duration};
 use tonic::{
     Status,
     codec::{self, BufferSettings},
@@ -45,6 +46,9 @@ pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
 /// The size limit of an answer, in bytes: the same with a cursor.
 pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
 
+/// The longest name that the agent accepts for the user who breaks a lock.
+const USER_BYTES_MAX: usize = 100;
+
 /// The periods that a job can have.
 pub const PERIODS: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(366 * 24);
@@ -69,6 +73,15 @@ pub fn series_name(text: &str) -> Result<String, String> {
     let is_valid = (1..=255).contains(&text.len()) && !text.contains(char::is_control);
     let reason = "an id must have 1 to 255 bytes and no control characters";
     if is_valid { Ok(text.to_owned()) } else { Err(reason.into()) }
+}
+
+/// The name under which the holders learn who has broken their lock.
+pub fn user_name() -> String {
+    let is_valid = |name: &String| {
+        (1..=USER_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
+    };
+    let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|variable| env::var(variable).ok());
+    names.find(is_valid).unwrap_or_else(|| format!("user {}", getuid().as_raw()))
 }
 
 /// How many of the running members may still fail without stopping the group.

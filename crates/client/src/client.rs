@@ -2,30 +2,35 @@
 
 #![warn(missing_docs)]
 
+mod delay;
 pub(crate) mod error;
+mod guards;
+pub(crate) mod holds;
 pub(crate) mod jobs;
 pub(crate) mod lock;
+pub(crate) mod members;
 pub(crate) mod read;
 pub(crate) mod stream;
 pub(crate) mod write;
 
 use crate::{
-    DeliveriesBuilder, Error, Job, JobBuilder, LOG_TARGET, LockBuilder, PublishBuilder, Run,
-    Schedule, SendBuilder, SubscribeBuilder, Value,
+    AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
+    LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
     address::DEFAULT_PORT,
     calls::{set_paused, within},
     connection::Agent,
     link::{Link, Patience, Target, runs_under_lock},
+    locking::Connector,
     writer::Retention,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use guards::Guards;
 use std::{
     env,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use tokio::sync::watch;
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -36,8 +41,9 @@ pub struct Client {
     target: Target,
     timeout: Option<Duration>,
     agent: Arc<Mutex<Agent>>,
-    /// Each guard has a receiver.
-    guards: watch::Sender<()>,
+    /// Locks have their own connection, so that no large message delays a renewal.
+    locks: Connector,
+    guards: Guards,
 }
 
 impl Client {
@@ -54,10 +60,11 @@ impl Client {
         link.local_status().await.map_err(Error::of)?;
 
         Ok(Self {
+            locks: Connector::shared(target.clone()),
             target,
             timeout: None,
             agent: Arc::new(Mutex::new(link.agent)),
-            guards: watch::Sender::new(()),
+            guards: Guards::default(),
         })
     }
 
@@ -81,6 +88,45 @@ impl Client {
     /// ```
     pub fn lock(&self, name: &str) -> LockBuilder {
         LockBuilder::new(self.clone(), name)
+    }
+
+    /// Acquires a detached lock, which outlives this process and expires after `ttl`.
+    ///
+    /// Nothing renews or watches it: the work has to end or call [`Client::renew`] in time.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// let hold = client.acquire("deploy", std::time::Duration::from_secs(600)).await?;
+    /// client.release("deploy", &hold.id).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn acquire(&self, name: &str, ttl: Duration) -> AcquireBuilder {
+        AcquireBuilder::new(self.lock(name).ttl(ttl))
+    }
+
+    /// Lets the detached lock with the id `hold` last for its time to live again.
+    ///
+    /// Fails with [`Lost`](crate::ErrorKind::Lost) if it has ended or was broken.
+    pub async fn renew(&self, name: &str, hold: &str) -> Result<Hold, Error> {
+        holds::renew(self, name, hold).await
+    }
+
+    /// Releases the detached lock with the id `hold`. Fails with [`Lost`](crate::ErrorKind::Lost) if it has already ended.
+    pub async fn release(&self, name: &str, hold: &str) -> Result<(), Error> {
+        holds::release(self, name, hold).await
+    }
+
+    /// Tells all holders of a lock to stop, and returns them.
+    ///
+    /// The lock is free once they have released it, or once their deadlines have passed.
+    pub fn break_lock(&self, name: &str) -> BreakBuilder {
+        BreakBuilder::new(self.clone(), name)
+    }
+
+    /// Returns the nodes that the agent knows. This needs no majority, but fails if the agent has not found its group.
+    pub async fn members(&self) -> Result<Vec<Member>, Error> {
+        self.call(|link| Box::pin(members::list(link))).await
     }
 
     /// Acquires a lock if its job is due. Call this on every machine: one runs the job, and the next takes over if that fails.
@@ -215,7 +261,7 @@ impl Client {
     }
 
     fn is_under_lock(&self) -> bool {
-        self.guards.receiver_count() > 0 || runs_under_lock()
+        !self.guards.is_empty() || runs_under_lock()
     }
 
     /// Lets later calls use the connection of a link, which is a new one after a restart.
@@ -234,4 +280,8 @@ fn log(outage: &str) {
 
 fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn non_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
 }

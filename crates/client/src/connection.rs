@@ -7,6 +7,7 @@ use crate::{
         ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
         v1::{self, agent_client::AgentClient},
     },
+    explanation::Explanation,
 };
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
@@ -73,22 +74,26 @@ pub struct MemberTarget {
 }
 
 /// The agent cannot be reached. The message names the remedy.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct NoAgent(pub String);
+pub struct NoAgent(pub Explanation);
 
 /// The program at this address does not know the call, so waiting for it makes no sense.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{0} is not an agent, or its version does not support this command; check --agent, or upgrade it"
-)]
-pub struct Unsupported(String);
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unsupported(pub(crate) Explanation);
 
 /// The address or the credentials are wrong, so another attempt would fail, too. The message names
 /// the remedy.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Misconfigured(pub String);
+pub struct Misconfigured(pub Explanation);
+
+impl Misconfigured {
+    pub(crate) fn new(reason: impl Into<Explanation>) -> Self {
+        Self(reason.into())
+    }
+}
 
 #[cfg(feature = "internal")]
 impl MemberTarget {
@@ -101,8 +106,7 @@ impl MemberTarget {
 impl Agent {
     /// Connects a command to the agent that `--agent` names.
     pub async fn reach(address: &str, credentials: Option<Credentials>) -> anyhow::Result<Self> {
-        let invalid = |reason| Misconfigured(format!("--agent: {reason}"));
-        let address = match Endpoint::parse(address).map_err(invalid)? {
+        let address = match Endpoint::parse(address).map_err(invalid_address)? {
             Endpoint::Socket(path) => return Self::at_socket(&path).await,
             Endpoint::Tcp(address) => address,
         };
@@ -128,7 +132,7 @@ impl Agent {
     /// Connects an agent to a member. With credentials, the member has to prove its own even on
     /// this machine, where any process could listen at the port of a member that has stopped.
     pub async fn reach_member(member: &MemberTarget) -> anyhow::Result<Self> {
-        let address = Address::parse(&member.address).map_err(Misconfigured)?;
+        let address = Address::parse(&member.address).map_err(Misconfigured::new)?;
         let (stream, ip) = connect(&address).await?;
         Self::over_tcp(address, stream, ip, member.credentials.as_ref()).await
     }
@@ -136,19 +140,17 @@ impl Agent {
     async fn at_socket(path: &Path) -> anyhow::Result<Self> {
         let address = Endpoint::Socket(path.to_owned());
         let stream = in_time(connect_socket(path)).await.map_err(|error| match error.kind() {
-            io::ErrorKind::PermissionDenied => anyhow::Error::from(Misconfigured(format!(
-                "permission denied for the socket {address}; run this command as a user who may write to it and \
-                 enter its directory, or change --socket-mode of the agent"
-            ))),
+            io::ErrorKind::PermissionDenied => anyhow::Error::from(denied(&address, error)),
             io::ErrorKind::InvalidInput => {
-                Misconfigured(format!("--agent: {address} is too long for a socket; use at most 100 bytes")).into()
+                let reason = format!("{address} is too long for a socket; use at most 100 bytes");
+                invalid_address(reason).into()
             }
-            _ => absent(&address, &error).into(),
+            _ => absent(&address, error).into(),
         })?;
 
         let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
         let calls =
-            handshake(Box::new(stream), None).await.map_err(|error| absent(&address, &error))?;
+            handshake(Box::new(stream), None).await.map_err(|error| absent(&address, error))?;
         Ok(Self { address, calls, socket, is_here: true, waits_until: None })
     }
 
@@ -165,14 +167,15 @@ impl Agent {
         stream.set_nodelay(true)?;
 
         let Some(credentials) = credentials else {
-            let text = "requires the key of its group; add --group-key FILE";
-            anyhow::ensure!(
-                is_here,
-                Misconfigured(format!("an agent on another machine ({address}) {text}"))
+            let problem = Explanation::either(
+                "requires the key of its group; add --group-key FILE",
+                "cannot serve this client; use the agent of this machine",
             );
-            let calls = handshake(Box::new(stream), None)
-                .await
-                .map_err(|error| absent(&address, &error))?;
+            let reason = problem.map(|it| format!("an agent on another machine ({address}) {it}"));
+            anyhow::ensure!(is_here, Misconfigured(reason));
+
+            let calls =
+                handshake(Box::new(stream), None).await.map_err(|error| absent(&address, error))?;
             return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
@@ -180,10 +183,11 @@ impl Agent {
         if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
             && error.is::<CredentialsError>()
         {
-            return Err(Misconfigured(error.to_string()).into());
+            return Err(Misconfigured::new(error.to_string()).into());
         }
 
-        let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
+        let refused =
+            |error| NoAgent(format!("cannot connect to the agent at {address}: {error}").into());
         let keep_alive = (!is_here).then_some(PING_INTERVAL);
         let stream = secured.map_err(refused)?;
         let calls = handshake(Box::new(stream), keep_alive).await.map_err(refused)?;
@@ -201,17 +205,26 @@ impl Agent {
     /// Converts the error of a call into a message and an exit code.
     pub fn explain(&self, status: &Status) -> anyhow::Error {
         let Self { address, .. } = self;
+        let answer = Explanation::from(status);
+
         match Failure::of(status) {
-            Failure::Unsupported => Unsupported(address.to_string()).into(),
-            _ if status.code() == Code::PermissionDenied => {
-                Misconfigured(format!("cannot use {address}: {}", status.message())).into()
+            Failure::Unsupported => {
+                let reason = Explanation::either("command; check --agent", "call; check the address").map(|it| {
+                    format!("{address} is not an agent, or its version does not support this {it}, or upgrade it")
+                });
+                Unsupported(reason.caused_by(status.clone())).into()
             }
-            Failure::Disconnected => NoAgent(format!(
-                "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
-                 check that the agent is running"
-            ))
-            .into(),
-            _ => anyhow::anyhow!("{}", status.message()),
+            _ if status.code() == Code::PermissionDenied => {
+                Misconfigured(answer.map(|it| format!("cannot use {address}: {it}"))).into()
+            }
+            Failure::Disconnected => {
+                let reason = format!(
+                    "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
+                     check that the agent is running"
+                );
+                NoAgent(Explanation::from(reason).caused_by(status.clone())).into()
+            }
+            _ => answer.into(),
         }
     }
 
@@ -224,15 +237,16 @@ impl Agent {
 
     /// The error for an agent that has closed a stream which should not end.
     pub fn stopped(&self) -> NoAgent {
-        NoAgent(format!("the agent at {} has stopped", self.address))
+        NoAgent(format!("the agent at {} has stopped", self.address).into())
     }
 
     /// The error for an agent that does not respond.
     pub fn silent(&self) -> NoAgent {
-        NoAgent(format!(
+        let reason = format!(
             "the agent at {} does not respond; check whether its process is suspended or overloaded",
             self.address
-        ))
+        );
+        NoAgent(reason.into())
     }
 }
 
@@ -244,7 +258,7 @@ pub fn is_unreachable(status: &Status) -> bool {
 
 /// Opens a connection, and returns it with the IP address of the agent.
 async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
-    let absent = |error| absent(address, &error);
+    let absent = |error| absent(address, error);
     let stream = in_time(TcpStream::connect(&address.to_string())).await.map_err(absent)?;
     let ip = stream.peer_addr().map_err(absent)?.ip();
     Ok((stream, ip))
@@ -260,11 +274,27 @@ async fn connect_socket(path: &Path) -> io::Result<UnixStream> {
     }
 }
 
-fn absent(address: &impl Display, error: &io::Error) -> NoAgent {
-    NoAgent(format!(
-        "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another address with \
-         --agent"
-    ))
+fn absent(address: &impl Display, error: io::Error) -> NoAgent {
+    let remedy = Explanation::either(
+        "start one with `roundelay agent --name NAME`, or name another address with --agent",
+        "start the agent of this machine, or connect to another address",
+    );
+    NoAgent(remedy.map(|it| format!("no agent at {address} ({error}); {it}")).caused_by(error))
+}
+
+fn denied(socket: &Endpoint, error: io::Error) -> Misconfigured {
+    let user = "a user who may write to it and enter its directory";
+    let remedy = Explanation::either(
+        format!("run this command as {user}, or change --socket-mode of the agent"),
+        format!("run this program as {user}, or change the socket mode of the agent"),
+    );
+
+    let reason = remedy.map(|it| format!("permission denied for the socket {socket}; {it}"));
+    Misconfigured(reason.caused_by(error))
+}
+
+fn invalid_address(reason: String) -> Misconfigured {
+    Misconfigured(Explanation::either(format!("--agent: {reason}"), reason))
 }
 
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
@@ -286,6 +316,8 @@ fn handshake(
         .timer(TokioTimer::new())
         .keep_alive_interval(keep_alive)
         .keep_alive_timeout(PING_TIMEOUT)
+        // Late answers to cancelled calls count as errors, and must not end the other calls.
+        .max_local_error_reset_streams(None)
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
     if let Some(duration) = reset_stream_duration() {

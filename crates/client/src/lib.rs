@@ -34,8 +34,10 @@ use roundelay::Credentials;
 pub use client::{
     Client,
     error::{Error, ErrorKind},
+    holds::{AcquireBuilder, BreakBuilder, Hold, Holder},
     jobs::{Job, JobBuilder, Run, Schedule, Turn},
     lock::{Guard, LockBuilder},
+    members::{Member, MemberState, Role},
     read::{Delivery, Message, Value},
     stream::{DeliveriesBuilder, Event, Stream, SubscribeBuilder},
     write::{Audience, PublishBuilder, Published, SendBuilder, Sent},
@@ -55,6 +57,8 @@ pub mod connection;
 #[doc(hidden)]
 pub mod doubt;
 #[doc(hidden)]
+pub mod explanation;
+#[doc(hidden)]
 pub mod history;
 #[doc(hidden)]
 pub mod link;
@@ -68,6 +72,8 @@ pub mod series;
 pub mod streams;
 #[doc(hidden)]
 pub mod values;
+#[doc(hidden)]
+pub mod waits;
 #[cfg(feature = "internal")]
 #[doc(hidden)]
 pub mod web;

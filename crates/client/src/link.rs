@@ -4,6 +4,8 @@ use crate::{
     Credentials,
     api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
+    explanation::Explanation,
+    waits::LOCK,
 };
 use std::{env, fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -35,9 +37,9 @@ pub enum Patience {
 }
 
 /// The agent has not completed a request that is safe to repeat, for example because it restarts.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Postponed(String);
+pub struct Postponed(pub(crate) Explanation);
 
 /// A connection that is replaced when it fails.
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
@@ -196,7 +198,7 @@ impl Link {
     pub fn check_write<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| {
             if Failure::of(&status) == Failure::RefusedForNow {
-                return Postponed(status.message().into()).into();
+                return Postponed((&status).into()).into();
             }
 
             self.is_final = true;
@@ -207,7 +209,7 @@ impl Link {
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
     pub fn postpone(&mut self, status: &Status) -> anyhow::Error {
         if Failure::of(status) != Failure::Disconnected {
-            return Postponed(status.message().into()).into();
+            return Postponed(status.into()).into();
         }
 
         self.is_final |= self.patience == Patience::Brief && is_unreachable(status);
@@ -252,7 +254,7 @@ impl fmt::Debug for Link {
 
 /// Whether this process was started by `roundelay lock`, directly or not.
 pub fn runs_under_lock() -> bool {
-    env::var_os("ROUNDELAY_LOCK").is_some_and(|lock| !lock.is_empty())
+    env::var_os(LOCK).is_some_and(|lock| !lock.is_empty())
 }
 
 /// Tries to connect until the deadline, and then fails with `cause`.

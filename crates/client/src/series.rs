@@ -1,6 +1,10 @@
 //! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/outages.md`).
 
-use crate::api::{Failure, random_id, v1};
+use crate::{
+    ErrorKind,
+    api::{Failure, random_id, v1},
+    explanation::Explanation,
+};
 use tonic::{Code, Status};
 
 /// The messages that a client sends one after the other.
@@ -43,11 +47,13 @@ impl Series {
     /// The agent would ignore an id that the messages depend on.
     pub fn prepare(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
         let has_ids = status.features.is_some();
-        anyhow::ensure!(
-            has_ids || (!self.is_named && self.in_doubt() == 0),
-            "{} runs a version that cannot recognize a repeated message; upgrade it",
-            status.node
-        );
+        if !has_ids && (self.is_named || self.in_doubt() > 0) {
+            let node = &status.node;
+            let reason = format!(
+                "{node} runs a version that cannot recognize a repeated message; upgrade it"
+            );
+            anyhow::bail!(Explanation::from(reason).with_kind(ErrorKind::Invalid));
+        }
 
         self.has_ids = has_ids;
         if self.in_doubt() == 0 {

@@ -257,6 +257,6 @@ async fn wait<T>(
     };
 
     answer.map_err(|silent| {
-        NoAgent(format!("{silent}; it may still deliver the message when it continues"))
+        NoAgent(format!("{silent}; it may still deliver the message when it continues").into())
     })
 }

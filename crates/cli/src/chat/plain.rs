@@ -67,7 +67,7 @@ pub(super) async fn run(
                 }
                 Some(Update::Disconnected(reason)) => {
                     report_pending(pending, output).await;
-                    return Err(NoAgent(reason).into());
+                    return Err(NoAgent(reason.into()).into());
                 }
                 Some(Update::Connected { .. } | Update::State(_)) => {}
                 None => anyhow::bail!("lost the connection to the agent"),

@@ -56,7 +56,7 @@ pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<Exit
             holds.off = false;
             holds.count = answer.get_ref().remaining;
         } else if let Some(reason) = obstacle(&status) {
-            return Err(NoAgent(format!("the state of holds is unknown: {reason}")).into());
+            return Err(NoAgent(format!("the state of holds is unknown: {reason}").into()).into());
         }
         output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;
         Ok(())
@@ -81,7 +81,7 @@ pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
     let reason = status.message().to_owned();
     match Failure::of(status) {
         // Exit code 1 would say that there is no such hold.
-        Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason).into(),
+        Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason.into()).into(),
         Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
         Failure::Unsupported => Usage(format!(
             "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
@@ -117,7 +117,8 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
 async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let limit = args.timeout.map_or(RESTART_MAX, |limit| limit + ANSWER_MARGIN);
     timeout(limit, renew(args, id, reporter)).await.map_err(|_| {
-        NoAgent(format!("cannot renew the lock {}: the agent does not respond in time", args.name))
+        let reason = "the agent does not respond in time";
+        NoAgent(format!("cannot renew the lock {}: {reason}", args.name).into())
     })?
 }
 
@@ -140,7 +141,7 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     };
 
     let answer = link.repeat(attempt).await.map_err(|error| {
-        if error.is::<Postponed>() { NoAgent(error.to_string()).into() } else { error }
+        if error.is::<Postponed>() { NoAgent(error.to_string().into()).into() } else { error }
     });
 
     let hold = match answer.with_context(failure)? {

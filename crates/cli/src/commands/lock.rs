@@ -13,11 +13,12 @@ use super::{
     front::{Front, FrontEvent, Streams},
     guarded,
     job_call::{check_schedule, report_dropped, report_previous, variables},
-    lock_request::{LOCK, LOCKS, conclude, request},
+    lock_request::{conclude, request},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
 use held::HeldLock;
+use roundelay_client::waits::{LOCK, LOCKS};
 use roundelay_program::{args::Format, log};
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},

@@ -14,6 +14,7 @@ use roundelay_client::{
     api::v1,
     connection::Agent,
     locking::{NotRun, Options, Refused, Request, Waiter},
+    waits::{LOCK, is_enclosing_lock},
 };
 use roundelay_program::{
     args::Format,
@@ -21,10 +22,6 @@ use roundelay_program::{
 };
 use std::{env, process::ExitCode};
 
-/// The environment variable that tells the command which lock it runs under.
-pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
-/// The environment variable with the locks of all enclosing commands, one per line.
-pub(super) const LOCKS: &str = "ROUNDELAY_LOCKS";
 /// Printed if a nested command requests the same lock again.
 const SELF_DEADLOCK: &str = "the command that started this one holds the same lock";
 
@@ -83,7 +80,7 @@ impl Waiter for Explainer<'_> {
 
         if let Some(reason) = obstacle(&status) {
             self.print_waiting(&format!(": {reason}"));
-        } else if is_reentrant(self.args) {
+        } else if is_enclosing_lock(self.args.name.as_str()) {
             let details = format!(": {SELF_DEADLOCK}, so this may wait forever; lock only once");
             self.print_waiting(&details);
         } else if env::var_os(LOCK).is_none() && status.draining.is_some() {
@@ -151,11 +148,7 @@ pub(super) fn conclude(
     }
 }
 
-/// Whether an enclosing command holds this lock exclusively. Shared locks and permits can nest.
+/// Whether an enclosing command is the reason why the lock is busy. With several permits, others hold it, too.
 fn is_reentrant(args: &Lock) -> bool {
-    let Lock { name, shared, permits, .. } = args;
-    let lists_it = |variable| {
-        env::var(variable).is_ok_and(|outer| outer.lines().any(|it| it == name.as_str()))
-    };
-    (lists_it(LOCK) || lists_it(LOCKS)) && !shared && permits.is_none()
+    is_enclosing_lock(args.name.as_str()) && args.permits.is_none_or(|permits| permits == 1)
 }

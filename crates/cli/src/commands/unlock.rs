@@ -7,11 +7,12 @@ use super::{
 };
 use crate::{args::client::Unlock, report::UnlockReport};
 use anyhow::Context as _;
-use roundelay_client::{api::v1, connection::Agent};
+use roundelay_client::{
+    api::{user_name, v1},
+    connection::Agent,
+};
 use roundelay_program::output::{HolderLine, Output, Printable as _, join_with_and};
-use rustix::process::getuid;
 use std::{
-    env,
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -22,8 +23,6 @@ use tokio::time::sleep;
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between checks whether they have ended.
 const STOP_POLL: Duration = Duration::from_millis(100);
-/// The longest name that the agent accepts for the user who breaks a lock.
-const USER_BYTES_MAX: usize = 100;
 
 pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
@@ -163,13 +162,4 @@ async fn wait_for_commands(
 
 fn lines(holders: Vec<v1::LockHolder>) -> Vec<HolderLine> {
     holders.into_iter().map(HolderLine::from).collect()
-}
-
-/// The name under which the holders learn who has broken their lock.
-fn user_name() -> String {
-    let is_valid = |name: &String| {
-        (1..=USER_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
-    };
-    let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|variable| env::var(variable).ok());
-    names.find(is_valid).unwrap_or_else(|| format!("user {}", getuid().as_raw()))
 }

@@ -1,12 +1,21 @@
-//! The Rust client and its example, with a real agent.
+//! The Rust client and its examples, with a real agent.
 
 #[path = "../../../client/examples/leader.rs"]
 #[allow(dead_code, reason = "the test replaces its `main`")]
 mod leader;
+#[path = "../../../client/examples/standby.rs"]
+#[allow(dead_code, reason = "the test replaces its `main`")]
+mod standby;
+
+mod errors;
+mod locks;
+mod waits;
 
 use crate::harness::{Group, secs, wait_until};
-use roundelay_client::{Audience, Client, ErrorKind, Event, Schedule, Turn};
-use std::{sync::mpsc, thread};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use roundelay_client::{Audience, Client, ErrorKind, Event, MemberState, Role, Schedule, Turn};
+use std::{cell::Cell, sync::mpsc, thread};
+use tokio::{sync::Notify, time::timeout};
 
 #[test]
 fn example_leads_and_follows_through_a_restart() {
@@ -47,7 +56,7 @@ fn example_leads_and_follows_through_a_restart() {
 #[tokio::test]
 async fn calls_work_through_an_agent() {
     let mut group = Group::joined(1, "");
-    let client = Client::connect_to(&group.address(0)).await.unwrap();
+    let client = connect(&group, 0).await;
 
     let guard = client.lock("a").await.unwrap();
     assert_eq!(client.with_timeout(secs(0)).lock("a").await.unwrap_err().kind(), ErrorKind::Busy);
@@ -58,10 +67,18 @@ async fn calls_work_through_an_agent() {
     guard.finish(0).await.unwrap();
     assert!(matches!(job().await, Ok(Turn::Skipped(_))));
     assert_eq!(client.history("a").await.unwrap()[0].exit_code, Some(0));
+    let Ok(Turn::Due(guard)) = client.job("a", Schedule::Now).await else {
+        panic!("it is always due")
+    };
+    assert_eq!(guard.previous().unwrap().exit_code, Some(0));
+    guard.finish(0).await.unwrap();
     client.pause("a").await.unwrap();
     assert!(client.jobs().await.unwrap()[0].paused);
 
-    client.set("key", "1").wait(Audience::All).await.unwrap();
+    let member = client.members().await.unwrap().remove(0);
+    assert_eq!((&*member.name, member.role, member.state), ("web1", Role::Member, MemberState::Up));
+
+    assert_eq!(client.set("key", "1").wait(Audience::All).await.unwrap().reached, Some(1));
     assert!(client.publish("key", "2").await.unwrap().keeps_value);
     assert_eq!(client.get("key").await.unwrap().unwrap().payload, "1");
     for repeated in [false, true] {
@@ -89,4 +106,68 @@ async fn calls_work_through_an_agent() {
     let mut changes = values().await.unwrap();
     assert!(matches!(changes.next().await, Ok(Some(Event::Warning(_)))));
     assert!(matches!(changes.next().await, Ok(Some(Event::Message(it))) if it.removed));
+}
+
+#[tokio::test]
+async fn standby_takes_over_after_a_failed_check_a_break_and_a_stop() {
+    let group = Group::joined(3, "");
+    let unhealthy = Cell::new(&[1, 2][..]);
+    let stops: [Notify; 3] = <_>::default();
+    let service = async |index: usize| {
+        let client = connect(&group, index).await;
+        let is_healthy = || !unhealthy.get().contains(&index);
+        standby::run(&client, &Group::name(index), is_healthy, stops[index].notified())
+            .await
+            .unwrap();
+    };
+
+    let client = connect(&group, 0).await;
+    let mut leaders = client.subscribe("web/leader").await.unwrap();
+    let mut next_leader = async || loop {
+        if let Event::Message(leader) = leaders.next().await.unwrap().unwrap() {
+            return leader.payload;
+        }
+    };
+
+    let operator = async {
+        assert_eq!(next_leader().await, "web1");
+        unhealthy.set(&[0, 2]);
+        assert_eq!(next_leader().await, "web2");
+
+        client.break_lock("web").await.unwrap();
+        assert_eq!(next_leader().await, "web2");
+
+        unhealthy.set(&[0]);
+        stops[1].notify_one();
+        assert_eq!(next_leader().await, "web3");
+        stops.iter().for_each(Notify::notify_one);
+    };
+    let all = async { tokio::join!(service(0), service(1), service(2), operator) };
+    timeout(secs(60), all).await.unwrap();
+}
+
+#[tokio::test]
+async fn streams_work_with_adapters() {
+    let group = Group::joined(1, "");
+    let client = connect(&group, 0).await;
+    let named = || client.deliveries().name("order").state_dir(group.dir.join("state")).start(1);
+    for text in ["a", "b", "c"] {
+        client.send(text).await.unwrap();
+    }
+
+    let all: Vec<_> = client.deliveries().once().await.unwrap().try_collect().await.unwrap();
+    assert_eq!(all.len(), 3);
+
+    // The last message of a dropped stream is not finished.
+    assert_eq!(named().await.unwrap().take(2).count().await, 2);
+    let mut rest = named().await.unwrap();
+    assert_eq!(rest.by_ref().take(2).try_collect::<Vec<_>>().await.unwrap(), all[1..]);
+
+    assert!(rest.try_next().now_or_never().is_none());
+    rest.close().await.unwrap();
+    assert_eq!(named().once().await.unwrap().count().await, 0);
+}
+
+async fn connect(group: &Group, index: usize) -> Client {
+    Client::connect_to(&group.address(index)).await.expect("the agent is running")
 }

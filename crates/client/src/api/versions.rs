@@ -8,6 +8,11 @@ pub fn lacks_grace(agent: &v1::StatusResponse) -> bool {
     ["0.1.0", "0.1.1"].contains(&agent.version.as_str())
 }
 
+/// Whether an agent closes a connection on which twenty calls are cancelled at once, with all its other calls.
+pub fn limits_cancellations(agent: &v1::StatusResponse) -> bool {
+    ["0.1.0", "0.1.1", "0.1.2", "0.1.3"].contains(&agent.version.as_str())
+}
+
 /// Whether an agent would ignore all fields about holds.
 pub fn lacks_holds(agent: &v1::StatusResponse) -> bool {
     agent.holds.is_none()

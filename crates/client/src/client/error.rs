@@ -4,17 +4,27 @@ use crate::{
     api::v1::Reason,
     calls::TimedOut,
     connection::{Misconfigured, NoAgent, Unsupported},
+    explanation::Explanation,
     link::Postponed,
     locking::Refused,
 };
+use std::{
+    error::Error as StdError,
+    fmt,
+    panic::{RefUnwindSafe, UnwindSafe},
+    sync::Arc,
+};
 
 /// The reason why a call has failed. Its text says what to do.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
+///
+/// Its [`source`](StdError::source) is the error of the system or the answer of the agent, if there is one. Errors are
+/// equal if they have the same kind and text.
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Error {
     kind: ErrorKind,
     text: String,
+    source: Option<Arc<dyn StdError + Send + Sync>>,
 }
 
 /// The kind of an [`Error`].
@@ -31,9 +41,9 @@ pub enum ErrorKind {
     Busy,
     /// The lock is lost, so another client may hold it.
     Lost,
-    /// A message may arrive, or the result of a job may be recorded. After any other kind, a message was not sent.
+    /// A message, the result of a job, or a change of a lock may take effect. After any other kind, a message was not sent.
     UnknownOutcome,
-    /// Any other failure, such as a refusal by the agent.
+    /// Any other failure, such as a full disk or a limit of the group.
     Other,
 }
 
@@ -44,7 +54,7 @@ impl Error {
     }
 
     pub(super) fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into() }
+        Self { kind, text: text.into(), source: None }
     }
 
     pub(super) fn invalid(text: impl Into<String>) -> Self {
@@ -53,8 +63,11 @@ impl Error {
 
     pub(super) fn of(error: impl Into<anyhow::Error>) -> Self {
         let error = error.into();
+        let Explanation { for_program: text, kind, cause, .. } = Explanation::of(&error);
+
         let kind = match error.downcast_ref::<Refused>() {
             Some(refused) if refused.is_busy => ErrorKind::Busy,
+            _ if let Some(kind) = kind => kind,
             _ if error.is::<Misconfigured>() || error.is::<Unsupported>() => ErrorKind::Invalid,
             _ if error.is::<NoAgent>() || error.is::<Postponed>() || error.is::<Reason>() => {
                 ErrorKind::Unavailable
@@ -62,6 +75,36 @@ impl Error {
             _ if error.is::<TimedOut>() => ErrorKind::TimedOut,
             _ => ErrorKind::Other,
         };
-        Self::new(kind, format!("{error:#}"))
+
+        let source = cause.or_else(|| Some(Arc::new(error.downcast::<std::io::Error>().ok()?)));
+        Self { kind, text, source }
+    }
+
+    pub(super) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
     }
 }
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl StdError for Error {
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        Some(self.source.as_deref()?)
+    }
+}
+
+impl PartialEq for Error {
+    fn eq(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.text == other.text
+    }
+}
+
+impl Eq for Error {}
+
+// The source never changes, so a panic cannot leave it inconsistent.
+impl UnwindSafe for Error {}
+impl RefUnwindSafe for Error {}

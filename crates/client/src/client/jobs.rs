@@ -1,6 +1,6 @@
 //! Jobs and their runs.
 
-use super::millis;
+use super::{millis, non_empty};
 use crate::{
     Error, Guard, LockBuilder,
     api::{readiness::Subject, v1},
@@ -55,6 +55,14 @@ pub struct Job {
     pub paused: bool,
     /// Its next due time.
     pub next: Option<SystemTime>,
+    /// The last run that has succeeded in its turn.
+    pub success: Option<Run>,
+    /// Its cron expression, unless it has a period.
+    pub schedule: Option<String>,
+    /// The time zone of that expression.
+    pub timezone: Option<String>,
+    /// The time from which it counts as overdue, unless it succeeds before.
+    pub overdue: Option<SystemTime>,
 }
 
 /// One run of a job.
@@ -69,6 +77,18 @@ pub struct Run {
     pub duration: Option<Duration>,
     /// Its result, once it has reported back: 0 for a success.
     pub exit_code: Option<u32>,
+    /// The fencing token of its lock.
+    pub fence: u64,
+    /// The period of its job, or the distance to the next time of the schedule.
+    pub every: Duration,
+    /// The time that it counts for.
+    pub scheduled: Option<SystemTime>,
+    /// The time at which the job is due again, if this run has succeeded.
+    pub next_due: Option<SystemTime>,
+    /// Whether it was started with [`Schedule::Now`].
+    pub out_of_turn: bool,
+    /// Whether somebody has broken its lock.
+    pub broken: bool,
 }
 
 /// The options of [`Client::job`](crate::Client::job).
@@ -161,7 +181,7 @@ pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Job>> {
 pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec<Run>> {
     let job = read(link, &name).await?.into_iter().find(|job| job.name == name);
     let job =
-        job.ok_or_else(|| Misconfigured(format!("the agent has no history of a job {name}")))?;
+        job.ok_or_else(|| Misconfigured::new(format!("the agent has no history of a job {name}")))?;
     Ok(job.history.into_iter().map(to_run).collect())
 }
 
@@ -192,15 +212,29 @@ fn to_job(job: v1::JobInfo) -> Job {
         last: job.last.map(to_run),
         running: job.running,
         paused: job.paused_ms.is_some(),
-        next: job.next_ms.map(|ms| UNIX_EPOCH + Duration::from_millis(ms)),
+        next: job.next_ms.map(to_time),
+        success: job.success.map(to_run),
+        schedule: non_empty(job.schedule),
+        timezone: non_empty(job.timezone),
+        overdue: job.overdue_ms.map(to_time),
     }
 }
 
-fn to_run(run: v1::Run) -> Run {
+pub(super) fn to_run(run: v1::Run) -> Run {
     Run {
         machine: run.machine,
-        called: UNIX_EPOCH + Duration::from_millis(run.called_ms),
+        called: to_time(run.called_ms),
         duration: run.duration_ms.map(Duration::from_millis),
         exit_code: run.exit_code,
+        fence: run.fence,
+        every: Duration::from_millis(run.period_ms),
+        scheduled: run.scheduled_ms.map(to_time),
+        next_due: run.next_due_ms.map(to_time),
+        out_of_turn: run.out_of_turn,
+        broken: run.broken,
     }
+}
+
+fn to_time(ms: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(ms)
 }

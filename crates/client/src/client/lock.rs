@@ -1,8 +1,8 @@
 //! Locks and their guards.
 
-use super::millis;
+use super::{delay::LockDelay, guards::Registration, jobs::to_run, millis};
 use crate::{
-    Client, Error, ErrorKind,
+    Client, Error, ErrorKind, Run,
     api::v1,
     boot,
     locking::{Holder, Options, Request},
@@ -40,7 +40,7 @@ pub struct Guard {
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
-    _counted: watch::Receiver<()>,
+    _registration: Registration,
 }
 
 #[derive(Debug)]
@@ -95,16 +95,23 @@ impl LockBuilder {
     }
 
     pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
+        let guards = self.client.guards.clone();
+        let lock = self.message.lock.clone();
+
+        let holder = self.request(false)?.until_granted().await?;
+        Ok(Guard::new(holder, guards.register(lock)))
+    }
+
+    pub(super) fn request(self, is_detached: bool) -> anyhow::Result<Request<LockDelay>> {
         let Self { client, mut message } = self;
         // An agent that drains waits for the outer lock, so it has to grant this one.
         message.nested = client.is_under_lock();
 
-        let Client { target, timeout, guards, .. } = client;
-        let options = Options { message, timeout, has_answered: true, ..Options::default() };
-        Ok(Guard::new(
-            Request::new(target, options, ())?.until_granted().await?,
-            guards.subscribe(),
-        ))
+        let Client { locks, timeout, guards, .. } = client;
+        let delay = LockDelay { lock: message.lock.clone(), guards };
+        let options =
+            Options { message, timeout, is_detached, has_answered: true, is_patient: false };
+        Ok(Request::new(locks, options, delay)?)
     }
 }
 
@@ -118,14 +125,14 @@ impl IntoFuture for LockBuilder {
 }
 
 impl Guard {
-    fn new(holder: Holder, counted: watch::Receiver<()>) -> Self {
+    fn new(holder: Holder, registration: Registration) -> Self {
         let granted = holder.granted;
         let due = holder.due.clone().map(Box::new);
         let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
         let (exit_code, ended) = oneshot::channel();
 
         let task = tokio::spawn(hold(holder, Reporter(state.clone()), ended));
-        Self { granted, due, state, exit_code, task, _counted: counted }
+        Self { granted, due, state, exit_code, task, _registration: registration }
     }
 
     /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
@@ -147,6 +154,11 @@ impl Guard {
     /// Returns the number of this run among those of its job for the same time, from 1.
     pub fn attempt(&self) -> Option<u32> {
         Some(self.due.as_ref()?.attempt)
+    }
+
+    /// Returns the run of a job before this one. Without an exit code, it may have left its work half done.
+    pub fn previous(&self) -> Option<Run> {
+        self.due.as_ref()?.previous.clone().map(to_run)
     }
 
     /// Fails if the lock is lost. A lost lock never comes back.

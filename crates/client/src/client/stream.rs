@@ -1,20 +1,27 @@
-//! Hands the items of a source to a program, and saves its progress.
+//! Hands the items of a source to a program.
 
 mod builders;
+mod reader;
 
 pub use builders::{DeliveriesBuilder, SubscribeBuilder};
 
 use crate::{
     Error,
-    streams::{Batch, Item, Notice, Place, Position},
+    streams::{Item, Notice},
 };
-use futures_util::future::OptionFuture;
-use roundelay::host::thread::spawn_blocking;
-use std::{collections::VecDeque, convert::Infallible, ops::RangeInclusive, sync::Arc};
-use tokio::{
-    sync::{Mutex, mpsc},
-    task::JoinSet,
+use futures_util::{future::BoxFuture, stream::FusedStream};
+use reader::Reader;
+use std::{
+    fmt,
+    future::poll_fn,
+    ops::RangeInclusive,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
 };
+use tokio::sync::Mutex;
+
+type Read = BoxFuture<'static, Result<Option<Item>, Error>>;
 
 /// An item of a [`Stream`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,131 +43,75 @@ pub enum Event<T> {
 ///
 /// A named stream waits for its agent without a limit. It saves its place when the program asks for the next event, or
 /// calls [`Stream::close`]. So the last message comes again after a crash, or if the stream is only dropped.
-#[derive(Debug)]
+///
+/// It is also a [`futures::Stream`](futures_util::Stream), which ends after its first error. An adapter that reads
+/// ahead, such as `buffered`, makes a named stream count messages as finished too early.
 #[non_exhaustive]
 pub struct Stream<T> {
-    /// Dropping this ends the source.
-    source: JoinSet<anyhow::Result<()>>,
-    batches: mpsc::Receiver<Batch>,
-    waiting: VecDeque<Item>,
-    /// The position after the waiting items.
-    position: Option<Position>,
-    /// The item that the program has got last.
-    current: Option<Item>,
-    place: Option<Arc<Mutex<Place>>>,
+    reader: Arc<Mutex<Reader>>,
+    /// The read that is under way. The mutex only makes the stream `Sync`.
+    read: Mutex<Option<Read>>,
     convert: fn(Item) -> Option<T>,
-    /// The error that has ended the source.
-    failure: Option<Error>,
+    /// Whether `poll_next` has returned the end or an error.
+    is_terminated: bool,
 }
 
 impl<T> Stream<T> {
-    /// Returns once the start is fixed, so that the stream has every message that is sent afterwards.
-    async fn start(
-        read: impl Future<Output = anyhow::Result<()>> + Send + 'static,
-        report: Option<impl Future<Output = Infallible> + Send + 'static>,
-        batches: mpsc::Receiver<Batch>,
-        place: Option<Place>,
-        convert: fn(Item) -> Option<T>,
-    ) -> anyhow::Result<Self> {
-        let mut source = JoinSet::new();
-        source.spawn(async {
-            tokio::select! {
-                ended = read => ended,
-                Some(never) = OptionFuture::from(report) => match never {},
-            }
-        });
-
-        let place = place.map(|place| Arc::new(Mutex::new(place)));
-        let mut stream = Self {
-            source,
-            batches,
-            waiting: VecDeque::new(),
-            position: None,
-            current: None,
-            place,
-            convert,
-            failure: None,
-        };
-
-        // A named stream may get warnings before it has a position.
-        while stream.receive().await? && stream.place.is_some() && stream.position.is_none() {}
-        stream.save().await?;
-        Ok(stream)
+    fn new(reader: Reader, convert: fn(Item) -> Option<T>) -> Self {
+        let reader = Arc::new(Mutex::new(reader));
+        Self { reader, read: Mutex::new(None), convert, is_terminated: false }
     }
 
     /// Waits for the next event. Returns None at the end of a stream with `once`. This is cancel safe.
     pub async fn next(&mut self) -> Result<Option<Event<T>>, Error> {
-        loop {
-            self.save().await.map_err(Error::of)?;
-
-            self.current = self.waiting.pop_front();
-            match self.current.clone() {
-                Some(Item::Notice(notice)) => return Ok(Some(to_event(notice))),
-                Some(item) => return Ok((self.convert)(item).map(Event::Message)),
-                None => match self.receive().await {
-                    Ok(true) => {}
-                    Ok(false) => return self.failure.clone().map_or(Ok(None), Err),
-                    Err(error) => self.failure = Some(Error::of(error)),
-                },
-            }
-        }
+        poll_fn(|cx| self.poll_event(cx)).await
     }
 
     /// Counts the last message as finished, and frees the name of the stream.
-    pub async fn close(mut self) -> Result<(), Error> {
-        self.save().await.map_err(Error::of)
+    pub async fn close(self) -> Result<(), Error> {
+        // A read that was cancelled still has the reader.
+        drop(self.read);
+        self.reader.lock().await.save().await.map_err(Error::of)
     }
 
-    /// Waits for a batch. Returns false after the last one.
-    async fn receive(&mut self) -> anyhow::Result<bool> {
-        let Some(Batch { items, position }) = self.batches.recv().await else {
-            self.source.join_next().await.transpose()?.transpose()?;
-            return Ok(false);
-        };
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Event<T>>, Error>> {
+        let read = self.read.get_mut().get_or_insert_with(|| {
+            let reader = Arc::clone(&self.reader);
+            Box::pin(async move { reader.lock().await.next().await })
+        });
+        let item = ready!(read.as_mut().poll(cx));
+        *self.read.get_mut() = None;
 
-        self.waiting.extend(items);
-        self.position = position;
-        Ok(true)
+        Poll::Ready(Ok(item?.and_then(|item| match item {
+            Item::Notice(notice) => Some(to_event(notice)),
+            message => (self.convert)(message).map(Event::Message),
+        })))
     }
+}
 
-    /// Saves the position before the waiting items.
-    async fn save(&mut self) -> anyhow::Result<()> {
-        let Some((place, mut position)) = self.place.as_ref().zip(self.position.clone()) else {
-            return Ok(());
-        };
+impl<T> futures_util::Stream for Stream<T> {
+    type Item = Result<Event<T>, Error>;
 
-        let mut place = Arc::clone(place).lock_owned().await;
-        if let Some(Item::Rumor(rumor)) = self.current.take() {
-            place.finish(&rumor);
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.is_terminated {
+            return Poll::Ready(None);
         }
 
-        let first = match self.waiting.front() {
-            // The position has passed the cause of the notice, which has to come again after a crash.
-            Some(Item::Notice(Notice::Gap(gap))) => {
-                if let Position::Order(order) = &mut position {
-                    order.next = gap.positions().0;
-                }
-                None
-            }
-            Some(Item::Notice(_)) => return Ok(()),
-            Some(Item::Rumor(rumor)) => {
-                place.begin(rumor);
-                None
-            }
-            Some(Item::Message(message)) => Some(message),
-            None => None,
-        };
+        let item = ready!(self.poll_event(cx)).transpose();
+        self.is_terminated = !matches!(item, Some(Ok(_)));
+        Poll::Ready(item)
+    }
+}
 
-        let rumors = self
-            .waiting
-            .iter()
-            .filter_map(|item| if let Item::Rumor(rumor) = item { Some(rumor) } else { None });
-        let position = position.before(rumors, first)?;
-        if place.has_saved(&position) {
-            return Ok(());
-        }
-        spawn_blocking(move || place.stage(position).and_then(|update| place.commit(update)))
-            .await?
+impl<T> FusedStream for Stream<T> {
+    fn is_terminated(&self) -> bool {
+        self.is_terminated
+    }
+}
+
+impl<T> fmt::Debug for Stream<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stream").field("reader", &self.reader).finish_non_exhaustive()
     }
 }
 

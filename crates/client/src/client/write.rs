@@ -1,5 +1,6 @@
 //! The calls that send messages and change values.
 
+use super::delay::MessageDelay;
 use crate::{
     Client, Error, ErrorKind,
     api::{series_name, topic},
@@ -29,6 +30,8 @@ pub struct Published {
     pub repeated: bool,
     /// Whether the topic has a value, which [`Client::publish`] leaves unchanged.
     pub keeps_value: bool,
+    /// With [`PublishBuilder::wait`], the number of nodes that have confirmed the message.
+    pub reached: Option<u64>,
 }
 
 /// The answer for an ordered message.
@@ -94,9 +97,10 @@ impl PublishBuilder {
             return Err(Error::invalid("a value cannot be empty; remove it instead"));
         }
 
-        let Receipt { number, is_repetition, keeps_value, .. } =
+        let Receipt { number, is_repetition, keeps_value, reach, .. } =
             message.write(Channel::Topic { topic, retention, audience }).await?;
-        Ok(Published { sequence: number, repeated: is_repetition, keeps_value })
+        let reached = reach.map(|reach| reach.heard);
+        Ok(Published { sequence: number, repeated: is_repetition, keeps_value, reached })
     }
 }
 
@@ -129,14 +133,15 @@ impl SendBuilder {
         }
 
         let limit = channel.limit(client.timeout);
+        let delay = MessageDelay(channel.clone());
         let writer = Writer::new(channel, id);
         let mut link = client.link();
-        let sent = within(limit, Box::pin(writer.send_one(&mut link, &(), payload))).await;
+        let sent = within(limit, Box::pin(writer.send_one(&mut link, &delay, payload))).await;
         client.keep(link);
 
         match sent.map_err(|error| writer.explain(error)) {
             Err(error) if writer.may_have_sent() => {
-                Err(Error::new(ErrorKind::UnknownOutcome, format!("{error:#}")))
+                Err(Error::of(error).with_kind(ErrorKind::UnknownOutcome))
             }
             sent => sent.map_err(Error::of),
         }

@@ -3,7 +3,7 @@
 //! The agent releases a lock as soon as it sees its call or its connection end. So this module ends
 //! neither while the work may run: a call has no time limit, even after the lock is lost.
 
-use super::request::local_status;
+use super::Connector;
 use crate::{
     api::{
         Failure, Reply,
@@ -11,7 +11,7 @@ use crate::{
         versions,
     },
     connection::{Agent, NoAgent},
-    link::{Patience, Target},
+    link::Patience,
     presence::Presence,
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -34,7 +34,7 @@ type Share = Box<dyn Fn(BorrowedFd<'_>) -> io::Result<()> + Send>;
 /// The call through which a client holds its lock.
 pub struct LockCall {
     pub agent: Agent,
-    target: Target,
+    connector: Connector,
     /// The request that resumes the lock. Its `resume` is empty unless the lock is a hold.
     request: v1::LockRequest,
     state: State,
@@ -75,7 +75,7 @@ impl LockCall {
     /// Takes over a call that has just been granted.
     pub(super) fn new(
         agent: Agent,
-        target: Target,
+        connector: Connector,
         request: v1::LockRequest,
         ticket: u64,
         events: Streaming<v1::LockEvent>,
@@ -83,7 +83,7 @@ impl LockCall {
         Ok(Self {
             presence: Presence::new(request.request_id)?,
             agent,
-            target,
+            connector,
             request,
             state: State::Open(Box::new(events)),
             ticket: Some(ticket),
@@ -152,11 +152,15 @@ impl LockCall {
         }
     }
 
-    /// Closes the connection, which releases the lock. The command must have ended.
-    pub(super) fn close(&self) {
-        // The front and the command's descendants share the socket, so dropping it would not close
-        // the connection.
-        self.agent.socket.close();
+    /// Ends the call, which releases the lock. The work must have ended.
+    pub(super) fn close(&mut self) {
+        if self.connector.is_shared() {
+            self.state = State::Closed;
+        } else {
+            // The front and the command's descendants share the socket, so dropping it would not close
+            // the connection.
+            self.agent.socket.close();
+        }
         self.presence.end();
     }
 
@@ -239,11 +243,10 @@ impl LockCall {
     }
 
     fn connect(&mut self) {
-        let target = self.target.clone();
+        let connector = self.connector.clone();
         let connecting = async move {
             sleep(RESUME_DELAY).await;
-            let agent = target.reach(Patience::Brief).await?;
-            let status = local_status(&agent).await?;
+            let (agent, status) = connector.connect(Patience::Brief, false).await?;
             // An earlier version would take the request for a new one.
             anyhow::ensure!(
                 !versions::lacks_holds(&status),

@@ -69,7 +69,7 @@ impl Holder {
         });
         let released = self.unlock(exit_code, patience.map(drop)).await;
 
-        // If the agent has not confirmed the release, closing the connection has the same effect.
+        // If the agent has not confirmed the release, ending the call has the same effect.
         // Without an agent, the hold expires.
         self.call.close();
         released.err()

@@ -1,7 +1,8 @@
 //! Requests a lock until the agent grants or refuses it.
 
-use super::{Deadline, Holder, LockCall};
+use super::{Connector, Deadline, Holder, LockCall};
 use crate::{
+    ErrorKind,
     api::{
         Failure,
         jobs::{self, Withheld},
@@ -10,9 +11,10 @@ use crate::{
         versions,
     },
     boot,
-    calls::{CHECK_DELAY, ask, long_call, status},
+    calls::{CHECK_DELAY, long_call, status},
     connection::{Agent, Misconfigured, NoAgent},
-    link::{ANSWER_MARGIN, Patience, RETRY_DELAY, Target},
+    explanation::Explanation,
+    link::{ANSWER_MARGIN, Patience, RETRY_DELAY},
 };
 use roundelay::{
     LockName,
@@ -28,16 +30,11 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-/// Printed if an agent refuses a job because it finds no period in the request.
-const OLD_JOBS: &str = "the agent or its member runs a version that knows only jobs with plain --every; upgrade it first";
-const OLD_DELAY: &str =
-    "the agent or its member runs a version that does not know --max-delay; upgrade it first";
-
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refused {
-    reason: String,
+    pub(crate) reason: Explanation,
     /// Whether another client has held the lock until the time limit.
     pub is_busy: bool,
 }
@@ -88,7 +85,7 @@ impl Waiter for () {}
 /// One request for a lock. Its attempts share the start time.
 #[derive(Debug)]
 pub struct Request<W> {
-    target: Target,
+    connector: Connector,
     options: Options,
     waiter: W,
     /// The time of the call, on the boot clock.
@@ -102,12 +99,16 @@ pub struct Request<W> {
 }
 
 impl<W: Waiter> Request<W> {
-    pub fn new(target: Target, mut options: Options, waiter: W) -> Result<Self, Misconfigured> {
+    pub fn new(
+        connector: impl Into<Connector>,
+        mut options: Options,
+        waiter: W,
+    ) -> Result<Self, Misconfigured> {
         let message = &mut options.message;
         message.hold = true;
         message.request_id = random_id();
 
-        let lock = lock_name(&message.lock).map_err(Misconfigured)?;
+        let lock = lock_name(&message.lock).map_err(Misconfigured::new)?;
         let job = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?;
         let job_limit = job.as_ref().and_then(JobCall::longest_wait);
         let wait = message.wait_ms.map(Duration::from_millis);
@@ -116,7 +117,7 @@ impl<W: Waiter> Request<W> {
         let is_patient = options.is_patient || options.timeout.is_some_and(|it| !it.is_zero());
         let patience = if is_patient { Patience::within(limit) } else { Patience::Brief };
         Ok(Self {
-            target,
+            connector: connector.into(),
             options,
             waiter,
             called: boot::now(),
@@ -145,7 +146,7 @@ impl<W: Waiter> Request<W> {
         self.in_time(Box::pin(self.repeat(|agent| self.detach(agent)))).await
     }
 
-    /// Keeps the time limit, even if the agent does not. The end of the connection withdraws the request.
+    /// Keeps the time limit, even if the agent does not. The end of the call withdraws the request.
     async fn in_time<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         let Some(limit) = self.options.timeout else { return work.await };
         let left = limit.saturating_sub(self.waited()).saturating_add(ANSWER_MARGIN);
@@ -225,15 +226,19 @@ impl<W: Waiter> Request<W> {
 
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
     fn give_up(&self, error: &anyhow::Error) -> anyhow::Error {
-        let may_be_stored = self.attempts.load(Ordering::Relaxed) > 0 && error.is::<NoAgent>();
-        let outcome = match (self.options.is_detached, may_be_stored) {
-            (false, _) => "; the command was not run",
-            (true, true) => {
-                "; if the group has stored the lock before that, `roundelay locks` shows its id"
-            }
-            (true, false) => "",
+        let was_sent = self.attempts.load(Ordering::Relaxed) > 0;
+        let reason = self.failure(Explanation::of(error));
+
+        let reason = if !self.options.is_detached {
+            reason.then_for_command("; the command was not run")
+        } else if was_sent && error.is::<NoAgent>() {
+            let hint =
+                "if the group has stored the lock before that, `roundelay locks` shows its id";
+            reason.map(|it| format!("{it}; {hint}")).with_kind(ErrorKind::UnknownOutcome)
+        } else {
+            reason
         };
-        NoAgent(self.failure(&format!("{error}{outcome}"))).into()
+        NoAgent(reason).into()
     }
 
     async fn detach(&self, mut agent: Agent) -> anyhow::Result<(Agent, v1::Hold)> {
@@ -246,24 +251,20 @@ impl<W: Waiter> Request<W> {
     /// leave a job with a run that never happened.
     async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
         let Options { message, is_detached, .. } = &self.options;
-        let agent = self.target.reach(self.patience).await?;
-        let status =
-            if *is_detached { status(&agent).await? } else { local_status(&agent).await? };
+        let (agent, status) = self.connector.connect(self.patience, *is_detached).await?;
 
         if message.grace_ms > 0 && versions::lacks_grace(&status) {
-            return Err(self.too_old(&agent, "does not know --grace").await);
+            return Err(self.too_old(&agent, unknown(Explanation::option("grace"))).await);
         }
 
-        let flags = [
-            ("--detach", *is_detached),
-            ("--ttl", message.ttl_ms > 0),
-            ("--note", !message.note.is_empty()),
-        ];
-        let used = flags.into_iter().find(|(_, is_used)| *is_used);
-        match used.and_then(|(flag, _)| versions::upgrade_for_holds(&status, flag)) {
-            Some(reason) => Err(Misconfigured(self.failure(&reason)).into()),
-            None => Ok((agent, status)),
-        }
+        let option = match message {
+            _ if !versions::lacks_holds(&status) => return Ok((agent, status)),
+            _ if *is_detached => Explanation::either("--detach", "detached locks"),
+            _ if message.ttl_ms > 0 => Explanation::option("ttl"),
+            _ if !message.note.is_empty() => Explanation::option("note"),
+            _ => return Ok((agent, status)),
+        };
+        Err(self.needs_upgrade(&status.node, unknown(option)))
     }
 
     /// Makes one `Lock` call, and waits for the grant.
@@ -279,7 +280,7 @@ impl<W: Waiter> Request<W> {
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
                 Some(Kind::Granted(now)) if now.grace_ms < resume.grace_ms => {
-                    return Err(self.too_old(&agent, "does not know --grace").await);
+                    return Err(self.too_old(&agent, unknown(Explanation::option("grace"))).await);
                 }
                 Some(Kind::Granted(now)) => granted = Some(now),
                 Some(Kind::Renewed(renewed)) => {
@@ -300,18 +301,20 @@ impl<W: Waiter> Request<W> {
             let Some(granted) = granted.take_if(leaves_time) else { continue };
 
             if resume.job.is_some() && due.is_none() {
-                return Err(self.too_old(&agent, "cannot remember jobs").await);
+                return Err(self.too_old(&agent, "cannot remember jobs".into()).await);
             }
             if self
                 .job()
                 .and_then(JobCall::longest_wait)
                 .is_some_and(|longest| self.waited() > longest)
             {
-                anyhow::bail!(Refused { reason: JobError::TooLate.to_string(), is_busy: false });
+                let reason = JobError::TooLate.to_string().into();
+                anyhow::bail!(Refused { reason, is_busy: false });
             }
 
             let deadline = self.deadline(&granted);
-            let call = LockCall::new(agent, self.target.clone(), resume, granted.ticket, events)?;
+            let call =
+                LockCall::new(agent, self.connector.clone(), resume, granted.ticket, events)?;
             return Ok(Holder { call, granted, due, deadline, lost: None, has_resumed: false });
         }
         Err(stopped(&agent))
@@ -362,7 +365,13 @@ impl<W: Waiter> Request<W> {
         match Failure::of(status) {
             _ if versions::lacks_schedules(status) => {
                 let is_limited = self.job().is_some_and(|job| job.max_delay_ms.is_some());
-                Misconfigured(self.failure(if is_limited { OLD_DELAY } else { OLD_JOBS })).into()
+                let lack = if is_limited {
+                    unknown(Explanation::option("max-delay"))
+                } else {
+                    Explanation::either("--every", "periods")
+                        .map(|it| format!("knows only jobs with plain {it}"))
+                };
+                self.needs_upgrade("the agent or its member", lack)
             }
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
@@ -370,24 +379,31 @@ impl<W: Waiter> Request<W> {
             Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(reason.into()).into(),
             // Waiting would not help.
             Failure::Refused(Code::FailedPrecondition) => {
-                Misconfigured(self.failure(reason)).into()
+                Misconfigured(self.failure(status.into())).into()
             }
             Failure::Refused(code) => {
-                Refused { reason: reason.into(), is_busy: code == Code::DeadlineExceeded }.into()
+                Refused { reason: status.into(), is_busy: code == Code::DeadlineExceeded }.into()
             }
         }
     }
 
     /// The error for an agent whose version ignores a flag.
-    async fn too_old(&self, agent: &Agent, lack: &str) -> anyhow::Error {
+    async fn too_old(&self, agent: &Agent, lack: Explanation) -> anyhow::Error {
         let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
         let name = if through.is_empty() { node } else { format!("{node} or {through}") };
-        let reason = format!("{name} runs a version that {lack}; upgrade it first");
-        Misconfigured(self.failure(&reason)).into()
+        self.needs_upgrade(&name, lack)
     }
 
-    fn failure(&self, reason: &str) -> String {
-        format!("cannot acquire the lock {}: {reason}", self.options.message.lock)
+    fn needs_upgrade(&self, name: &str, lack: Explanation) -> anyhow::Error {
+        let reason =
+            lack.map(|lack| format!("{name} runs a version that {lack}; upgrade it first"));
+        Misconfigured(self.failure(reason)).into()
+    }
+
+    fn failure(&self, reason: Explanation) -> Explanation {
+        reason.map(|reason| {
+            format!("cannot acquire the lock {}: {reason}", self.options.message.lock)
+        })
     }
 }
 
@@ -407,33 +423,13 @@ fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured
     if job.max_delay_ms.is_some() {
         job.limited_schedule = mem::take(&mut job.schedule);
     }
-    jobs::request(job, lock).map_err(Misconfigured)
+    jobs::request(job, lock).map_err(Misconfigured::new)
 }
 
-/// Reads the status of the agent. It has to be on this machine, because deadlines refer to its clock.
-pub(super) async fn local_status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
-    if !agent.is_here {
-        let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
-                    --agent";
-        return Err(Misconfigured(text.into()).into());
-    }
-
-    let asked = boot::now();
-    let status = ask(agent, agent.calls.clone().status(v1::StatusRequest { local: true })).await?;
-    if !shares_boot_clock(&status, asked) {
-        let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
-                    `roundelay lock` needs an agent on the machine where the command runs; start one here";
-        return Err(Misconfigured(text.into()).into());
-    }
-    Ok(status)
+fn unknown(option: Explanation) -> Explanation {
+    option.map(|option| format!("does not know {option}"))
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(agent.stopped().0).into()
-}
-
-/// Whether the deadlines of an agent refer to the boot clock of this machine.
-fn shares_boot_clock(status: &v1::StatusResponse, asked: Duration) -> bool {
-    let read = Duration::from_nanos(status.clock_ns);
-    read.is_zero() || (asked..=boot::now()).contains(&read)
+    Unavailable(agent.stopped().to_string()).into()
 }

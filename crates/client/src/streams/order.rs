@@ -314,8 +314,9 @@ impl<I: From<Item>> Source<I> {
     fn restored(&self, evidence: &str) -> String {
         let remove =
             self.options.place.as_ref().map(|path| format!("remove {} and ", path.display()));
+        let from = if self.options.resets { "at" } else { "with --from and" };
         format!(
-            "{evidence}. If the group was restored from a backup, {}start again with --from and the first position \
+            "{evidence}. If the group was restored from a backup, {}start again {from} the first position \
              after that backup",
             remove.unwrap_or_default()
         )

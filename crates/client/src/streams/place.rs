@@ -6,7 +6,7 @@ use super::{
     ledger::Ledger,
     position::decode,
 };
-use crate::{api::v1, connection::Misconfigured, link::RETRY_DELAY};
+use crate::{api::v1, connection::Misconfigured, explanation::Explanation, link::RETRY_DELAY};
 use anyhow::Context as _;
 use roundelay::file::{self, Staged};
 use serde::{Deserialize, Serialize};
@@ -66,26 +66,28 @@ impl Place {
         subject: &str,
     ) -> Result<Self, Misconfigured> {
         let dir = dir.map(Path::to_owned).or_else(default_dir).ok_or_else(|| {
-            Misconfigured(
-                "--as needs a directory, and this user has no home; add --state-dir DIR".into(),
-            )
+            Misconfigured(Explanation::either(
+                "--as needs a directory, and this user has no home; add --state-dir DIR",
+                "a named stream needs a directory, and this user has no home; set `state_dir`",
+            ))
         })?;
         let dir = dir.join("subscriptions").join(file_name(agent));
         // Several users may share the directory, so only the files are private.
         fs::create_dir_all(&dir).and_then(|()| file::sync_name(&dir)).map_err(|error| {
-            Misconfigured(format!(
-                "cannot create {}: {error}; choose another --state-dir",
-                dir.display()
-            ))
+            let reason = Explanation::option("state-dir")
+                .map(|it| format!("cannot create {}: {error}; choose another {it}", dir.display()));
+            Misconfigured(reason.caused_by(error))
         })?;
 
         let path = dir.join(format!("{}.json", file_name(name)));
         let shown = path.display();
-        let unusable =
-            |error| Misconfigured(format!("cannot use {shown}: {error}; check its permissions"));
+        let unusable = |error: std::io::Error| {
+            let reason = format!("cannot use {shown}: {error}; check its permissions");
+            Misconfigured(Explanation::from(reason).caused_by(error))
+        };
         let lock = file::create(&path.with_extension("lock")).map_err(unusable)?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => Misconfigured(format!(
+            TryLockError::WouldBlock => Misconfigured::new(format!(
                 "another process uses the subscription {name}; stop it, or choose another name"
             )),
             TryLockError::Error(error) => unusable(error),
@@ -93,7 +95,7 @@ impl Place {
 
         file::make_private(&path);
         let damaged = |error| {
-            Misconfigured(format!(
+            Misconfigured::new(format!(
                 "{shown} is damaged ({error}); restore it, or remove it if the subscription may start anew"
             ))
         };
@@ -102,7 +104,7 @@ impl Place {
         let record = content.map(|it| parse(&it, &journal)).transpose().map_err(damaged)?;
 
         if let Some(Record { subject, .. }) = record.as_ref().filter(|it| it.subject != subject) {
-            return Err(Misconfigured(format!(
+            return Err(Misconfigured::new(format!(
                 "the name {name} belongs to `roundelay {subject}`; choose another name, or remove {shown} if \
                  that subscription is no longer needed"
             )));

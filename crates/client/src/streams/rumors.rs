@@ -2,6 +2,7 @@
 
 use super::{Batch, Item, Notice, Position, ledger::Ledger, position::decode, wait};
 use crate::{
+    ErrorKind,
     api::{
         Failure,
         readiness::Subject,
@@ -12,6 +13,7 @@ use crate::{
     },
     connection::{Misconfigured, NoAgent},
     doubt::{doubt_of, settle},
+    explanation::Explanation,
     link::{Link, Patience},
 };
 use std::{
@@ -208,10 +210,11 @@ async fn read_without_cursor<I: From<Item>>(
     link.is_final = true;
     if is_named || request.start.is_some() {
         let address = &link.agent.address;
-        anyhow::bail!(NoAgent(format!(
-            "the agent at {address} is too old to return earlier messages; upgrade it, or subscribe without --as, \
-             --since and --last"
-        )));
+        let options = Explanation::either("--as, --since and --last", "`name`, `since` and `last`");
+        let reason = options.map(|it| {
+            format!("the agent at {address} is too old to return earlier messages; upgrade it, or subscribe without {it}")
+        });
+        anyhow::bail!(NoAgent(reason.with_kind(ErrorKind::Invalid)));
     }
     let topic = match &request.topics {
         Some(Topics::Topic(topic)) => Some(topic.clone()),
@@ -240,14 +243,18 @@ async fn read_without_cursor<I: From<Item>>(
 async fn ensure_features(link: &mut Link, request: &v1::ListenRequest) -> anyhow::Result<()> {
     let lack = match request.topics {
         Some(Topics::List(_)) => {
-            "that serves one topic per subscription; upgrade it, or use a pattern"
+            "that serves one topic per subscription; upgrade it, or use a pattern".into()
         }
-        _ if request.once => "without --once; upgrade it, or use --last and --count",
+        _ if request.once => Explanation::either(
+            "without --once; upgrade it, or use --last and --count",
+            "without `once`; upgrade it",
+        ),
         _ => return Ok(()),
     };
 
     let v1::StatusResponse { node, features, .. } = link.local_status().await?;
-    anyhow::ensure!(features.is_some(), Misconfigured(format!("{node} runs a version {lack}")));
+    let reason = lack.map(|lack| format!("{node} runs a version {lack}"));
+    anyhow::ensure!(features.is_some(), Misconfigured(reason));
     Ok(())
 }
 

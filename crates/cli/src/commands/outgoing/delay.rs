@@ -6,6 +6,7 @@ use roundelay_client::{
     calls::{CHECK_BACKOFF, CHECK_DELAY, members, status},
     connection::Agent,
     link::runs_under_lock,
+    waits::excess_audience,
     writer::{Channel, Retention},
 };
 use roundelay_program::output::Output;
@@ -34,7 +35,7 @@ enum Awaited {
     /// The values from before the start of the agent, and its disk.
     Value,
     /// The nodes that `--wait` asks for.
-    Audience,
+    Audience(u64),
 }
 
 pub(super) struct Delay {
@@ -50,7 +51,7 @@ impl Delay {
             Channel::Topic { audience: None, retention: Retention::None, .. } => Awaited::Room,
             Channel::Topic { audience: None, .. } if runs_under_lock() => Awaited::Members,
             Channel::Topic { audience: None, .. } => Awaited::Value,
-            Channel::Topic { .. } => Awaited::Audience,
+            Channel::Topic { audience: Some(nodes), .. } => Awaited::Audience(*nodes),
         };
 
         Self { awaited, explained: Cell::default() }
@@ -80,7 +81,10 @@ impl Delay {
                 None => is_long.then_some(SLOW_MEMBER),
             },
             Awaited::Value => is_long.then_some(UNSAVED),
-            Awaited::Audience => is_long.then_some(TOO_FEW),
+            Awaited::Audience(nodes) => match excess_audience(agent, nodes).await {
+                Some(excess) => return Ok(Some(excess)),
+                None => is_long.then_some(TOO_FEW),
+            },
             Awaited::Room => reason_to_publish_late(agent, is_long).await?,
         };
         Ok(reason.map(String::from))

@@ -1,8 +1,8 @@
 //! Opens streams.
 
-use super::Stream;
+use super::{Reader, Stream};
 use crate::{
-    Client, Delivery, Error, Message,
+    Client, Delivery, Error, LOG_TARGET, Message,
     api::v1::listen_request::Start,
     calls::within,
     client::{log, millis},
@@ -107,7 +107,7 @@ impl SubscribeBuilder {
         let read = rumors::read(options, link, saved, sender);
 
         let convert = |item| if let Item::Rumor(it) = item { Some(Message::new(it)) } else { None };
-        Stream::start(read, report, batches, place, convert).await
+        Ok(Stream::new(Reader::start(read, report, batches, place).await?, convert))
     }
 }
 
@@ -164,7 +164,7 @@ impl DeliveriesBuilder {
 
         let convert =
             |item| if let Item::Message(it) = item { Some(Delivery::new(it)) } else { None };
-        Stream::start(read, report, batches, place, convert).await
+        Ok(Stream::new(Reader::start(read, report, batches, place).await?, convert))
     }
 }
 
@@ -198,13 +198,16 @@ impl Setup {
         let link = Link::open(self.client.target.clone(), patience, log).await?;
         let Some(name) = &self.name else { return Ok((link, None)) };
 
-        let name = subscription_name(name).map_err(Misconfigured)?;
+        let checked = subscription_name(name).map_err(Misconfigured::new)?;
         let dir = self.state_dir.clone();
-        let place =
-            spawn_blocking(move || Place::open(dir.as_deref(), &agent, &name, &subject)).await??;
+        let place = spawn_blocking(move || Place::open(dir.as_deref(), &agent, &checked, &subject))
+            .await??;
 
         // A command of this name may have left handlers that still run.
-        place.lock_handlers(async {}).await?;
+        let warn = async {
+            tracing::warn!(target: LOG_TARGET, "waiting for the handlers of an earlier subscriber {name} to end");
+        };
+        place.lock_handlers(warn).await?;
         Ok((link, Some(place)))
     }
 }

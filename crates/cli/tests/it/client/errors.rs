@@ -1,0 +1,66 @@
+//! Errors have their documented kind and a source, and name no flags.
+
+use super::connect;
+use crate::harness::{Group, ms, secs};
+use roundelay_client::{Client, Error, ErrorKind, Schedule};
+use std::{error::Error as _, fmt::Debug, io};
+
+#[tokio::test]
+async fn wrong_arguments_are_invalid() {
+    let group = Group::joined(1, "");
+    let client = connect(&group, 0).await;
+    client.send("a").id("x").await.unwrap();
+
+    let refusal = fails(client.lock("a").shared().permits(2), ErrorKind::Invalid).await;
+    assert!(refusal.source().is_some());
+
+    fails(Client::connect_to("127.0.0.1:port"), ErrorKind::Invalid).await;
+    fails(client.lock("a").ttl(ms(1)), ErrorKind::Invalid).await;
+    fails(client.lock("a").ttl(secs(2)).grace(secs(60)), ErrorKind::Invalid).await;
+    fails(client.lock("a").permits(2000), ErrorKind::Invalid).await;
+    fails(client.lock("a").note("two\nlines"), ErrorKind::Invalid).await;
+    fails(client.job("a", Schedule::Cron("0 0 30 2 *".into())), ErrorKind::Invalid).await;
+    fails(client.acquire("a", secs(0)), ErrorKind::Invalid).await;
+    fails(client.renew("a", "no id"), ErrorKind::Invalid).await;
+    fails(client.break_lock(""), ErrorKind::Invalid).await;
+    fails(client.pause("unknown"), ErrorKind::Invalid).await;
+    fails(client.get("two\nlines"), ErrorKind::Invalid).await;
+    fails(client.subscribe("two\nlines"), ErrorKind::Invalid).await;
+    fails(client.send("b").id("x"), ErrorKind::Invalid).await;
+
+    let file = group.dir.join("file");
+    std::fs::write(&file, "").unwrap();
+    let unusable = fails(client.deliveries().name("a").state_dir(file), ErrorKind::Invalid).await;
+    assert_eq!(system_error(&unusable), Some(io::ErrorKind::NotADirectory));
+}
+
+#[tokio::test]
+async fn absent_agent_is_unavailable() {
+    let mut group = Group::joined(1, "");
+    let client = connect(&group, 0).await.with_timeout(ms(100));
+    group.kill(&[0]);
+
+    for error in [
+        fails(Client::connect_to(&group.address(0)), ErrorKind::Unavailable).await,
+        fails(client.lock("a"), ErrorKind::Unavailable).await,
+        fails(client.acquire("a", secs(10)), ErrorKind::Unavailable).await,
+    ] {
+        assert_eq!(system_error(&error), Some(io::ErrorKind::ConnectionRefused));
+    }
+}
+
+pub(super) async fn fails<T: Debug>(
+    call: impl IntoFuture<Output = Result<T, Error>>,
+    kind: ErrorKind,
+) -> Error {
+    let error = call.await.expect_err("the call has to fail");
+    let text = error.to_string();
+
+    assert_eq!(error.kind(), kind, "{error:?}");
+    assert!(!text.contains("--") && !text.contains("the command"), "{text}");
+    error
+}
+
+fn system_error(error: &Error) -> Option<io::ErrorKind> {
+    error.source()?.downcast_ref().map(io::Error::kind)
+}

@@ -1,0 +1,123 @@
+//! The content of an error, for its two kinds of readers: users of a command, and Rust programs.
+
+use crate::{
+    ErrorKind,
+    api::Failure,
+    connection::{Misconfigured, NoAgent, Unsupported},
+    link::Postponed,
+    locking::Refused,
+};
+use std::{error::Error, sync::Arc};
+use tonic::{Code, Status};
+
+/// Says why something has failed. It displays the text for commands, which may name their flags.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{for_command}")]
+pub struct Explanation {
+    for_command: String,
+    pub(crate) for_program: String,
+    /// Set if the kind does not follow from the type of the enclosing error.
+    pub(crate) kind: Option<ErrorKind>,
+    /// This is no `source`, because commands print all sources, and the text already describes it.
+    pub(crate) cause: Option<Arc<dyn Error + Send + Sync>>,
+}
+
+impl Explanation {
+    pub(crate) fn either(for_command: impl Into<String>, for_program: impl Into<String>) -> Self {
+        Self {
+            for_command: for_command.into(),
+            for_program: for_program.into(),
+            kind: None,
+            cause: None,
+        }
+    }
+
+    /// Names an option, which is a flag of a command and a method of a builder.
+    pub(crate) fn option(name: &str) -> Self {
+        Self::either(format!("--{name}"), format!("`{}`", name.replace('-', "_")))
+    }
+
+    /// Returns the explanation of an error with all its contexts.
+    pub(crate) fn of(error: &anyhow::Error) -> Self {
+        let join = |outer: Self, inner: Self| Self {
+            for_command: format!("{outer}: {inner}"),
+            for_program: format!("{}: {}", outer.for_program, inner.for_program),
+            kind: outer.kind.or(inner.kind),
+            cause: outer.cause.or(inner.cause),
+        };
+
+        let parts = error
+            .chain()
+            .map(|part| Self::inside(part).cloned().unwrap_or_else(|| part.to_string().into()));
+        parts.reduce(join).expect("a chain begins with its error")
+    }
+
+    /// Changes both texts in the same way.
+    pub(crate) fn map(self, change: impl Fn(&str) -> String) -> Self {
+        Self {
+            for_command: change(&self.for_command),
+            for_program: change(&self.for_program),
+            ..self
+        }
+    }
+
+    /// Appends words that make sense only for a command.
+    pub(crate) fn then_for_command(mut self, text: &str) -> Self {
+        self.for_command.push_str(text);
+        self
+    }
+
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind: Some(kind), ..self }
+    }
+
+    pub(crate) fn caused_by(self, cause: impl Error + Send + Sync + 'static) -> Self {
+        Self { cause: Some(Arc::new(cause)), ..self }
+    }
+
+    fn inside<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        match error {
+            _ if let Some(NoAgent(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Misconfigured(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Unsupported(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Postponed(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Refused { reason, .. }) = error.downcast_ref() => Some(reason),
+            _ => error.downcast_ref(),
+        }
+    }
+}
+
+impl From<String> for Explanation {
+    fn from(text: String) -> Self {
+        Self::either(text.clone(), text)
+    }
+}
+
+impl From<&str> for Explanation {
+    fn from(text: &str) -> Self {
+        Self::either(text, text)
+    }
+}
+
+impl From<&Status> for Explanation {
+    fn from(status: &Status) -> Self {
+        let kind = match Failure::of(status) {
+            Failure::Unsupported
+            | Failure::Refused(
+                Code::InvalidArgument
+                | Code::FailedPrecondition
+                | Code::NotFound
+                | Code::AlreadyExists
+                | Code::OutOfRange
+                | Code::PermissionDenied,
+            ) => ErrorKind::Invalid,
+            Failure::Refused(Code::DeadlineExceeded) => ErrorKind::TimedOut,
+            Failure::Refused(_) => ErrorKind::Other,
+            // Only the caller knows whether its request changes anything, and so has an unknown outcome.
+            Failure::RefusedForNow | Failure::Unknown(_) | Failure::Disconnected => {
+                ErrorKind::Unavailable
+            }
+        };
+        Self::from(status.message()).with_kind(kind).caused_by(status.clone())
+    }
+}
