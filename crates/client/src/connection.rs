@@ -212,7 +212,7 @@ impl Agent {
                 let reason = Explanation::either("command; check --agent", "call; check the address").map(|it| {
                     format!("{address} is not an agent, or its version does not support this {it}, or upgrade it")
                 });
-                Unsupported(reason.caused_by(status.clone())).into()
+                Unsupported(reason.after(status)).into()
             }
             _ if status.code() == Code::PermissionDenied => {
                 Misconfigured(answer.map(|it| format!("cannot use {address}: {it}"))).into()
@@ -222,7 +222,7 @@ impl Agent {
                     "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
                      check that the agent is running"
                 );
-                NoAgent(Explanation::from(reason).caused_by(status.clone())).into()
+                NoAgent(Explanation::from(reason).after(status)).into()
             }
             _ => answer.into(),
         }

@@ -75,6 +75,13 @@ impl Explanation {
         Self { cause: Some(Arc::new(cause)), ..self }
     }
 
+    /// Sets a failed call as the cause. Its HTTP headers would only clutter a log.
+    pub(crate) fn after(self, status: &Status) -> Self {
+        let mut cause = status.clone();
+        cause.metadata_mut().clear();
+        self.caused_by(cause)
+    }
+
     fn inside<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
         match error {
             _ if let Some(NoAgent(inner)) = error.downcast_ref() => Some(inner),
@@ -118,6 +125,6 @@ impl From<&Status> for Explanation {
                 ErrorKind::Unavailable
             }
         };
-        Self::from(status.message()).with_kind(kind).caused_by(status.clone())
+        Self::from(status.message()).with_kind(kind).after(status)
     }
 }
