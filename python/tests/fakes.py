@@ -29,7 +29,7 @@ class FakeAgent(grpc.GenericRpcHandler):
             time.sleep(0.01)
 
         group = {"view": 1, "quorum": True, "features": {"send_ids": True}}
-        return group | {"node": "fake", "clock_ns": int(_lock._now() * 1e9)}
+        return group | {"node": "fake", "clock_ns": int(_lock.now() * 1e9)}
 
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler | None:
         name = details.method.rpartition("/")[2]

@@ -13,7 +13,8 @@ import pytest
 
 import roundelay
 from processes import PROGRAM, Agent, group, released_program, reserved, run, wait_until
-from roundelay import _api, aio
+from roundelay import _api, _calls, aio
+from roundelay._io import runners
 
 #: Seconds. No such hold expires during a test.
 LONG = 3600
@@ -29,8 +30,13 @@ def trio(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Agent]]:
 
 
 def ask(agent: Agent, method: str, **fields: object) -> _api.Proto:
-    with _api.connect(agent.address) as channel:
-        return _api.start(channel, method, fields).result()
+    return runners.run(_calls.ask(agent.address, method, fields, None))
+
+
+def request_lock(channel: grpc.Channel, fields: dict[str, object]) -> Iterator[_api.Proto]:
+    path, request, event = _api._method("Lock")
+    stub = channel.unary_stream(path, request.SerializeToString, event.FromString)
+    return stub(request(**fields), wait_for_ready=True)
 
 
 def fences(agent: Agent, name: str) -> list[int]:
@@ -38,7 +44,7 @@ def fences(agent: Agent, name: str) -> list[int]:
     return [holder.fence for holder in ask(agent, "Holders", lock=name).holders]
 
 
-def await_event(call: _api.Call, kind: str) -> _api.Proto:
+def await_event(call: Iterator[_api.Proto], kind: str) -> _api.Proto:
     return next(getattr(event, kind) for event in call if event.HasField(kind))
 
 
@@ -49,7 +55,7 @@ def test_lock_survives_a_restart_of_its_agent(trio: list[Agent], stop: signal.Si
     with ExitStack() as stack:
         with plain_request as plain, roundelay.lock("long", ttl=LONG) as long:
             # Without a ttl, a lock becomes a hold a moment after its grant.
-            wait_until(lambda: plain_request._session._hold)
+            wait_until(lambda: plain_request._session._call._hold)
             ticket = plain._ticket
 
             agent.send_signal(stop)
@@ -100,21 +106,22 @@ def test_work_stops_if_the_agent_does_not_return() -> None:
 def test_job_of_a_grpc_client_is_recorded_after_a_restart(trio: list[Agent], stop: signal.Signals) -> None:
     other, _, agent = trio
     request = {"lock": "backup", "job": {"period_ms": 3_600_000}, "hold": True, "ttl_ms": LONG * 1000}
-    with _api.connect(agent.address, *_api.QUICK_RECONNECT) as channel:
-        first = _api.start(channel, "Lock", request)
+    with grpc.insecure_channel(agent.address, [("grpc.max_reconnect_backoff_ms", 150)]) as channel:
+        first = request_lock(channel, request)
         hold = await_event(first, "held").hold
         fence = await_event(first, "granted").fence
         agent.send_signal(stop)
 
         with agent.successor():
             while True:
-                call = _api.start(channel, "Lock", request | {"resume": hold}, wait_for_agent=True)
+                call = request_lock(channel, request | {"resume": hold})
                 with suppress(grpc.RpcError):
                     ticket = await_event(call, "granted").ticket
                     break
-                assert _api.is_transient(call), call.details()
+                is_answer = "roundelay-outcome" in dict(call.trailing_metadata())
+                assert call.code() == grpc.StatusCode.UNAVAILABLE or not is_answer, call.details()
                 time.sleep(0.05)
-            _api.start(channel, "Unlock", {"ticket": ticket, "exit_code": 0}).result()
+            ask(agent, "Unlock", ticket=ticket, exit_code=0)
             (job,) = ask(other, "Jobs").jobs
             assert (job.success.machine, job.success.fence) == ("web3", fence)
 

@@ -1,9 +1,12 @@
 """Published and ordered messages, at real agents."""
 
 import asyncio
+import copy
+import pickle
 import threading
 
 import pytest
+import yaml
 
 import roundelay
 from processes import Agent, group, reserved
@@ -83,3 +86,13 @@ def test_async_streams_survive_a_timeout(other: str) -> None:
             await anext(aio.subscribe("a\n"))
 
     asyncio.run(main())
+
+
+@pytest.mark.usefixtures("other")
+def test_copy_of_a_receipt_is_a_plain_number() -> None:
+    receipt = roundelay.send("text")
+    pickled = pickle.dumps(receipt)
+    assert b"roundelay" not in pickled
+
+    for number in (pickle.loads(pickled), copy.copy(receipt), copy.deepcopy(receipt)):
+        assert yaml.safe_load(yaml.safe_dump(number)) == receipt

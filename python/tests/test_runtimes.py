@@ -82,7 +82,7 @@ def lose():
         print("lost")
 
 with roundelay.subscribe(name, name="app") as rumors:
-    # They are more than the threads that gevent's pool has by default.
+    # They are more than the calls that get a connection each.
     gevent.joinall([gevent.spawn(work, number) for number in range(15)], raise_error=True)
     print(sum(int(next(rumors).text) for _ in range(15)))
 

@@ -17,6 +17,7 @@ import pytest
 import roundelay
 from processes import Agent, Machine, released_program, reserved, wait_until
 from roundelay import aio
+from roundelay._io import runners
 from roundelay._streams import inbox, link
 
 
@@ -223,6 +224,8 @@ def test_gaps_are_reported(
 
 @pytest.mark.usefixtures("other")
 def test_dropped_stream_ends_its_threads() -> None:
+    # The stream would otherwise use the threads of earlier tests.
+    runners._processes.clear()
     before = set(threading.enumerate())
     messages = roundelay.deliveries(name="reader")
     started = [thread for thread in set(threading.enumerate()) - before if "roundelay" in thread.name]

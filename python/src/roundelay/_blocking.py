@@ -6,16 +6,20 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 
-from . import _api, _calls, _gevent, _group, _holds, _values, _writes
-from ._calls import Deadline, run
+from . import _api, _group, _holds, _values, _writes
+from ._arguments import check_callback
+from ._calls import Deadline
 from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
-from ._interrupt import Interrupter, protected
+from ._interrupt import GreenletInterrupter, Interrupter, protected
+from ._io import threads
+from ._io.runners import run
 from ._jobs import Job, Run
-from ._lock import Lock, Session, log_loss
+from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
+from ._session import Session, log_loss
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
@@ -67,6 +71,7 @@ def lock(
         grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
+    check_callback("on_lost", on_lost)
     options = LockOptions(
         name,
         timeout,
@@ -285,7 +290,7 @@ class Stream(Iterator[T]):
         weakref.finalize(self, feed.close).atexit = False
 
         try:
-            feed.inbox.wait(feed.inbox.is_open, feed.opening)
+            feed.inbox.block(feed.inbox.is_open, feed.opening.left())
             feed.check_opened()
         except BaseException:
             self._close(is_finished=False)
@@ -296,13 +301,13 @@ class Stream(Iterator[T]):
 
         The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
         """
-        _calls.check_seconds("timeout", timeout)
         self._feed.check_process()
         inbox = self._feed.inbox
         deadline = Deadline(timeout)
 
         while (message := inbox.take(threading.current_thread())) is None:
-            if not inbox.wait(inbox.is_readable, deadline):
+            self._feed.worker.check_awaitable()
+            if not inbox.block(inbox.is_readable, deadline.left()):
                 raise self._feed.timed_out()
         return message
 
@@ -325,7 +330,8 @@ class Stream(Iterator[T]):
 
     def _close(self, is_finished: bool) -> None:
         self._feed.close(threading.current_thread() if is_finished else None)
-        self._feed.inbox.wait(self._feed.is_released, Deadline(None))
+        if self._feed.is_releasing():
+            self._feed.inbox.block(self._feed.is_released)
         if is_finished:
             self._feed.check_saved()
 
@@ -334,16 +340,21 @@ class _LockContextManager:
     def __init__(self, session: Session, on_lost: Callable[[LockLost], object] | None) -> None:
         self._session = session
         self._on_lost = on_lost
-        self._interrupter = _gevent.GreenletInterrupter() if _gevent.is_patched() else Interrupter()
+        self._interrupter = GreenletInterrupter() if threads.gevent() else Interrupter()
+        self._callback: threads.Callback[LockLost] | None = None
 
     def __enter__(self) -> Lock:
-        self._session.request()
+        session = self._session
+        session.check_unused()
+
         try:
-            held = run(self._session.await_grant())
+            session.request()
+            while (held := session.poll()) is None:
+                session.block(session.has_news)
             self._watch()
         except BaseException as error:
-            self._interrupter.disarm()
-            self._session.close()
+            self._unwatch()
+            session.close()
             if error is self._interrupter.exception:
                 raise LockLost(*error.args) from None
             raise
@@ -351,22 +362,36 @@ class _LockContextManager:
 
     @protected
     def _watch(self) -> None:
-        is_interruptible = _gevent.is_patched() or threading.current_thread() is threading.main_thread()
+        is_interruptible = threads.gevent() or threading.current_thread() is threading.main_thread()
         if self._on_lost or not is_interruptible:
-            self._session.watch(self._on_lost or log_loss)
+            self._callback = threads.Callback(self._on_lost or log_loss)
         else:
             self._interrupter.arm()
-            self._session.watch(self._interrupter.fire)
+            self._callback = threads.Callback(self._interrupter.fire)
+        self._session.watch(self._callback)
+
+    @protected
+    def _unwatch(self) -> None:
+        self._interrupter.disarm()
+        if self._callback:
+            self._callback.close()
 
     @protected
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
-        if self._session.is_inherited():
-            return
+        session = self._session
+        try:
+            self._unwatch()
+            if session.is_inherited():
+                return
 
-        self._interrupter.disarm()
-        loss = self._session.finish()
-        unrecorded = self._session.release(error)
+            session.finish(error)
+            if session.is_awaitable():
+                session.block(session.is_closed)
+        except BaseException:
+            self._unwatch()
+            session.close()
+            raise
 
-        loss = loss or unrecorded
+        loss = session.outcome(error)
         if loss and (error is None or error is self._interrupter.exception):
             raise loss from error

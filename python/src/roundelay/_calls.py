@@ -3,29 +3,21 @@
 A call is a generator of steps, so that the blocking client and the one for asyncio share its logic.
 """
 
+import logging
 import math
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping
-from concurrent import futures
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
-from typing import NamedTuple, TypeAlias, TypeVar
-
-import grpc
+from typing import TypeAlias
 
 from . import _api
-from ._errors import NoAgent, NotSent, OutcomeUnknown, Unavailable
+from ._arguments import SECONDS_MAX, check_seconds
+from ._errors import Error, NoAgent, NotSent, OutcomeUnknown, Unavailable
+from ._io import loop
+from ._io.steps import Condition, Notifier, Steps, T
 
-
-class Wait(NamedTuple):
-    """A step that ends when a future is done, or after this many seconds."""
-
-    future: _api.Call
-    seconds: float | None = None
-
-
-T = TypeVar("T")
-#: Yields each wait, or the seconds of a pause, and returns its result.
-Steps: TypeAlias = Generator[Wait | float, None, T]
+#: Returns the reason why a call may wait forever, if there is one.
+Advice: TypeAlias = Callable[[], Steps[str | None]]
 #: Converts the errors of a call to the agent at an address.
 Explainer: TypeAlias = Callable[[str], AbstractContextManager[None]]
 
@@ -39,6 +31,10 @@ RESTART_MAX = 30.0
 MARGIN = 3.0
 #: Seconds between checks of the agent during a long call.
 CHECK_INTERVAL = 5.0
+#: Seconds after which a call looks for the reason of its wait.
+ADVICE_AFTER = 2.0
+
+_log = logging.getLogger("roundelay")
 
 
 class Frozen(NoAgent):
@@ -49,8 +45,9 @@ class Deadline:
     """The end of a timeout that begins now."""
 
     def __init__(self, timeout: float | None) -> None:
+        check_seconds("timeout", timeout)
         self.timeout = timeout
-        self.end = math.inf if timeout is None else time.monotonic() + timeout
+        self.end = math.inf if timeout is None else time.monotonic() + min(float(timeout), SECONDS_MAX)
 
     def left(self) -> float | None:
         """Returns the remaining seconds, or None without a timeout."""
@@ -72,11 +69,6 @@ class Deadline:
     def allows_retry(self) -> bool:
         """Whether another attempt would have time for its answer. Calls without a timeout make only one."""
         return (self.left() or 0) > 2 * RETRY
-
-
-def check_seconds(name: str, seconds: float | None) -> None:
-    if seconds is not None and not (isinstance(seconds, int | float) and 0 <= seconds < math.inf):
-        raise ValueError(f"{name} is {seconds!r}; use seconds from 0, or None")
 
 
 def write(
@@ -137,58 +129,63 @@ def ask(
     fields: Mapping[str, object],
     limit: float | None,
     explained: Explainer = _api.explained,
+    advice: Advice | None = None,
 ) -> Steps[_api.Proto]:
     """Makes one call. Without a limit, it lasts for as long as the agent responds."""
-    channel = _api.shared_channel(address)
-    call = _api.start(channel, method, fields, limit)
+    call = _api.start(loop.current().shared(address), method, fields, limit)
     try:
-        if limit is None:
-            yield from supervise(call, channel, address)
-        else:
-            yield Wait(call)
-
+        yield from supervise(call, call.is_done, address, limit, advice, _log.warning)
         with explained(address):
-            return call.result()
+            return (yield from call.result())
     finally:
         call.cancel()
 
 
-def supervise(answer: _api.Call, channel: grpc.Channel, address: str) -> Steps[None]:
-    """Waits for an answer for as long as the agent responds."""
-    while not answer.done():
-        yield Wait(answer, CHECK_INTERVAL)
-        if not answer.done() and (yield from _is_frozen(answer, channel)):
-            raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
+def supervise(
+    answer: Notifier,
+    is_done: Condition,
+    address: str,
+    limit: float | None,
+    advice: Advice | None,
+    warn: Callable[[str], object],
+) -> Steps[None]:
+    """Waits for an answer: up to the limit, or without one for as long as the agent responds."""
+    deadline = Deadline(limit)
+    if (yield from answer.until(is_done, ADVICE_AFTER if limit is None else min(limit, ADVICE_AFTER))):
+        return
 
-
-def _is_frozen(answer: _api.Call, channel: grpc.Channel) -> Steps[bool]:
-    """Checks the agent, but never delays the answer: it may be a lock, whose lease is already running."""
-    check = _api.start(channel, "Status", {"local": True}, RESTART_MAX)
+    adviser = loop.spawn(_advise(advice, warn)) if advice else None
     try:
-        while not (answer.done() or check.done()):
-            yield Wait(answer, RETRY)
+        while limit is None and not (yield from answer.until(is_done, CHECK_INTERVAL)):
+            if (yield from _is_frozen(answer, is_done, address)):
+                raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
+        yield from answer.until(is_done, deadline.left())
+    finally:
+        if adviser:
+            adviser.cancel()
 
+
+def _advise(advice: Advice, warn: Callable[[str], object]) -> Steps[None]:
+    """Warns once, as soon as there is a reason."""
+    while True:
+        # The call itself reports an agent that is away.
+        with suppress(Error):
+            if warning := (yield from advice()):
+                warn(warning)
+                return
+        yield CHECK_INTERVAL
+
+
+def _is_frozen(answer: Notifier, is_done: Condition, address: str) -> Steps[bool]:
+    """Checks the agent, but never delays the answer: it may be a lock, whose lease is already running."""
+    check = _api.start(loop.current().shared(address), "Status", {"local": True})
+    patience = Deadline(RESTART_MAX)
+    try:
         # The call itself reports a connection that has failed.
-        return not answer.done() and check.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+        while not ((yield from answer.until(is_done, RETRY)) or check.is_done()):
+            if patience.left() == 0:
+                check.connection.is_retired = True
+                return True
+        return False
     finally:
         check.cancel()
-
-
-def run(steps: Steps[T]) -> T:
-    """Takes the steps in this thread."""
-    try:
-        while True:
-            step = next(steps)
-            if not isinstance(step, Wait):
-                time.sleep(step)
-            elif isinstance(step.future, futures.Future):
-                # Its own methods raise TimeoutError, and so may a signal handler of the application.
-                futures.wait([step.future], step.seconds)
-            else:
-                with suppress(grpc.FutureTimeoutError):
-                    step.future.exception(step.seconds)
-    except StopIteration as done:
-        result: T = done.value
-        return result
-    finally:
-        steps.close()

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from typing import Literal
 
 from . import _api, _calls
-from ._calls import Steps
+from ._arguments import check_texts
 from ._errors import Refused, Unavailable
+from ._io.steps import Steps
 from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
 from ._status import Doubt, doubt_of
@@ -44,6 +45,7 @@ def jobs(timeout: float | None, agent: _api.Address | None) -> Steps[list[Job]]:
 
 
 def history(name: str, timeout: float | None, agent: _api.Address | None) -> Steps[list[Run]]:
+    check_texts(job=name)
     answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
     _require_jobs(answer, may_be_old)
     job = next((job for job in answer.jobs if name == (job.name or job.lock)), None)
@@ -56,7 +58,7 @@ def history(name: str, timeout: float | None, agent: _api.Address | None) -> Ste
 
 
 def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
-    _calls.check_seconds("timeout", timeout)
+    check_texts(job=name)
     yield from _calls.write("PauseJob", {"name": name, "paused": paused}, timeout, agent)
 
 

@@ -5,14 +5,16 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-
-import grpc
+from functools import partial
 
 from . import _api, _calls
-from ._calls import Deadline, Frozen, Steps
+from ._arguments import check_texts
+from ._calls import Deadline, Frozen
 from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused, Unavailable
-from ._lock import is_nested
+from ._io.call import CallError, Code
+from ._io.steps import Steps
 from ._request import LockOptions, LockRequest
+from ._session import Caller
 
 #: The versions of agents that would take a repeated request for a new one.
 WITHOUT_ATTEMPTS = ("0.1.0", "0.1.1", "0.1.2")
@@ -49,12 +51,14 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     if options.ttl is None:
         raise ValueError("ttl is None, but a detached lock has to expire; use seconds")
     address = _api.address_of(agent)
-    request = LockRequest(options, is_nested(address))
+    caller = Caller(address)
+    request = LockRequest(options, caller.is_nested())
+    advice = partial(caller.advice_on, options.name)
 
     def attempt() -> Steps[_api.Proto]:
         yield from _calls.probe(address, request.answer_timeout())
         limit = request.deadline.with_margin()
-        return (yield from _calls.ask(address, "Detach", request.fields(), limit, _explained))
+        return (yield from _calls.ask(address, "Detach", request.fields(), limit, _explained, advice))
 
     doubt = None
     while True:
@@ -91,11 +95,13 @@ def release(name: str, hold: str, timeout: float | None, agent: _api.Address | N
 def break_lock(
     name: str, by: str | None, timeout: float | None, agent: _api.Address | None
 ) -> Steps[list[Holder]]:
+    check_texts(name=name, by=by)
     answer = yield from _calls.write("Break", {"lock": name, "by": by or _user()}, timeout, agent, _explained)
     return _to_holders(name, answer)
 
 
 def _hold_request(name: str, hold: str) -> dict[str, object]:
+    check_texts(name=name)
     if not isinstance(hold, str):
         raise TypeError(f"the id of a hold must be str, not {type(hold).__name__}; pass Hold.id")
     return {"lock": name, "hold": hold}
@@ -122,13 +128,13 @@ def _explained(address: str) -> Iterator[None]:
     with _api.explained(address):
         try:
             yield
-        except grpc.RpcError as failed:
-            match failed.code():
-                case grpc.StatusCode.NOT_FOUND:
-                    raise NotHeld(failed.details()) from None
-                case grpc.StatusCode.ABORTED:
-                    raise LockBroken(failed.details()) from None
-                case grpc.StatusCode.UNIMPLEMENTED:
+        except CallError as failed:
+            match failed.code:
+                case Code.NOT_FOUND:
+                    raise NotHeld(failed.details) from None
+                case Code.ABORTED:
+                    raise LockBroken(failed.details) from None
+                case Code.UNIMPLEMENTED:
                     raise Refused(
                         f"the agent at {address} runs a version without holds; upgrade it"
                     ) from None

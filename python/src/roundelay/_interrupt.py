@@ -14,6 +14,7 @@ from types import CodeType, FrameType
 from typing import TypeVar
 
 from ._errors import LockLost
+from ._io import threads
 
 #: Seconds after which a signal that has arrived in protected code is sent again.
 RETRY = 0.01
@@ -62,6 +63,33 @@ class Interrupter:
             if self.due <= time.monotonic():
                 signal.pthread_kill(self._thread, signal.SIGURG)
             time.sleep(RETRY)
+
+
+class GreenletInterrupter(Interrupter):
+    """Raises the exception in a greenlet of gevent. A signal would hit whichever one is running."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._is_armed = False
+
+    def arm(self) -> None:
+        self._greenlet = threads.gevent().getcurrent()
+        self._loop = threads.gevent().get_hub().loop
+        self._is_armed = True
+
+    def disarm(self) -> None:
+        self._is_armed = False
+
+    def fire(self, error: LockLost) -> None:
+        self.exception.args = error.args
+        while self._is_armed:
+            # Only the event loop may switch to another greenlet.
+            self._loop.run_callback(self._throw)
+            time.sleep(REPEAT)
+
+    def _throw(self) -> None:
+        if self._is_armed and not self._greenlet.dead:
+            self._greenlet.throw(self.exception)
 
 
 def _on_signal(_number: int, frame: FrameType | None) -> None:

@@ -61,6 +61,10 @@ class Receipt(int):
     reached: int | None = None
     """With `wait`, the number of nodes that have confirmed the message."""
 
+    def __reduce__(self) -> tuple[type[int], tuple[int]]:
+        """Makes a copy or a pickle a plain number, which a program without this package can read."""
+        return int, (int(self),)
+
 
 def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
     return Rumor(

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Mapping
 
 from . import _api, _calls
-from ._calls import Deadline, Steps, T
+from ._calls import Deadline
+from ._io.steps import Steps, T
 from ._status import SETTLE_TIMEOUT
 
 
@@ -11,7 +12,6 @@ class Question:
     """The agent and the time limits of one question, which may take several calls."""
 
     def __init__(self, timeout: float | None, agent: _api.Address | None) -> None:
-        _calls.check_seconds("timeout", timeout)
         self.address = _api.address_of(agent)
         self.deadline = Deadline(timeout)
 

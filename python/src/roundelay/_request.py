@@ -7,7 +7,8 @@ import time
 from dataclasses import dataclass
 
 from . import _calls
-from ._calls import Deadline, check_seconds
+from ._arguments import check_count, check_seconds, check_texts
+from ._calls import Deadline
 
 #: The limits of a time to live and of the period of a job, in seconds.
 TTL_MIN = 2
@@ -44,9 +45,10 @@ class LockOptions:
         _check_range("ttl", self.ttl, TTL_MIN)
         _check_range("every", self.every, PERIOD_MIN)
         _check_range("max_delay", self.max_delay, PERIOD_MIN)
+        check_count("permits", self.permits)
+        check_count("attempts", self.attempts)
+        check_texts(name=self.name, schedule=self.schedule, timezone=self.timezone, job=self.job)
 
-        if self.permits is not None and self.permits < 1:
-            raise ValueError(f"permits is {self.permits}, but must be at least 1")
         if not isinstance(self.note, str | None):
             raise TypeError(f"a note must be str, not {type(self.note).__name__}")
         self._check_job()
@@ -60,8 +62,6 @@ class LockOptions:
             raise ValueError("max_delay needs schedule")
         if self.schedule == "":
             raise ValueError("schedule is empty; use a cron expression such as '0 2 * * 1-5'")
-        if self.attempts is not None and self.attempts < 1:
-            raise ValueError(f"attempts is {self.attempts}, but must be at least 1")
         if self.is_job and (self.shared or self.permits or (self.timeout == 0 and not self.now)):
             raise ValueError(
                 "a job has to wait for its lock and hold it alone; use schedule or every without shared, "
@@ -100,7 +100,7 @@ class LockRequest:
         return {
             "lock": options.name,
             "wait_ms": wait_ms,
-            "shared": options.shared,
+            "shared": bool(options.shared),
             "permits": options.permits,
             "job": self._job() if options.is_job else None,
             "nested": self._is_nested,

@@ -4,11 +4,13 @@ import logging
 from dataclasses import replace
 
 from . import _api, _calls
-from ._calls import Deadline, Steps
+from ._arguments import check_texts
+from ._calls import Deadline
 from ._errors import Refused, Unavailable
-from ._lock import is_under_lock
+from ._io.steps import Steps
 from ._messages import Rumor, to_rumor
 from ._question import Question
+from ._session import is_under_lock
 from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
 
 _log = logging.getLogger("roundelay")
@@ -23,6 +25,7 @@ def read(
     topic: str, is_pattern: bool, timeout: float | None, agent: _api.Address | None
 ) -> Steps[list[Rumor]]:
     """Returns the values, and logs a warning if they may be out of date."""
+    check_texts(topic=topic)
     question = Question(timeout, agent)
     address = question.address
     patience = Deadline((timeout or 0) / 2)

@@ -7,15 +7,17 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Literal, TypeAlias
 
-import grpc
-
-from . import _api, _calls
-from ._calls import Deadline, Frozen, Steps
+from . import _advice, _api, _calls
+from ._arguments import check_count, check_texts
+from ._calls import Deadline, Frozen
 from ._errors import Error, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
-from ._lock import is_under_lock
+from ._io.call import CallError, Code
+from ._io.steps import Steps
 from ._messages import Receipt, encode
+from ._session import is_under_lock
 
 Fields = Mapping[str, object]
 #: A number of nodes, including the local one, or all that are alive.
@@ -47,6 +49,9 @@ class WriteOptions:
         # True would count as one node, and so wait for nothing.
         if self.wait not in (None, "all") and not (type(self.wait) is int and self.wait > 0):
             raise ValueError(f'wait is {self.wait!r}; use a number of agents from 1, or "all"')
+
+        check_texts(id=self.id)
+        check_count("wait", None if self.wait == "all" else self.wait)
 
 
 def send(payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
@@ -84,6 +89,8 @@ class _Write:
     """One message, with all attempts to send it."""
 
     def __init__(self, method: str, fields: Fields, options: WriteOptions, is_removal: bool = False) -> None:
+        check_texts(topic=fields.get("topic"))
+
         self._method = method
         self._fields = fields
         self._is_removal = is_removal
@@ -181,7 +188,14 @@ class _Write:
 
         if self._method == "Retain":
             message = {"message": message, "remove": self._is_removal, "under_lock": is_under_lock()}
-        return _calls.ask(self._address, self._method, message, limit, _explained)
+        return _calls.ask(self._address, self._method, message, limit, _explained, self._advice())
+
+    def _advice(self) -> _calls.Advice | None:
+        if self._method == "Send":
+            return partial(_advice.on_group, self._address, "the message is waiting")
+        if isinstance(self._audience, int):
+            return partial(_advice.on_audience, self._address, self._audience)
+        return None
 
     def _receipt(self, answer: _api.Proto, is_first: bool) -> Receipt:
         """Converts an answer. If a later attempt is a repetition, it may only have repeated the first one."""
@@ -207,7 +221,7 @@ def _explained(address: str) -> Iterator[None]:
     with _api.explained(address):
         try:
             yield
-        except grpc.RpcError as failed:
-            if failed.code() == grpc.StatusCode.OUT_OF_RANGE and not _api.is_refusal(failed):
-                raise _Undecidable(failed.details()) from None
+        except CallError as failed:
+            if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
+                raise _Undecidable(failed.details) from None
             raise

@@ -5,21 +5,24 @@ import inspect
 import os
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractAsyncContextManager, closing, suppress
-from functools import lru_cache
+from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
 from typing import Any, TypeVar
 
-from . import _api, _calls, _group, _holds, _values, _writes
-from ._calls import Deadline, Steps, Wait
+from . import _api, _group, _holds, _values, _writes
+from ._arguments import check_callback, check_seconds
+from ._calls import Deadline
 from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import REPEAT
+from ._io import runners
+from ._io.steps import Condition, Notifier, Steps
 from ._jobs import Job, Run
-from ._lock import Lock, Session
+from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
+from ._session import Session
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
@@ -80,6 +83,7 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
+    check_callback("on_lost", on_lost)
     options = LockOptions(
         name,
         timeout,
@@ -277,7 +281,7 @@ class Stream(AsyncIterator[T]):
 
         The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
         """
-        _calls.check_seconds("timeout", timeout)
+        check_seconds("timeout", timeout)
         # The reader is the calling task, even if `asyncio.wait_for` runs the coroutine in another one.
         return self._get(asyncio.current_task(), timeout)
 
@@ -303,8 +307,9 @@ class Stream(AsyncIterator[T]):
     async def _open(self, deadline: Deadline) -> None:
         """Waits until the stream has begun, but not beyond the deadline of a read."""
         feed = self._feed
+        feed.check_process()
         first = deadline if deadline.end < feed.opening.end else feed.opening
-        if not await self._wait(feed.inbox.is_open, first) and first is deadline:
+        if not await _wait(feed.inbox, feed.inbox.is_open, first.left()) and first is deadline:
             raise feed.timed_out()
 
         feed.check_opened()
@@ -326,28 +331,16 @@ class Stream(AsyncIterator[T]):
         # A busy stream must not keep other tasks, or the cancellation of this one, from running.
         await asyncio.sleep(0)
         while (message := inbox.take(reader)) is None:
-            if not await self._wait(inbox.is_readable, deadline):
+            if not await _wait(inbox, inbox.is_readable, deadline.left()):
                 raise self._feed.timed_out()
         return message
 
     async def _close(self, is_finished: bool) -> None:
         self._feed.close(asyncio.current_task() if is_finished else None)
-        await self._wait(self._feed.is_released, Deadline(None))
+        if self._feed.is_releasing():
+            await _wait(self._feed.inbox, self._feed.is_released)
         if is_finished:
             self._feed.check_saved()
-
-    async def _wait(self, condition: Callable[[], bool], deadline: Deadline) -> bool:
-        """Waits until the condition holds. Returns False if the deadline passes first."""
-        changed = asyncio.Event()
-        notify = _in_this_loop(asyncio.Event.set)
-
-        with self._feed.inbox.watched(lambda: notify(changed)), suppress(TimeoutError):
-            async with asyncio.timeout(deadline.left()):
-                while not condition():
-                    await changed.wait()
-                    changed.clear()
-            return True
-        return False
 
 
 class _NamedStream(Stream[T]):
@@ -369,9 +362,11 @@ class _LockContextManager:
         self._own_cancellations = 0
 
     async def __aenter__(self) -> Lock:
-        self._session.request()
+        self._session.check_unused()
         try:
-            held = await _run(self._session.await_grant())
+            self._session.request()
+            while (held := self._session.poll()) is None:
+                await _wait(self._session, self._session.has_news)
             # The event loop may have been blocked since the grant.
             held.check()
         except BaseException:
@@ -394,19 +389,17 @@ class _LockContextManager:
             return
 
         task, self._task = self._task, None
-        loss = self._session.finish()
+        self._session.finish(error)
         is_own = False
         for _ in range(self._own_cancellations):
             # Another cancellation, by the application or an outer lock, takes precedence.
             is_own = task is not None and task.uncancel() <= self._cancellations
 
-        # The default executor may be full of jobs that wait for this lock.
-        executor = ThreadPoolExecutor(1)
-        released = executor.submit(self._session.release, error)
-        executor.shutdown(wait=False)
-        await _completion(released).wait()
+        # The release goes on if this wait is cancelled.
+        if self._session.is_awaitable():
+            await _wait(self._session, self._session.is_closed)
 
-        loss = loss or released.result()
+        loss = self._session.outcome(error)
         if loss and (error is None or (is_own and isinstance(error, asyncio.CancelledError))):
             raise loss from error
 
@@ -422,28 +415,30 @@ def _in_this_loop(function: Callable[[R], object]) -> Callable[[R], None]:
     return schedule
 
 
-def _completion(future: Future[R]) -> asyncio.Event:
-    """Returns an event for the end of a future of another thread, or of gRPC."""
-    done = asyncio.Event()
-    future.add_done_callback(_in_this_loop(lambda _: done.set()))
-    return done
+async def _wait(notifier: Notifier, condition: Condition, seconds: float | None = None) -> bool:
+    """Waits until the condition holds. Returns False if the time passes first."""
+    changed = asyncio.Event()
+    wake = partial(_in_this_loop(asyncio.Event.set), changed)
+
+    try:
+        notifier.waiters[wake] = condition
+        async with asyncio.timeout(seconds) as timeout:
+            while not condition():
+                await changed.wait()
+                changed.clear()
+    except TimeoutError:
+        if not timeout.expired():
+            raise
+    finally:
+        notifier.waiters.pop(wake, None)
+    return not timeout.expired()
 
 
 async def _run(steps: Steps[R]) -> R:
-    """Takes the steps of a call in this task."""
-    # A standby waits for the same future for months, and a future cannot drop its callbacks.
-    completion = lru_cache(maxsize=1)(_completion)
-
-    with closing(steps):
-        try:
-            while True:
-                step = next(steps)
-                if isinstance(step, Wait):
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(step.seconds):
-                            await completion(step.future).wait()
-                else:
-                    await asyncio.sleep(step)
-        except StopIteration as done:
-            result: R = done.value
-            return result
+    """Takes the steps of a call in the thread that all tasks share."""
+    task = runners.worker("calls").submit(steps)
+    try:
+        await _wait(task, task.is_done)
+        return task.result()
+    finally:
+        task.cancel()

@@ -1,6 +1,6 @@
 """Streams of messages, which continue across restarts of their agent.
 
-A thread of the stream reads from the agent, so an interruption of the application never ends a call.
+One thread reads all streams from their agents, so an interruption of the application never ends a call.
 
     link -> rumors or order -> inbox -> the application
                                  |

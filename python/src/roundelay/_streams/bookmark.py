@@ -1,10 +1,16 @@
-"""Saves the position of a named subscription in a thread, so that no event loop waits for a sync."""
+"""Saves the position of a named subscription in another thread, so that no event loop waits for a sync."""
 
-import threading
+import itertools
 from collections.abc import Callable
-from queue import SimpleQueue
 
+from .._io import runners
+from .._io.steps import Notifier, Steps
 from .place import Place, Position
+
+#: All subscriptions share this many threads for their syncs.
+THREADS = 4
+
+_turns = itertools.cycle(range(THREADS))
 
 
 class Bookmark:
@@ -17,13 +23,15 @@ class Bookmark:
         self._latest: Position | None = None
         self._wanted: Position | None = None
         self._saved: Position | None = None
-        #: Wakes the thread. True tells it to end.
-        self._signals: SimpleQueue[bool] = SimpleQueue()
+        self._changes = Notifier()
+        self._is_closing = False
         #: Whether the name is free again.
         self.is_closed = False
         #: Why the position is no longer saved.
         self.error: Exception | None = None
-        threading.Thread(target=self._run, name="roundelay bookmark", daemon=True).start()
+
+        self.worker = runners.worker(f"bookmarks {next(_turns)}")
+        self.worker.submit(self._run())
 
     @property
     def is_saved(self) -> bool:
@@ -37,26 +45,32 @@ class Bookmark:
             self._latest = position
 
         if not self.is_saved:
-            self._signals.put(False)
+            self._changes.notify()
 
     def close(self) -> None:
-        """Lets the thread save the last position and end."""
-        self._signals.put(True)
+        """Lets the task save the last position and end."""
+        self._is_closing = True
+        self._changes.notify()
 
-    def _run(self) -> None:
+    def _run(self) -> Steps[None]:
         try:
-            self._save_until_closed()
+            yield from self._save_until_closed()
         except Exception as error:
             self.error = error
-        finally:
+
+        try:
             self.place.close()
+        finally:
             self.is_closed = True
             self._on_change()
 
-    def _save_until_closed(self) -> None:
+    def _save_until_closed(self) -> Steps[None]:
         is_closing = False
         while not is_closing:
-            is_closing = self._signals.get()
+            # A busy subscription lets the others of its thread save, too.
+            yield 0
+            yield from self._changes.until(lambda: self._is_closing or not self.is_saved)
+            is_closing = self._is_closing
 
             wanted = self._latest if is_closing else self._wanted
             is_due = wanted != self._saved or (is_closing and not self.place.is_complete)

@@ -2,12 +2,13 @@
 
 import logging
 import os
-import threading
 from typing import Generic, Protocol
 
 from .. import _api
-from .._calls import MARGIN, Deadline, check_seconds
+from .._calls import MARGIN, RETRY, Deadline
 from .._errors import NoAgent, StreamClosed
+from .._io import runners
+from .._io.steps import Steps
 from .inbox import Inbox, T
 from .link import Link
 from .place import Naming, Place, Stored
@@ -25,18 +26,16 @@ class Source(Protocol[T]):
     def resume(self, saved: Stored) -> None:
         """Continues from the position of an earlier run."""
 
-    def read(self, link: Link, inbox: Inbox[T]) -> None:
+    def read(self, link: Link, inbox: Inbox[T]) -> Steps[None]:
         """Reads until the connection fails, or until the stream is complete."""
 
 
 class Feed(Generic[T]):
-    """Runs a source in a thread, which does not keep the stream of the application alive."""
+    """Runs a source in a task, which does not keep the stream of the application alive."""
 
     def __init__(
         self, source: Source[T], naming: Naming | None, timeout: float | None, agent: _api.Address | None
     ) -> None:
-        check_seconds("timeout", timeout)
-
         self.inbox: Inbox[T] = Inbox()
         #: The stream has to begin by then. With a timeout of 0, it makes one attempt.
         self.opening = Deadline(MARGIN if timeout == 0 else timeout)
@@ -48,7 +47,8 @@ class Feed(Generic[T]):
 
         waits_at_first = self.is_named if timeout is None else timeout > 0
         self._link = Link(_api.address_of(agent), self.is_named, waits_at_first)
-        threading.Thread(target=self._run, name="roundelay stream", daemon=True).start()
+        self.worker = runners.worker("streams")
+        self._task = self.worker.submit(self._run())
 
     def check_opened(self) -> None:
         """Raises the reason why the stream has not begun. Without a name or timeout, its first read does."""
@@ -75,11 +75,15 @@ class Feed(Generic[T]):
         if finisher is not None:
             self.inbox.finish(finisher)
         self.inbox.close()
-        self._link.stop()
+        self._task.cancel()
+
+    def is_releasing(self) -> bool:
+        """Whether the caller of `close` has to wait for `is_released`, and can."""
+        return self.inbox.bookmark is not None and self.inbox.bookmark.worker.is_awaitable()
 
     def is_released(self) -> bool:
         """Whether a closed stream has saved its position and freed its name."""
-        return self.inbox.bookmark is None or self.inbox.bookmark.is_closed or self._is_inherited()
+        return self.inbox.bookmark is None or self.inbox.bookmark.is_closed
 
     def check_saved(self) -> None:
         if error := self.inbox.saving_error():
@@ -88,29 +92,30 @@ class Feed(Generic[T]):
     def _is_inherited(self) -> bool:
         return os.getpid() != self._process
 
-    def _run(self) -> None:
+    def _run(self) -> Steps[None]:
         try:
-            self._link.run(self._read)
+            yield from self._link.run(self._read)
             self.inbox.fail(StreamClosed("the stream has returned all of its messages"))
         except Exception as error:
             self.inbox.fail(error)
         finally:
             self._link.stop()
 
-    def _read(self) -> None:
+    def _read(self) -> Steps[None]:
         if self._naming and not self.inbox.bookmark:
-            place = Place(self._naming, self._link.status().node, self._source.subject)
+            status = yield from self._link.status()
+            place = Place(self._naming, status.node, self._source.subject)
             self.inbox.keep_in(place)
             if place.saved is not None:
                 self._source.resume(place.saved)
-            self._await_handlers(place)
+            yield from self._await_handlers(place)
 
-        self._source.read(self._link, self.inbox)
+        yield from self._source.read(self._link, self.inbox)
 
-    def _await_handlers(self, place: Place) -> None:
+    def _await_handlers(self, place: Place) -> Steps[None]:
         if place.has_handlers():
             _log.warning(
                 "waiting for the handlers that a killed `roundelay %s` has left", self._source.subject
             )
         while place.has_handlers():
-            self._link.pause()
+            yield RETRY

@@ -1,20 +1,18 @@
 """The messages that have arrived, until the application has finished them.
 
-KeyboardInterrupt can appear after any call, and leaves `threading.Condition` in an undefined state. So this
-module uses only a plain lock and `SimpleQueue`, which are implemented in C.
+A signal handler can run after any call, and can raise an exception or use the client. So the mutex is one
+that is implemented in C, and neither such a handler nor the thread for streams ever blocks on it for long.
 """
 
-import threading
+import _thread
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
-from queue import Empty, SimpleQueue
 from typing import Generic, TypeVar
 
-from .._calls import Deadline
 from .._errors import Error, StreamClosed
+from .._io.steps import Notifier, Steps
 from .._messages import Rumor
 from .bookmark import Bookmark
 from .place import Place, Position
@@ -22,6 +20,8 @@ from .place import Place, Position
 #: The stream stops reading from its agent while it has this many unread messages, or bytes.
 ENTRIES_MAX = 1024
 BYTES_MAX = 4 << 20
+#: Seconds after which the task of the stream tries again to get the mutex.
+RETRY = 0.001
 
 T = TypeVar("T")
 
@@ -38,11 +38,15 @@ class _Entry(Generic[T]):
     size: int
 
 
-class Inbox(Generic[T]):
-    """Passes each message from the thread of the stream to one reader, which is a thread or a task."""
+class Inbox(Notifier, Generic[T]):
+    """Passes each message from the task of the stream to one reader, which is a thread or a task."""
 
     def __init__(self) -> None:
-        self._mutex = threading.Lock()
+        super().__init__()
+        self._mutex = _thread.RLock()
+        #: Whether a reader is changing the inbox. If the owner of the mutex finds this set, it is a signal
+        #: handler that has interrupted that reader.
+        self._is_changing = False
         self._unread: deque[_Entry[T]] = deque()
         self._bytes = 0
         self._count = 0
@@ -50,43 +54,47 @@ class Inbox(Generic[T]):
         self._position: Position | None = None
         #: The entry that each reader of a named subscription works on.
         self._unfinished: dict[object, _Entry[T]] = {}
-        self._waiting: set[Callable[[], object]] = set()
         self._has_begun = False
         self._is_closed = False
         self._error: Exception | None = None
         self.bookmark: Bookmark | None = None
 
-    # The thread of the stream calls these methods.
+    # The task of the stream calls these methods.
 
     def keep_in(self, place: Place) -> None:
         """Saves the position in this place from now on."""
-        self.bookmark = Bookmark(place, self._notify)
+        self.bookmark = Bookmark(place, self.notify)
         if self._is_closed:
             self.bookmark.close()
 
     def begin(self) -> None:
         """Notes that the stream receives all messages from now on."""
         self._has_begun = True
-        self._notify()
+        self.notify()
 
-    def add(self, items: Sequence[T | Error], *positions: Position | None) -> None:
+    def add(self, items: Sequence[T | Error], *positions: Position | None) -> Steps[None]:
         """Adds items, each with the position after it. Waits while the readers are too far behind."""
-        with self._mutex:
+        while not self._mutex.acquire(blocking=False):
+            yield RETRY
+
+        try:
             for item, position in zip_longest(items, positions):
                 if item is not None:
                     self._append(item)
                 self._position = position
             self._move_bookmark()
+        finally:
+            self._mutex.release()
 
         if items:
-            self._notify()
+            self.notify()
         if not self._has_room():
-            self.wait(self._is_half_empty, Deadline(None))
+            yield from self.until(self._is_half_empty)
 
     def fail(self, error: Exception) -> None:
         """Ends the stream. Readers get this error after the remaining messages."""
         self._error = error
-        self._notify()
+        self.notify()
 
     # Readers call these methods.
 
@@ -95,24 +103,33 @@ class Inbox(Generic[T]):
         entry = None
         try:
             with self._mutex:
-                self._unfinished.pop(reader, None)
-                self._move_bookmark()
-                if not self.is_readable():
-                    return None
-                if error := self.error():
-                    raise error.with_traceback(None)
+                if self._is_changing:
+                    raise RuntimeError(
+                        "a signal handler cannot read the stream whose read it has interrupted"
+                    )
 
-                # No call stands between these lines, so no interruption separates them.
-                entry = self._unread[0]
-                del self._unread[0]
-                self._bytes -= entry.size
-                if self.bookmark:
-                    self._unfinished[reader] = entry
-                    if isinstance(entry.message, Rumor) and entry.message.retained:
-                        self.bookmark.place.begin(entry.message.topic)
+                try:
+                    self._is_changing = True
+                    self._unfinished.pop(reader, None)
+                    self._move_bookmark()
+                    if not self.is_readable():
+                        return None
+                    if error := self.error():
+                        raise error.with_traceback(None)
 
-            if self._waiting and self._is_half_empty():
-                self._notify()
+                    # No call stands between these lines, so no interruption separates them.
+                    entry = self._unread[0]
+                    del self._unread[0]
+                    self._bytes -= entry.size
+                    if self.bookmark:
+                        self._unfinished[reader] = entry
+                        if isinstance(entry.message, Rumor) and entry.message.retained:
+                            self.bookmark.place.begin(entry.message.topic)
+                finally:
+                    self._is_changing = False
+
+            if self.waiters and self._is_half_empty():
+                self.notify()
         except BaseException:
             if entry:
                 self._put_back(entry, reader)
@@ -126,15 +143,16 @@ class Inbox(Generic[T]):
     def finish(self, reader: object) -> None:
         """Finishes the last message of this reader. Another one may have failed, or still be at work."""
         with self._mutex:
-            self._unfinished.pop(reader, None)
-            self._move_bookmark()
+            if not self._is_changing:
+                self._unfinished.pop(reader, None)
+                self._move_bookmark()
 
     def close(self) -> None:
         """Takes no lock, so that signal handlers and finalizers may call it."""
         self._is_closed = True
         if self.bookmark:
             self.bookmark.close()
-        self._notify()
+        self.notify()
 
     def is_readable(self) -> bool:
         """Whether `take` would return a message or raise an error."""
@@ -159,26 +177,6 @@ class Inbox(Generic[T]):
     def saving_error(self) -> Exception | None:
         return self.bookmark.error if self.bookmark else None
 
-    def wait(self, condition: Callable[[], bool], deadline: Deadline) -> bool:
-        """Blocks until the condition holds. Returns False if the deadline passes first."""
-        changes: SimpleQueue[None] = SimpleQueue()
-        with self.watched(lambda: changes.put(None)):
-            while not condition():
-                try:
-                    changes.get(timeout=deadline.left())
-                except Empty:
-                    return False
-        return True
-
-    @contextmanager
-    def watched(self, on_change: Callable[[], object]) -> Iterator[None]:
-        """Calls a function after each change, in any thread."""
-        try:
-            self._waiting.add(on_change)
-            yield
-        finally:
-            self._waiting.discard(on_change)
-
     def _append(self, item: T | Error) -> None:
         self._count += 1
         size = len(getattr(item, "payload", b""))
@@ -195,7 +193,7 @@ class Inbox(Generic[T]):
             self._bytes += entry.size
             self._unread.appendleft(entry)
             self._unfinished.pop(reader, None)
-        self._notify()
+        self.notify()
 
     def _move_bookmark(self) -> None:
         """Moves the bookmark to the oldest entry that is not finished."""
@@ -217,7 +215,3 @@ class Inbox(Generic[T]):
 
     def _is_half_empty(self) -> bool:
         return self._is_closed or (len(self._unread) <= ENTRIES_MAX / 2 and self._bytes <= BYTES_MAX / 2)
-
-    def _notify(self) -> None:
-        for on_change in self._waiting.copy():
-            on_change()

@@ -1,24 +1,16 @@
-"""A connection to the agent that survives its restart."""
+"""The calls of one stream, which survives a restart of its agent. All streams share a connection."""
 
 import logging
 import math
 import time
 from collections.abc import Callable
 
-import grpc
-
 from .. import _api
 from .._calls import ANSWER_TIMEOUT, RESTART_MAX, RETRY
-from .._errors import Error, NoAgent, Refused, StreamClosed
-
-#: A stream may be idle for days, so only pings reveal an agent that hangs or a machine that is gone.
-KEEPALIVE = [
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.http2.max_pings_without_data", 0),
-    # The name of this limit depends on the version of gRPC.
-    ("grpc.keepalive_timeout_ms", 5_000),
-    ("grpc.http2.ping_timeout_ms", 5_000),
-]
+from .._errors import Error, NoAgent, Refused
+from .._io import connection, loop
+from .._io.call import Call, CallError, Code
+from .._io.steps import Condition, Steps
 
 _log = logging.getLogger("roundelay")
 
@@ -34,35 +26,46 @@ class Link:
         self._patience = math.inf if is_named else RESTART_MAX
         self._give_up_at = math.inf if waits_at_first else -math.inf
         self._was_connected = False
-        self._stream: _api.Call = None
-        self._question: _api.Call = None
+        self._stream: Call | None = None
 
-    def run(self, work: Callable[[], None]) -> None:
-        """Runs `work`, and runs it again on a new connection whenever it loses the agent."""
+    def run(self, work: Callable[[], Steps[None]]) -> Steps[None]:
+        """Runs `work`, and runs it again whenever it loses the agent."""
         while True:
+            # All calls of one run have to reach the same instance of the agent.
+            self._connection = loop.current().shared(self.address)
             try:
-                with _api.connect(self.address, *KEEPALIVE) as self._channel:
-                    return work()
-            except grpc.RpcError as failed:
+                return (yield from work())
+            except CallError as failed:
                 error = _api.explain(failed, self.address)
                 if not self._is_temporary(failed, error):
                     raise error from None
                 self._note_outage(error if isinstance(error, NoAgent) else NoAgent(*error.args))
             except NoAgent as error:
                 self._note_outage(error)
-            self.pause()
 
-    def open(self, method: str, fields: dict[str, object]) -> _api.Call:
-        """Starts the call that streams the messages."""
-        self._stream = _api.start(self._channel, method, fields)
-        self._check_stopped()
-        return self._stream
+            self.cancel()
+            yield RETRY
 
-    def status(self, is_local: bool = False) -> _api.Proto:
+    def open(self, method: str, fields: dict[str, object]) -> Steps[Call]:
+        """Starts the call that streams the messages. The agent sends its headers once it has subscribed."""
+        self.cancel()
+        self._stream = call = _api.start(self._connection, method, fields)
+        yield from self._await(call, call.has_begun)
+        return call
+
+    def next(self, call: Call) -> Steps[_api.Proto]:
+        """Returns the next event of an open call."""
+        if not call.is_readable():
+            yield from self._await(call, call.is_readable)
+
+        event = yield from call.next()
+        if event is None:
+            raise _api.stopped(self.address)
+        return event
+
+    def status(self, is_local: bool = False) -> Steps[_api.Proto]:
         """Returns the status. For a local one, an observer does not wait for its member."""
-        self._question = _api.start(self._channel, "Status", {"local": is_local}, ANSWER_TIMEOUT)
-        self._check_stopped()
-        return self._question.result()
+        return _api.start(self._connection, "Status", {"local": is_local}, ANSWER_TIMEOUT).result()
 
     def confirm(self) -> None:
         """Ends an outage, because the agent has answered."""
@@ -71,30 +74,28 @@ class Link:
         self.outage = None
         self._was_connected = True
 
-    def pause(self) -> None:
-        time.sleep(RETRY)
-        self._check_stopped()
+    def cancel(self) -> None:
+        """Ends the open call."""
+        if self._stream:
+            self._stream.cancel()
 
     def stop(self) -> None:
-        """Makes `run` raise an error soon. Any thread may call this."""
         self.is_stopped = True
-        for call in (self._stream, self._question):
-            if call is not None:
-                call.cancel()
+        self.cancel()
 
-    def _check_stopped(self) -> None:
-        if self.is_stopped:
-            raise StreamClosed("the stream is closed")
+    def _await(self, call: Call, condition: Condition) -> Steps[None]:
+        # A stream may be idle for days, so only pings reveal an agent that hangs or a machine that is gone.
+        while not (yield from call.until(condition, connection.PING_TIMEOUT)):
+            self._connection.keep_alive()
 
-    def _is_temporary(self, failed: _api.Call, error: Error) -> bool:
-        if failed.code() == grpc.StatusCode.UNIMPLEMENTED:
+    def _is_temporary(self, failed: CallError, error: Error) -> bool:
+        if failed.code == Code.UNIMPLEMENTED:
             return False
         # An agent that restarts sets the permissions of its socket a moment after it has created it.
         return _api.is_transient(failed) and (self._was_connected or not isinstance(error, Refused))
 
     def _note_outage(self, error: NoAgent) -> None:
         """Raises the error unless the stream waits for its agent."""
-        self._check_stopped()
         is_new = self.outage is None
         self.outage = error
 

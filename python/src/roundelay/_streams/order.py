@@ -3,11 +3,12 @@
 import logging
 import time
 
-import grpc
-
 from .. import _api
-from .._calls import RESTART_MAX, Deadline
-from .._errors import MessagesMissed, Refused, Unavailable
+from .._arguments import check_count
+from .._calls import RESTART_MAX, RETRY, Deadline
+from .._errors import MessagesMissed, NoAgent, Refused, Unavailable
+from .._io.call import CallError, Code
+from .._io.steps import Steps
 from .._messages import Message
 from .._status import SETTLE_TIMEOUT, Doubt, doubt_of, is_searching
 from .history import Gap, OrderPosition, Reader, Step, Verdict, length
@@ -35,8 +36,9 @@ class Order:
     subject = "deliveries"
 
     def __init__(self, start: int | None, once: bool) -> None:
-        if start is not None and start < 1:
+        if isinstance(start, int) and start < 1:
             raise ValueError(f"start is {start}, but positions begin at 1; use None for new messages only")
+        check_count("start", start, bits=64)
 
         self._once = once
         #: The position at which a stream with `once` ends.
@@ -50,39 +52,42 @@ class Order:
         if isinstance(saved, OrderPosition):
             self._reader = Reader(self._start, saved)
 
-    def read(self, link: Link, inbox: Inbox[Message]) -> None:
+    def read(self, link: Link, inbox: Inbox[Message]) -> Steps[None]:
         self._watch = self._watch or Watch(link, self._problem_of)
         self._reader.on_connect()
 
         while True:
-            status = self._await_order(link, is_named=inbox.bookmark is not None)
+            status = yield from self._await_order(link, is_named=inbox.bookmark is not None)
             if self._once and self._end is None:
                 self._end = length(status)
                 if doubt := doubt_of(status):
                     self._watch.warn(doubt)
 
             try:
-                if self._follow(link, inbox):
+                if (yield from self._follow(link, inbox)):
                     return
-            except grpc.RpcError as failed:
+            except NoAgent:
                 self._note_join()
-                if failed.code() != grpc.StatusCode.ABORTED:
+                raise
+            except CallError as failed:
+                self._note_join()
+                if failed.code != Code.ABORTED:
                     raise
                 if self._reader.was_reached:
                     self._reset(REPLACED)
-                    inbox.add([Refused(failed.details())])
-            link.pause()
+                    yield from inbox.add([Refused(failed.details)])
+            yield RETRY
 
-    def _await_order(self, link: Link, is_named: bool) -> _api.Proto:
+    def _await_order(self, link: Link, is_named: bool) -> Steps[_api.Proto]:
         """Waits until the next position is valid at the agent, and returns its status."""
         settling = Deadline(SETTLE_TIMEOUT)
         patience = Deadline(RESTART_MAX if self._once else None)
         was_behind = False
         while True:
-            status = link.status()
+            status = yield from link.status()
             link.confirm()
 
-            match self._judge(link, status):
+            match (yield from self._judge(link, status)):
                 case Verdict.OWN:
                     # Without a fingerprint, nothing tells an agent that was slow from new messages.
                     if was_behind and self._reader.fingerprint is None and not self._is_reset:
@@ -103,9 +108,9 @@ class Order:
                     self._reset(REPLACED)
                 case Verdict.RESTORED:
                     self._reset(RESTORED)
-            link.pause()
+            yield RETRY
 
-    def _judge(self, link: Link, status: _api.Proto) -> Verdict:
+    def _judge(self, link: Link, status: _api.Proto) -> Steps[Verdict]:
         # The copy of an observer without a member may be old, and `once` would end with it.
         if is_searching(status):
             self._reader.on_connect()
@@ -113,8 +118,8 @@ class Order:
 
         # An agent reports position 0 until it knows where it has joined the order. Only a call shows that.
         if self._reader.next is None and status.position == 0:
-            deliveries = link.open("Deliveries", {})
-            headers = dict(deliveries.initial_metadata())
+            deliveries = yield from link.open("Deliveries", {})
+            headers = deliveries.headers or {}
             deliveries.cancel()
             if headers.get("roundelay-from", "1") != "1":
                 return Verdict.WAIT
@@ -137,43 +142,38 @@ class Order:
         if status is not None and self._reader.group is None and not self._is_reset:
             self._reader.on_status(status, time.monotonic())
 
-    def _follow(self, link: Link, inbox: Inbox[Message]) -> bool:
+    def _follow(self, link: Link, inbox: Inbox[Message]) -> Steps[bool]:
         """Reads one call. Returns True if the stream is complete, and False if it needs another call."""
-        deliveries = link.open("Deliveries", {"from": self._reader.open()})
-        # The agent sends the headers once it knows where the call begins.
-        deliveries.initial_metadata()
-        inbox.add([], self._position())
+        deliveries = yield from link.open("Deliveries", {"from": self._reader.open()})
+        yield from inbox.add([], self._position())
         inbox.begin()
 
         while self._end is None or not self._reader.has_passed(self._end):
-            delivery = next(deliveries, None)
-            if delivery is None:
-                self._note_join()
-                raise _api.stopped(link.address)
+            delivery = yield from link.next(deliveries)
 
             if passed := self._reader.passed_part(delivery):
                 _log.warning(PASSED, *passed)
 
             match self._reader.on_delivery(delivery):
                 case Step.DELIVER:
-                    self._add_message(delivery.message, inbox)
+                    yield from self._add_message(delivery.message, inbox)
                 case Step.UNPROVEN:
                     _log.warning(UNPROVEN, link.address)
-                    self._add_message(delivery.message, inbox)
+                    yield from self._add_message(delivery.message, inbox)
                 case Step.SKIP:
-                    inbox.add([], self._position())
+                    yield from inbox.add([], self._position())
                 case Gap(first, last):
-                    inbox.add([MessagesMissed(first, last)], self._position())
+                    yield from inbox.add([MessagesMissed(first, last)], self._position())
                 case Step.RESTORED:
                     deliveries.cancel()
                     self._reset(RESTORED)
                     return False
         return True
 
-    def _add_message(self, message: _api.Proto, inbox: Inbox[Message]) -> None:
+    def _add_message(self, message: _api.Proto, inbox: Inbox[Message]) -> Steps[None]:
         item = Message(message.payload, message.position, message.sender, self._is_reset)
         self._is_reset = False
-        inbox.add([item], self._position())
+        yield from inbox.add([item], self._position())
 
     def _reset(self, reason: str) -> None:
         _log.warning("%s; ordered messages start at position 1 again", reason)

@@ -4,13 +4,13 @@ import logging
 import math
 import re
 from collections.abc import Iterable
-from itertools import chain
-
-import grpc
 
 from .. import _api
-from .._calls import Deadline, check_seconds
+from .._arguments import SECONDS_MAX, check_seconds
+from .._calls import RETRY, Deadline
 from .._errors import NoAgent, Refused, Unavailable
+from .._io.call import CallError, Code
+from .._io.steps import Steps
 from .._messages import Rumor, to_rumor
 from .._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_of
 from .cursor import Cursor
@@ -84,7 +84,7 @@ class Rumors:
         if last is not None:
             self._start = {"last": last}
         elif since is not None:
-            self._start = {"since_ms": math.ceil(since * 1e3)}
+            self._start = {"since_ms": math.ceil(min(since, SECONDS_MAX) * 1e3)}
 
         #: The short cursor and the values that have arrived. The next call continues after them.
         self._cursor: bytes | None = None
@@ -106,10 +106,10 @@ class Rumors:
             self._received = Ledger(saved)
             self._wants_earlier = True
 
-    def read(self, link: Link, inbox: Inbox[Rumor]) -> None:
-        self._check_features(link)
+    def read(self, link: Link, inbox: Inbox[Rumor]) -> Steps[None]:
+        yield from self._check_features(link)
         if self._once and self._cursor:
-            self._await_group(link)
+            yield from self._await_group(link)
 
         if self._cursor:
             self._start = {"cursor": self._received.complete(self._cursor)}
@@ -120,44 +120,44 @@ class Rumors:
             "tracks_values": True,
             "once": self._once,
         }
-        events = link.open("Listen", self._topics.fields() | options | self._start)
+        events = yield from link.open("Listen", self._topics.fields() | options | self._start)
 
         try:
-            first = next(events, None)
-        except grpc.RpcError as failed:
-            if failed.code() != grpc.StatusCode.UNIMPLEMENTED:
+            event = first = yield from link.next(events)
+        except CallError as failed:
+            if failed.code != Code.UNIMPLEMENTED:
                 raise
-            return self._read_without_cursor(link, inbox)
+            return (yield from self._read_without_cursor(link, inbox))
 
         is_group_checked = self._once
-        for event in chain([first] if first else [], events):
+        while True:
             self._check_catch_up(event, link)
             is_checked = self._once and event.catch_up == CatchUp.COMPLETE and event is first
-            if is_checked and (doubt := doubt_of(link.status(), "values")):
+            if is_checked and (doubt := doubt_of((yield from link.status()), "values")):
                 _log.warning("the agent at %s %s", link.address, doubt)
             if not is_group_checked and event.catch_up != CatchUp.RUNNING:
                 is_group_checked = True
                 # A follower gets the current values after any other doubt, but never from a stray.
-                if doubt_of(link.status(is_local=True)) is Doubt.STRAY:
+                if doubt_of((yield from link.status(is_local=True))) is Doubt.STRAY:
                     _log.warning("the agent at %s %s", link.address, Doubt.STRAY)
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
-            self._pass_on(event, inbox)
+            yield from self._pass_on(event, inbox)
             if event is first:
                 link.confirm()
                 inbox.begin()
             if event.is_last:
                 return None
-        raise _api.stopped(link.address)
+            event = yield from link.next(events)
 
-    def _await_group(self, link: Link) -> None:
+    def _await_group(self, link: Link) -> Steps[None]:
         """Waits for an agent that has just started. Only a current one takes back lost values."""
         settled = (None, Doubt.NO_MAJORITY, Doubt.STRAY)
-        while self._settling.left() and doubt_of(link.status(), "values") not in settled:
-            link.pause()
+        while self._settling.left() and doubt_of((yield from link.status()), "values") not in settled:
+            yield RETRY
 
-    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> None:
+    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> Steps[None]:
         cursor = Cursor(event.cursor)
         self._cursor = cursor.short()
         self._received.name(cursor.topics)
@@ -171,12 +171,12 @@ class Rumors:
             _log.warning(KEPT, event.kept_values)
 
         positions = inbox.bookmark.place.progress.receive(event.rumors, cursor) if inbox.bookmark else []
-        inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
+        yield from inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
 
-    def _check_features(self, link: Link) -> None:
+    def _check_features(self, link: Link) -> Steps[None]:
         """An earlier version would take a list for all topics, and never end."""
         if self._once or len(self._topics.texts) > 1:
-            status = link.status()
+            status = yield from link.status()
             if not status.HasField("features"):
                 raise Refused(f"{status.node} runs a version without once and lists of topics; upgrade it")
 
@@ -193,7 +193,7 @@ class Rumors:
             self._has_warned = True
             _log.warning("the agent at %s %s", link.address, Doubt.BEHIND)
 
-    def _read_without_cursor(self, link: Link, inbox: Inbox[Rumor]) -> None:
+    def _read_without_cursor(self, link: Link, inbox: Inbox[Rumor]) -> Steps[None]:
         """Reads from an agent of the first release. Reconnecting would lose or repeat messages."""
         link.is_final = True
         too_old = f"the agent at {link.address} is too old to return earlier messages; upgrade it"
@@ -203,19 +203,17 @@ class Rumors:
             raise NoAgent(f"{too_old}, or subscribe again")
 
         fields = self._topics.fields()
-        rumors = link.open("Subscribe", {"topic": fields.get("topic"), "fifo": self._fifo})
-        # The agent sends the headers once it has subscribed.
-        rumors.initial_metadata()
+        rumors = yield from link.open("Subscribe", {"topic": fields.get("topic"), "fifo": self._fifo})
         link.confirm()
         inbox.begin()
 
         wanted = re.compile(".*".join(map(re.escape, str(fields.get("pattern", "*")).split("*"))))
-        for rumor in rumors:
+        while True:
+            rumor = yield from link.next(rumors)
             if rumor.missed:
                 self._note_gap(rumor.missed, "they were read too slowly")
             if wanted.fullmatch(rumor.topic):
-                inbox.add([self._convert(rumor)])
-        raise _api.stopped(link.address)
+                yield from inbox.add([self._convert(rumor)])
 
     def _note_gap(self, count: int, details: str) -> None:
         # No further message may come that could carry the number.

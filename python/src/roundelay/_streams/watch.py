@@ -1,12 +1,14 @@
 """Warns a reader of ordered messages whose agent cannot deliver any."""
 
 import logging
-import threading
+import random
 import time
 from collections.abc import Callable
 
 from .. import _api, _calls
 from .._errors import Error
+from .._io import loop
+from .._io.steps import Steps
 from .._status import Doubt, is_searching
 from .link import Link
 
@@ -15,11 +17,14 @@ INTERVAL = 1.0
 #: Seconds for which a problem has to last. Each change of the group causes a short one.
 TOLERANCE = 1.5
 
+#: The last status of each agent, and when it has arrived.
+_statuses: dict[str, tuple[float, _api.Proto]] = {}
+
 _log = logging.getLogger("roundelay")
 
 
 class Watch:
-    """Checks the status of the agent in a thread, until the link is stopped."""
+    """Checks the status of the agent in a task, until the link is stopped."""
 
     def __init__(self, link: Link, problem_of: Callable[[_api.Proto], str | None]) -> None:
         self._link = link
@@ -28,7 +33,7 @@ class Watch:
         self._warned: str | None = None
         #: The first status of the agent in a group.
         self.joined: _api.Proto | None = None
-        threading.Thread(target=self._run, name="roundelay watch", daemon=True).start()
+        loop.spawn(self._run())
 
     def warn(self, problem: str) -> None:
         """Logs a problem, unless this outage was already reported."""
@@ -40,16 +45,30 @@ class Watch:
                 "ordered messages may be late or missing: the agent at %s %s", self._link.address, problem
             )
 
-    def _run(self) -> None:
+    def _run(self) -> Steps[None]:
         while not self._link.is_stopped:
             try:
-                status = _calls.run(_calls.read(self._link.address, "Status", _calls.ANSWER_TIMEOUT))
+                status = yield from self._status()
             except Error:
                 # The link reports an agent that is away.
                 self._problem_since = None
             else:
                 self._check(status)
-            time.sleep(INTERVAL if self.joined else 2 * _calls.RETRY)
+
+            # Streams that have begun together would all find the shared status too old.
+            yield random.SystemRandom().uniform(0.8, 1) * (INTERVAL if self.joined else 2 * _calls.RETRY)
+
+    def _status(self) -> Steps[_api.Proto]:
+        """Returns a status. Another stream's will do if it shows no problem, which may be due to its age."""
+        address = self._link.address
+        if self.joined and address in _statuses:
+            received, status = _statuses[address]
+            if time.monotonic() < received + INTERVAL / 2 and self._problem_of(status) is None:
+                return status
+
+        status = yield from _calls.read(address, "Status", _calls.ANSWER_TIMEOUT)
+        _statuses[address] = (time.monotonic(), status)
+        return status
 
     def _check(self, status: _api.Proto) -> None:
         if self.joined is None and not is_searching(status):

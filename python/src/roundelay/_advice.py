@@ -1,0 +1,31 @@
+"""Explains a wait that may never end. The call goes on, because somebody may still remove the cause."""
+
+from . import _api, _calls
+from ._io.steps import Steps
+from ._status import doubt_of
+
+#: The number of `STATE_LEFT`.
+_LEFT = 4
+
+
+def on_group(address: str, subject: str) -> Steps[str | None]:
+    """Returns a warning for a request that needs a majority."""
+    doubt = doubt_of((yield from _ask(address, "Status")))
+    return f"{subject}: the agent at {address} {doubt}" if doubt else None
+
+
+def on_audience(address: str, needed: int) -> Steps[str | None]:
+    """Returns a warning for a message that has to reach this many nodes."""
+    answer = yield from _ask(address, "Members")
+    known = sum(member.state != _LEFT for member in answer.members)
+
+    if known >= needed:
+        return None
+    return (
+        f"the message is waiting: it needs {needed} agents, but the group has only {known}, "
+        "so this may wait forever"
+    )
+
+
+def _ask(address: str, method: str) -> Steps[_api.Proto]:
+    return _calls.read(address, method, _calls.ANSWER_TIMEOUT)

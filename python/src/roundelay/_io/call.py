@@ -1,0 +1,183 @@
+"""One gRPC call, with one request and any number of answers."""
+
+import math
+import struct
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from enum import IntEnum
+from functools import cache
+from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote
+
+from google.protobuf.message import DecodeError
+
+from .frames import ProtocolError, encode_header
+from .steps import Notifier, Steps, end_of
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+#: The largest answer, in bytes.
+ANSWER_MAX = 65 << 20
+
+#: A message begins with a flag for compression, and its length.
+_PREFIX = struct.Struct(">?I")
+
+
+class Code(IntEnum):
+    """The status codes that the client tells apart."""
+
+    CANCELLED = 1
+    UNKNOWN = 2
+    DEADLINE_EXCEEDED = 4
+    NOT_FOUND = 5
+    ABORTED = 10
+    OUT_OF_RANGE = 11
+    UNIMPLEMENTED = 12
+    UNAVAILABLE = 14
+
+
+@dataclass(eq=False)
+class CallError(Exception):
+    code: int
+    details: str
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    #: False if the agent has certainly not begun the call.
+    may_have_arrived: bool = True
+    #: The error of the system that has ended the connection.
+    errno: int | None = None
+
+
+class Call(Notifier):
+    def __init__(
+        self,
+        connection: "Connection",
+        path: str,
+        request: bytes,
+        decode: Callable[[bytes], object],
+        timeout: float | None,
+    ) -> None:
+        super().__init__()
+        self.connection = connection
+        self._path = path
+        self._decode = decode
+        self._end = end_of(timeout)
+
+        #: The id of its stream. It is 0 until the request begins.
+        self.stream = 0
+        self.unsent = memoryview(_PREFIX.pack(False, len(request)) + request)
+        #: The bytes that the agent accepts now, and those that it has sent since its window has last grown.
+        self.window = 0
+        self.unacknowledged = 0
+
+        self.headers: Mapping[str, str] | None = None
+        self.answers: deque[bytes] = deque()
+        self.error: CallError | None = None
+        self._partial = bytearray()
+        self._is_done = False
+
+    def is_done(self) -> bool:
+        return self._is_done
+
+    def has_begun(self) -> bool:
+        return self._is_done or self.headers is not None
+
+    def is_readable(self) -> bool:
+        return self._is_done or bool(self.answers)
+
+    def next(self) -> Steps[Any]:
+        """Returns the next answer, or None after the last one."""
+        if not (yield from self.until(self.is_readable, self._end - time.monotonic())):
+            self._expire()
+
+        if not self.answers:
+            if self.error:
+                raise self.error
+            return None
+
+        answer = self.answers.popleft()
+        self.connection.acknowledge(self)
+        try:
+            return self._decode(answer)
+        except DecodeError:
+            raise CallError(Code.UNKNOWN, "the answer is malformed") from None
+
+    def result(self) -> Steps[Any]:
+        """Returns the only answer."""
+        try:
+            if not (yield from self.until(self.is_done, self._end - time.monotonic())):
+                self._expire()
+        finally:
+            self.cancel()
+
+        if self.error or not self.answers:
+            raise self.error or CallError(Code.UNKNOWN, "the answer is missing")
+        return (yield from self.next())
+
+    def cancel(self) -> None:
+        if not self._is_done:
+            self.answers.clear()
+            self.connection.reset(self, CallError(Code.CANCELLED, "the call was cancelled"))
+
+    # The connection calls these methods.
+
+    def request_headers(self) -> bytes:
+        if self._end == math.inf:
+            return _headers_of(self._path)
+
+        # The value has at most eight digits.
+        left = max(self._end - time.monotonic(), 0)
+        timeout = f"{math.ceil(left * 1e3)}m" if left < 3600 else f"{math.ceil(left / 60)}M"
+        return _headers_of(self._path) + encode_header("grpc-timeout", timeout)
+
+    def on_data(self, data: bytearray) -> None:
+        self._partial += data
+        while len(self._partial) >= _PREFIX.size:
+            is_compressed, length = _PREFIX.unpack_from(self._partial)
+            if is_compressed or length > ANSWER_MAX:
+                raise ProtocolError("the answer is not gRPC, or too large")
+
+            end = _PREFIX.size + length
+            if len(self._partial) < end:
+                return
+            self.answers.append(bytes(memoryview(self._partial)[_PREFIX.size : end]))
+            del self._partial[:end]
+            self.notify()
+
+    def on_end(self, error: CallError | None) -> None:
+        # A server may enforce the timeout by a reset.
+        if error and not error.metadata and time.monotonic() >= self._end:
+            error.code = Code.DEADLINE_EXCEEDED
+
+        self.error = error
+        self._is_done = True
+        self.notify()
+
+    def _expire(self) -> None:
+        # The other machine may be gone, which TCP would notice only after minutes.
+        self.connection.is_retired = True
+        self.connection.reset(self, CallError(Code.DEADLINE_EXCEEDED, "no answer in time"))
+
+
+def error_in(trailers: Mapping[str, str]) -> CallError | None:
+    status = trailers.get("grpc-status", "")
+    if status == "0":
+        return None
+    if not status.isdecimal():
+        return CallError(Code.UNKNOWN, "the answer has no gRPC status")
+    return CallError(int(status), unquote(trailers.get("grpc-message", "")), trailers)
+
+
+@cache
+def _headers_of(path: str) -> bytes:
+    headers = {
+        ":method": "POST",
+        ":scheme": "http",
+        ":authority": "localhost",
+        ":path": path,
+        "content-type": "application/grpc",
+        "te": "trailers",
+    }
+    return b"".join(encode_header(*header) for header in headers.items())

@@ -1,0 +1,205 @@
+"""The client never hangs its program: not in a signal handler, around a fork, or at exit."""
+
+import os
+import random
+import sys
+import time
+
+import pytest
+
+import roundelay
+from processes import ROOT, Process, run_script
+
+pytestmark = pytest.mark.usefixtures("other")
+
+#: `FORKS=5000 STOPS=200` makes these tests thorough.
+FORKS = int(os.environ.get("FORKS", 50))
+STOPS = int(os.environ.get("STOPS", 3))
+
+RUNTIMES = pytest.mark.parametrize(
+    "prelude", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"]
+)
+
+#: Every program begins with this.
+USE = """
+import os, signal, sys, threading, time, roundelay
+topic = sys.argv[1]
+
+def use(name):
+    name = f"{topic}/{name}"
+    with roundelay.lock(name), roundelay.subscribe(name) as rumors:
+        roundelay.publish(name, "used")
+        return next(rumors).text
+"""
+
+SERVICE = """
+def on_stop(*_):
+    print(use("goodbye"))
+    sys.exit(0)
+
+signal.signal(signal.SIGTERM, on_stop)
+os.write(1, b"ready\\n")
+while True:
+    use("work")
+"""
+
+#: Python runs a signal handler when a function begins, and when a call of C code returns.
+HANDLER_EVERYWHERE = """
+seen = set()
+
+def handler(frame, event, _):
+    point = (frame.f_code, frame.f_lasti)
+    if event in ("call", "c_return") and "roundelay" in frame.f_code.co_filename and point not in seen:
+        seen.add(point)
+        use("handler")
+
+sys.setprofile(handler)
+use("work")
+sys.setprofile(None)
+print(len(seen))
+"""
+
+READS_IN_A_HANDLER = """
+def handler(frame, event, _):
+    if event == "call" and frame.f_code.co_name == "_move_bookmark":
+        try:
+            rumors.get(timeout=1)
+        except RuntimeError as error:
+            print(error)
+        rumors.__exit__(None, None, None)
+
+with roundelay.subscribe(topic, name="app") as rumors:
+    sys.setprofile(handler)
+    print(list(rumors))
+    sys.setprofile(None)
+"""
+
+FORKS_WHILE_BUSY = """
+def work():
+    while True:
+        use("thread")
+
+threading.Thread(target=work, daemon=True).start()
+for _ in range(int(sys.argv[2])):
+    use("parent")
+    if os.fork() == 0:
+        os._exit(use("child") != "used")
+    assert os.wait()[1] == 0
+print("done")
+"""
+
+POOL = """
+import multiprocessing
+with roundelay.lock(topic) as lock, multiprocessing.get_context("fork").Pool(2) as pool:
+    print(*pool.map(use, "abc"), lock.held)
+"""
+
+CHILD = """
+with roundelay.lock(topic) as lock, roundelay.subscribe(topic) as rumors:
+    if (child := os.fork()) == 0:
+        roundelay.publish(topic, use("child"))
+        os._exit(0)
+    print(next(rumors).text, os.waitpid(child, 0)[1], lock.held)
+"""
+
+EXIT = """
+import atexit
+
+def unfinished():
+    with roundelay.lock(topic), roundelay.subscribe(topic, name="app"):
+        yield
+
+class Late:
+    def __del__(self):
+        roundelay.publish(topic, "finalizer")
+        self.work.close()
+        try:
+            use("late")
+        except RuntimeError:
+            roundelay.publish(topic, "refused")
+
+late = Late()
+late.work = unfinished()
+next(late.work)
+atexit.register(roundelay.publish, topic, "atexit")
+"""
+
+MANY_STREAMS = """
+import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+
+streams = [roundelay.subscribe(topic) for _ in range(880)]
+streams += [roundelay.subscribe(topic, name=str(number)) for number in range(20)]
+streams += [roundelay.deliveries() for _ in range(100)]
+roundelay.publish(topic, "all")
+roundelay.send("all")
+print(sum(next(stream).text == "all" for stream in streams), threading.active_count())
+"""
+
+LOGS_BY_PUBLISHING = """
+import logging
+
+class Publisher(logging.Handler):
+    def emit(self, record):
+        roundelay.publish(topic, record.getMessage())
+
+logging.basicConfig(level=logging.DEBUG, handlers=[Publisher()])
+logging.debug(use("work"))
+print(*(rumor.text for rumor in roundelay.subscribe(topic, once=True)))
+"""
+
+
+def start(script: str, *arguments: str) -> Process:
+    return Process(sys.executable, "-uc", script, *arguments, PYTHONPATH=str(ROOT / "python/src"))
+
+
+@RUNTIMES
+def test_service_says_goodbye_in_its_handler(prelude: str, topic: str) -> None:
+    for _ in range(STOPS):
+        with start(prelude + USE + SERVICE, topic) as service:
+            service.wait_for("ready")
+            time.sleep(random.uniform(0, 0.1))
+            service.terminate()
+            assert (service.wait(60), service.stdout.read()) == (0, "used\n")
+
+
+def test_handler_may_interrupt_the_client_anywhere(topic: str) -> None:
+    assert int(run_script(USE + HANDLER_EVERYWHERE, topic)) > 100
+
+
+def test_handler_may_close_but_not_read_the_interrupted_stream(topic: str) -> None:
+    refusal, rest = run_script(USE + READS_IN_A_HANDLER, topic).splitlines()
+    assert "signal handler cannot read" in refusal
+    assert rest == "[]"
+
+
+def test_parent_and_child_go_on_after_a_fork(topic: str) -> None:
+    with start(USE + FORKS_WHILE_BUSY, topic, str(FORKS)) as program:
+        program.wait_for("done")
+
+
+def test_workers_of_multiprocessing_use_the_client(topic: str) -> None:
+    assert run_script(USE + POOL, topic) == "used used used True\n"
+
+
+@RUNTIMES
+def test_child_leaves_the_connections_to_its_parent(prelude: str, topic: str) -> None:
+    assert run_script(prelude + USE + CHILD, topic) == "used 0 True\n"
+
+
+@RUNTIMES
+def test_calls_at_exit_work_or_fail(prelude: str, topic: str) -> None:
+    run_script(prelude + USE + EXIT, topic)
+
+    with roundelay.lock(topic, timeout=15), roundelay.subscribe(topic, once=True) as rumors:
+        assert [rumor.text for rumor in rumors] == ["atexit", "finalizer", "refused"]
+
+
+def test_thousand_streams_share_threads_and_sockets(topic: str) -> None:
+    received, threads = map(int, run_script(USE + MANY_STREAMS, topic).split())
+    assert received == 1000
+    assert threads <= 6
+
+
+def test_log_handler_may_publish(topic: str) -> None:
+    assert run_script(USE + LOGS_BY_PUBLISHING, topic) == "used\n"

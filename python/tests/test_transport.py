@@ -1,0 +1,156 @@
+"""HTTP/2, against the agent, gRPC's own server, and servers that send chosen bytes."""
+
+import asyncio
+import random
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+
+import grpc
+import hpack
+import pytest
+
+import roundelay
+from fakes import FakeAgent
+from processes import Machine, wait_until
+from roundelay import _calls, aio
+from roundelay._io import connection, frames, runners, sockets
+from roundelay._io.frames import END_HEADERS, END_STREAM, PADDED, Kind, encode
+from roundelay._streams import inbox
+
+OK = frames.encode_header("grpc-status", "0")
+#: An empty answer to the first call, with padding and with its trailers in two frames.
+ANSWER = (
+    encode(Kind.HEADERS, END_HEADERS, 1, b"\x88")
+    + encode(Kind.DATA, PADDED, 1, b"\2" + bytes(5) + b"..")
+    + encode(Kind.HEADERS, END_STREAM, 1, OK[:4])
+    + encode(Kind.CONTINUATION, END_HEADERS, 1, OK[4:])
+)
+
+
+@contextmanager
+def replying(reply: bytes) -> Iterator[str]:
+    """Serves one connection, and sends these bytes after its first request."""
+
+    def serve() -> None:
+        with listener.accept()[0] as client, suppress(ConnectionError):
+            client.sendall(frames.encode_settings({}))
+            while (received := client.recv(4096)) and b"Status" not in received:
+                pass
+            client.sendall(reply)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        pool.submit(serve)
+        yield f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def outcome_of(reply: bytes) -> type[roundelay.Error] | None:
+    with replying(reply) as address:
+        try:
+            runners.run(_calls.ask(address, "Status", {}, 60))
+        except roundelay.Error as error:
+            return type(error)
+    return None
+
+
+def go_away(last: int) -> bytes:
+    return encode(Kind.GOAWAY, 0, 0, last.to_bytes(4) + bytes(4))
+
+
+def test_only_a_call_that_has_not_begun_counts_as_not_sent() -> None:
+    assert outcome_of(go_away(1) + ANSWER) is None
+
+    for reply in (go_away(0), encode(Kind.RST_STREAM, 0, 1, frames.REFUSED_STREAM)):
+        assert outcome_of(reply) is roundelay.NotSent
+    for reply in (b"", go_away(1), ANSWER[:-1], encode(Kind.RST_STREAM, 0, 1, frames.CANCEL)):
+        assert outcome_of(reply) is roundelay.NoAgent
+
+
+def test_damaged_answers_raise_only_errors_of_the_client() -> None:
+    assert outcome_of(b"HTTP/1.1 400 Bad Request\r\n\r\n") is roundelay.NoAgent
+
+    choices = random.Random(1)
+    for _ in range(300):
+        reply = bytearray(ANSWER)
+        reply[choices.randrange(len(reply))] = choices.randrange(choices.choice([10, 256]))
+        assert outcome_of(bytes(reply)) in (None, roundelay.NoAgent)
+
+
+@pytest.mark.parametrize("huffman", [True, False])
+def test_headers_of_another_encoder_are_read(huffman: bool) -> None:
+    encoder = hpack.Encoder()
+    encoder.header_table_size = 0
+
+    for length in (0, 126, 127, 128, 255, 20_000):
+        headers = {":status": "200", "date": "today", "grpc-message": "x" * length}
+        assert frames.decode_headers(encoder.encode(headers, huffman)) == headers
+
+
+def test_error_keeps_its_text(fake: FakeAgent) -> None:
+    def refuse(_request: object, context: grpc.ServicerContext) -> None:
+        context.set_trailing_metadata([("roundelay-outcome", "refused")])
+        context.abort(grpc.StatusCode.INVALID_ARGUMENT, "größer als 100%")
+
+    fake.methods["Send"] = refuse
+    with pytest.raises(roundelay.Refused, match="größer als 100%"):
+        roundelay.send(bytes(3 << 20))
+
+
+@pytest.mark.usefixtures("other")
+def test_unread_stream_does_not_stall_the_others(topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inbox, "ENTRIES_MAX", 1)
+    payloads = [random.randbytes(connection.WINDOW + 1) for _ in range(4)]
+
+    with roundelay.subscribe(topic) as unread, roundelay.subscribe(topic) as read:
+        for payload in payloads:
+            roundelay.publish(topic, payload)
+            assert read.get(60).payload == payload
+
+        assert len(unread._feed._link._stream.answers) < 3
+        assert [unread.get(60).payload for _ in payloads] == payloads
+
+
+@pytest.mark.usefixtures("other")
+def test_many_calls_run_at_once(topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> list[int]:
+        return await asyncio.gather(*(aio.publish(topic, "task") for _ in range(200)))
+
+    monkeypatch.setattr(runners, "INLINE_MAX", 2)
+    with ThreadPoolExecutor(20) as pool:
+        sequences = pool.map(lambda _: roundelay.publish(topic, "thread"), range(100))
+        assert len({*asyncio.run(main()), *sequences}) == 300
+
+
+def test_idle_stream_notices_a_frozen_agent(
+    stack: ExitStack, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(connection, "PING_INTERVAL", 0.1)
+    monkeypatch.setattr(connection, "PING_TIMEOUT", 0.3)
+    machine = Machine(stack, "web1").start()
+
+    with roundelay.subscribe("news", timeout=60, agent=machine.address) as rumors:
+        machine.suspend()
+        wait_until(lambda: "waiting for it" in caplog.text)
+        with pytest.raises(TimeoutError, match="does not respond"):
+            rumors.get(0)
+
+
+def test_name_is_resolved_within_the_timeout(fake: FakeAgent, monkeypatch: pytest.MonkeyPatch) -> None:
+    def look_up(*_: object) -> list[tuple[int, object]]:
+        answers.wait()
+        return [(socket.AF_INET, deaf.getsockname()), (socket.AF_INET, ("127.0.0.1", port))]
+
+    answers = threading.Event()
+    port = int(fake.address.partition(":")[2])
+    fake.methods["Send"] = lambda *_: {"position": 7}
+    monkeypatch.setattr(sockets._socket, "getaddrinfo", look_up)
+
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        with pytest.raises(roundelay.NotSent, match="in time"):
+            roundelay.send("a", timeout=0.1, agent=f"localhost:{port}")
+
+        answers.set()
+        assert roundelay.send("a", agent=f"localhost:{port}") == 7

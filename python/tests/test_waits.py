@@ -1,0 +1,109 @@
+"""A call checks its arguments before it waits, keeps its timeout, and explains a wait that cannot end."""
+
+import inspect
+import math
+import socket
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
+
+import pytest
+
+import roundelay
+from fakes import FakeAgent
+from processes import wait_until
+from roundelay import _calls
+
+CALLS = [name for name in (*roundelay.__all__, "set") if inspect.isfunction(getattr(roundelay, name))]
+#: These options take anything for true or false, or are used only later.
+UNCHECKED = {"shared", "now", "retain", "fifo", "exact", "once", "state_dir"}
+
+
+@pytest.fixture(autouse=True)
+def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_calls, "ADVICE_AFTER", 0.05)
+    monkeypatch.setattr(_calls, "CHECK_INTERVAL", 0.05)
+
+
+@pytest.fixture
+def _silent(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The default agent accepts connections, and never answers."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        monkeypatch.setenv("ROUNDELAY_AGENT", f"127.0.0.1:{listener.getsockname()[1]}")
+        yield
+
+
+def call(function: str, /, **options: object) -> None:
+    parameters = inspect.signature(getattr(roundelay, function)).parameters
+    required = {
+        name: 60 if name == "ttl" else "a" for name, it in parameters.items() if it.default is it.empty
+    }
+
+    result = getattr(roundelay, function)(**required | options)
+    if isinstance(result, AbstractContextManager):
+        with result:
+            pass
+
+
+@pytest.mark.usefixtures("_silent")
+@pytest.mark.parametrize("function", CALLS)
+def test_arguments_are_checked_first(function: str) -> None:
+    for timeout in (-1, math.nan, "5"):
+        with pytest.raises(ValueError, match="timeout is"):
+            call(function, timeout=timeout)
+
+    for name in inspect.signature(getattr(roundelay, function)).parameters.keys() - UNCHECKED:
+        with pytest.raises((TypeError, ValueError), match="topic" if name == "pattern" else name):
+            call(function, **{"timeout": 1, name: object()})
+
+
+@pytest.mark.usefixtures("_silent")
+def test_every_call_keeps_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_calls, "MARGIN", 0.1)
+    with ThreadPoolExecutor(len(CALLS)) as pool:
+        results = [pool.submit(call, function, timeout=0.3) for function in CALLS]
+        assert all(isinstance(result.exception(4), roundelay.NoAgent) for result in results)
+
+
+@pytest.mark.usefixtures("other")
+@pytest.mark.parametrize("timeout", [1e30, math.inf])
+def test_timeout_may_be_endless(timeout: float) -> None:
+    for function in ("lock", "send", "get", "subscribe"):
+        call(function, timeout=timeout)
+    assert roundelay.publish("a", "a", wait=2, timeout=timeout).reached == 2
+
+
+@pytest.mark.usefixtures("other")
+@pytest.mark.parametrize(
+    ("outer", "function", "inner"),
+    [({}, "lock", {"shared": True}), ({"permits": 1}, "lock", {"permits": 1}), ({}, "acquire", {})],
+)
+def test_wait_for_an_own_lock_is_reported(
+    topic: str, outer: dict[str, int], function: str, inner: dict[str, int], caplog: pytest.LogCaptureFixture
+) -> None:
+    with roundelay.lock(topic, **outer), pytest.raises(roundelay.LockBusy):
+        call(function, name=topic, timeout=0.5, **inner)
+    assert caplog.text.count(f"already holds the lock {topic}") == 1
+
+
+def test_wait_for_too_many_agents_is_reported(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
+    fake.methods["Members"] = lambda *_: {"members": [{"state": "STATE_UP"}, {"state": "STATE_LEFT"}]}
+    fake.methods["Publish"] = lambda *_: wait_until(lambda: caplog.text) or {}
+
+    roundelay.publish("news", "a", wait=2)
+    assert "it needs 2 agents, but the group has only 1" in caplog.text
+
+
+def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
+    def lock(*_: object) -> Iterator[object]:
+        wait_until(lambda: "waiting for the lock a" in caplog.text)
+        yield {"lost": {"reason": "enough"}}
+
+    fake.methods["Status"] = lambda *call: fake.status(*call) | {"quorum": False}
+    fake.methods["Send"] = lambda *_: wait_until(lambda: "the message is waiting" in caplog.text) or {}
+    fake.methods["Lock"] = lock
+
+    call("send")
+    with pytest.raises(roundelay.Refused, match="enough"):
+        call("lock")
+    assert caplog.text.count("cannot reach a majority") == 2
