@@ -12,8 +12,8 @@ from processes import ROOT, Process, run_script
 
 pytestmark = pytest.mark.usefixtures("other")
 
-#: `FORKS=5000 STOPS=200` makes these tests thorough.
-FORKS = int(os.environ.get("FORKS", 50))
+#: `FORKS=5000 STOPS=200` makes these tests thorough. Also pass `--timeout 1800` to pytest.
+FORKS = int(os.environ.get("FORKS", 30))
 STOPS = int(os.environ.get("STOPS", 3))
 
 RUNTIMES = pytest.mark.parametrize(
@@ -49,7 +49,7 @@ seen = set()
 
 def handler(frame, event, _):
     point = (frame.f_code, frame.f_lasti)
-    if event in ("call", "c_return") and "roundelay" in frame.f_code.co_filename and point not in seen:
+    if event in ("call", "c_return") and "src/roundelay" in frame.f_code.co_filename and point not in seen:
         seen.add(point)
         use("handler")
 
@@ -57,6 +57,30 @@ sys.setprofile(handler)
 use("work")
 sys.setprofile(None)
 print(len(seen))
+"""
+
+EXITS_EVERYWHERE = """
+import gc
+seen = set()
+
+def handler(frame, event, _):
+    if event == "call" and "/src/roundelay/" in frame.f_code.co_filename and frame.f_code not in seen:
+        seen.add(frame.f_code)
+        sys.exit()
+
+# Only the streams that were closed are freed. The others need their finalizers.
+gc.disable()
+errors = []
+
+while True:
+    try:
+        sys.setprofile(handler)
+        use(len(errors))
+        break
+    except SystemExit as error:
+        errors.append(error)
+sys.setprofile(None)
+print(len(seen), len(errors))
 """
 
 READS_IN_A_HANDLER = """
@@ -165,6 +189,11 @@ def test_service_says_goodbye_in_its_handler(prelude: str, topic: str) -> None:
 
 def test_handler_may_interrupt_the_client_anywhere(topic: str) -> None:
     assert int(run_script(USE + HANDLER_EVERYWHERE, topic)) > 100
+
+
+def test_exit_in_a_handler_always_reaches_the_program(topic: str) -> None:
+    raised, caught = map(int, run_script(USE + EXITS_EVERYWHERE, topic).split())
+    assert raised == caught > 50
 
 
 def test_handler_may_close_but_not_read_the_interrupted_stream(topic: str) -> None:

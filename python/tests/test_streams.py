@@ -15,6 +15,7 @@ from types import FrameType
 import pytest
 
 import roundelay
+from fakes import FakeAgent
 from processes import Agent, Machine, released_program, reserved, wait_until
 from roundelay import aio
 from roundelay._io import runners
@@ -233,6 +234,15 @@ def test_dropped_stream_ends_its_threads() -> None:
 
     del messages
     wait_until(lambda: not any(thread.is_alive() for thread in started))
+
+
+def test_stream_without_a_cursor_ends_with_its_call(fake: FakeAgent) -> None:
+    fake.methods["Subscribe"] = lambda *_: iter([{"topic": "login"}, {"topic": "log/web"}])
+
+    with roundelay.subscribe("log/*") as rumors:
+        assert next(rumors).topic == "log/web"
+        with pytest.raises(roundelay.NoAgent):
+            next(rumors)
 
 
 @pytest.mark.older_release

@@ -287,7 +287,8 @@ class Stream(Iterator[T]):
     def __init__(self, feed: Feed[T]) -> None:
         self._feed = feed
         # The application may drop a stream without closing it, as after a `break`.
-        weakref.finalize(self, feed.close).atexit = False
+        self._finalizer = weakref.finalize(self, feed.close)
+        self._finalizer.atexit = False
 
         try:
             feed.inbox.block(feed.inbox.is_open, feed.opening.left())
@@ -330,6 +331,9 @@ class Stream(Iterator[T]):
 
     def _close(self, is_finished: bool) -> None:
         self._feed.close(threading.current_thread() if is_finished else None)
+        # A finalizer would swallow the exception of a signal handler that happens to run in it.
+        self._finalizer.detach()
+
         if self._feed.is_releasing():
             self._feed.inbox.block(self._feed.is_released)
         if is_finished:

@@ -274,7 +274,8 @@ class Stream(AsyncIterator[T]):
         self._feed = feed
         self._is_open = False
         # The application may drop a stream without closing it, as after a `break`.
-        weakref.finalize(self, feed.close).atexit = False
+        self._finalizer = weakref.finalize(self, feed.close)
+        self._finalizer.atexit = False
 
     def get(self, timeout: float | None = None) -> Coroutine[Any, Any, T]:
         """Returns the next message, or raises `TimeoutError` after this many seconds.
@@ -337,6 +338,9 @@ class Stream(AsyncIterator[T]):
 
     async def _close(self, is_finished: bool) -> None:
         self._feed.close(asyncio.current_task() if is_finished else None)
+        # A finalizer would swallow the exception of a signal handler that happens to run in it.
+        self._finalizer.detach()
+
         if self._feed.is_releasing():
             await _wait(self._feed.inbox, self._feed.is_released)
         if is_finished:

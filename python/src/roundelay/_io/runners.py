@@ -135,6 +135,7 @@ def _run_inline(steps: Steps[T], idle: list[Loop]) -> T:
     except BaseException:
         # An exception from a signal handler may have left the loop in any state.
         loop.close()
+        steps.close()
         raise
 
     idle.append(loop)
