@@ -18,7 +18,9 @@ AGENTS = {"web1": "127.0.0.1:7464", "web2": "127.0.0.1:7465", "web3": "127.0.0.1
 #: The scripts that stand for the reader's own work.
 SCRIPTS = {
     "backup.sh": "echo saved",
+    "healthy.sh": "test ! -e unhealthy",
     "migrate.sh": "echo migrating; exec sleep 600",
+    "serve.sh": 'echo "serving with fencing token $ROUNDELAY_FENCE"; exec sleep 600',
     "start-helper.sh": "sleep 600 &",
 }
 #: Seconds that one step may take.

@@ -14,7 +14,7 @@ import pytest
 from processes import PROGRAM, ROOT, run, skip
 from transcripts import BLOCK, blocks, help_examples, help_text, is_same_output
 
-WITH_TRANSCRIPTS = ["README", "classic", "locks", "jobs", "messages", "values"]
+WITH_TRANSCRIPTS = ["README", "classic", "locks", "standby", "jobs", "messages", "values"]
 GUIDES = [*WITH_TRANSCRIPTS, "install", "concepts", "python", "rust", "library", "clients"]
 
 #: Terms of the internals, each with the guides that need it for a released interface.
@@ -45,7 +45,8 @@ def play(player: str, arguments: list[str], tmp_path: Path) -> None:
     (tmp_path / "bin/roundelay").symlink_to(PROGRAM)
     (tmp_path / "bin/python3").symlink_to(sys.executable)
     variables = [
-        f"PATH={tmp_path}/bin:{os.defpath}",
+        f"PATH={tmp_path}/bin:{Path(sys.executable).parent}:{os.defpath}",
+        f"PYTHONPATH={ROOT}/python/src",
         "USER=root",
         "ROUNDELAY_CONFIG=/dev/null",
         # With this lease, even an overloaded machine loses no lock.
