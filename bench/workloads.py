@@ -93,7 +93,7 @@ def publish(trial: Trial) -> Figures:
 
 
 def subscribers(trial: Trial, count: int) -> Figures:
-    """Uses bare gRPC calls, because the client would start a thread for each."""
+    """Uses bare gRPC calls, so that the figure does not depend on the version of the client."""
     group = Group(trial, 1)
     address = group.agents[0].address
     streams = []
