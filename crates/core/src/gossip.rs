@@ -20,9 +20,10 @@
 //! | `shared` | holds the data of all parts | settings, the `store` of rumors, the `neighbors` |
 //!
 //! `effects` and `digest` send messages and set timers for them. `prefix`, `hash_tree` and
-//! `sequences` contain plain algorithms.
+//! `sequences` contain plain algorithms. `block` lets one rumor carry several messages.
 
 mod anti_entropy;
+mod block;
 mod comparison;
 mod delivery;
 mod digest;
@@ -46,6 +47,8 @@ mod topic;
 mod types;
 mod usage;
 
+#[doc(hidden)]
+pub use block::Block;
 pub use membership::{Roster, SharedTables};
 pub use stamp::{Stamp, Version};
 pub use state::Gossip;

@@ -160,7 +160,13 @@ impl MessageId {
     /// Returns the id of the next message in the series.
     #[must_use]
     pub const fn next(self) -> Self {
-        Self::from_raw(self.series, self.number.wrapping_add(1))
+        self.after(1)
+    }
+
+    /// Returns the id that comes `distance` messages later in the series.
+    #[must_use]
+    pub const fn after(self, distance: u64) -> Self {
+        Self::from_raw(self.series, self.number.wrapping_add(distance))
     }
 }
 

@@ -135,6 +135,9 @@ impl Subject {
 
     fn of_gossip(message: &gossip::Message) -> Option<Self> {
         match message {
+            gossip::Message::Rumor(block) if block.count() > 1 => {
+                Some(Self::new(("rumors", block.origin, block.sequence, block.count()), 0))
+            }
             gossip::Message::Rumor(gossip::Rumor { origin, sequence, content, .. }) => {
                 let (Content::User { payload, .. } | Content::Piece { payload, .. }) = content
                 else {

@@ -21,6 +21,7 @@ use crate::id::{InstanceId, mix64};
 ///   In a large network, only the neighbours of a node react to its end.
 /// * 9: members exchange their values on request. Every node follows the group of its plan.
 ///   A loss keeps the messages that a survivor has delivered. A fixed member says that it has no log.
+///   A rumor can be a block of several messages.
 pub const CURRENT: u8 = 9;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -65,6 +66,9 @@ pub(crate) const ANSWERED_HASH: u8 = 9;
 
 /// The first rules under which a loss keeps the messages that a survivor has delivered (T12).
 pub const KEPT_ORDER: u8 = 9;
+
+/// The first rules under which a rumor can be a block of several messages.
+pub const BLOCKS: u8 = 9;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

@@ -12,6 +12,10 @@ impl Tally {
         self.0 += 1;
     }
 
+    pub(crate) fn add_many(&mut self, count: u64) {
+        self.0 += count;
+    }
+
     pub(crate) fn count(self) -> u64 {
         self.0
     }

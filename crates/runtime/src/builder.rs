@@ -223,7 +223,7 @@ impl Builder {
     pub fn subscribe_all(&mut self) -> Rumors {
         let mailbox = Arc::new(Mailbox::new(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX));
         self.options.rumor_mailboxes.push(Arc::clone(&mailbox));
-        Rumors { mailbox }
+        Rumors::of(mailbox)
     }
 
     /// Passes connections from clients, rather than peers, to the application, which can serve them on the node's

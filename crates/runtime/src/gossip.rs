@@ -1,7 +1,6 @@
 //! Gossip: methods of the node, and the streams that they return.
 
 use crate::{
-    batch::{self, Receipt},
     bounded_queue::Stopped,
     error::{PublishError, TopicError},
     mailbox::{Mailbox, Subscribers, Wanted},
@@ -14,15 +13,16 @@ use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{
     Name, NodeId,
-    gossip::{Gossip, Member, Origin, Topic},
+    gossip::{Block, Gossip, Member, Origin, Topic},
     id::MessageId,
     rules,
 };
 use std::{
+    future::poll_fn,
     ops::Range,
     pin::Pin,
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
@@ -224,12 +224,12 @@ impl Publisher<'_> {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
         let (reply, answer) = oneshot::channel();
-        self.push(Publication::Plain { payload, reply: Receipt::Single(reply) }).await?;
+        self.push(Publication::Plain { payload, reply }).await?;
 
         Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
     }
 
-    /// Like [`Publisher::enqueue`] for each payload, but faster. The future returns all their results.
+    /// Like [`Publisher::enqueue`] for each payload, but faster and with less memory. The future returns all their results.
     ///
     /// Each payload is a rumor of its own. The [id](Publisher::with_id) is that of the first, and the others get the
     /// following ones.
@@ -241,15 +241,30 @@ impl Publisher<'_> {
         &self,
         payloads: Vec<Bytes>,
     ) -> Result<impl Future<Output = Vec<Result<u64, PublishError>>> + use<>, PublishError> {
-        let publish = |payload, id, reply| Publish {
-            topic: self.topic.clone(),
-            id,
-            content: Publication::Plain { payload, reply },
-        };
-        let (requests, answer) = batch::requests(payloads, self.id, PublishError::Stopped, publish);
+        let limits = &self.node.shared().limits;
+        let bytes_max = limits.fragment_bytes.min(limits.rumor_bytes_max);
+        let mut requests = Vec::new();
+        let mut answers = Vec::new();
+        let mut id = self.id;
+
+        for (topic, payload) in Block::pack(&self.topic, &payloads, bytes_max) {
+            let count = topic.messages();
+            let (reply, answer) = oneshot::channel();
+            requests.push(Publish { topic, id, content: Publication::Plain { payload, reply } });
+            answers.push((answer, count));
+            id = id.map(|id| id.after(count));
+        }
+        drop(payloads);
         self.push_all(requests).await?;
 
-        Ok(async { answer.await.expect("a batch answers when it is dropped") })
+        Ok(async {
+            let mut results = Vec::new();
+            for (answer, count) in answers {
+                let first = answer.await.unwrap_or(Err(PublishError::Stopped));
+                results.extend((0..count).map(|index| Ok(first? + index)));
+            }
+            results
+        })
     }
 
     pub(crate) async fn push(&self, content: Publication) -> Result<(), PublishError> {
@@ -270,7 +285,7 @@ impl Publisher<'_> {
             return Err(PublishError::TooLarge { limit });
         }
 
-        let bytes = requests.as_ref().iter().map(|publish| publish.content.bytes()).sum();
+        let bytes = requests.as_ref().iter().map(Publish::queued_bytes).sum();
         let queued = self.node.requests().publications.push(requests, bytes);
         queued.await.map_err(|Stopped| PublishError::Stopped)
     }
@@ -322,13 +337,28 @@ impl Drop for Tracking {
 /// A stream of rumors. [`Node::subscribe_to`] has an example.
 #[derive(Debug)]
 pub struct Rumors {
-    pub(crate) mailbox: Arc<Mailbox<RumorItem>>,
+    mailbox: Arc<Mailbox<RumorItem>>,
+    /// A block that is partly read, and the index of its next message.
+    begun: Option<(Rumor, usize)>,
 }
 
 impl Rumors {
     fn new(topic: Option<Topic>, subscribers: &Subscribers<RumorItem>) -> Self {
         let wanted = topic.map(only_topic);
-        Self { mailbox: subscribers.subscribe(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX, wanted) }
+        Self::of(subscribers.subscribe(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX, wanted))
+    }
+
+    pub(crate) fn of(mailbox: Arc<Mailbox<RumorItem>>) -> Self {
+        Self { mailbox, begun: None }
+    }
+
+    /// Like [`Self::next`], but the rumor can be a [block](Rumor::block) of several messages.
+    #[doc(hidden)]
+    pub async fn next_block(&mut self) -> Option<Result<Rumor, Lagged>> {
+        if self.begun.is_some() {
+            return self.next().await;
+        }
+        poll_fn(|cx| self.mailbox.poll(cx)).await.map(Result::flatten)
     }
 
     /// Waits for the next rumor. Returns `None` after the node has stopped, and an error if rumors were missed.
@@ -340,8 +370,18 @@ impl Rumors {
 impl Stream for Rumors {
     type Item = Result<Rumor, Lagged>;
 
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.mailbox.poll(cx).map(|next| next.map(Result::flatten))
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let (rumor, index) = match self.begun.take() {
+            Some(begun) => begun,
+            None => match ready!(self.mailbox.poll(cx)).map(Result::flatten) {
+                Some(Ok(rumor)) if rumor.block().count() > 1 => (rumor, 0),
+                other => return Poll::Ready(other),
+            },
+        };
+
+        let message = rumor.message(index);
+        self.begun = (index + 1 < rumor.block().count()).then_some((rumor, index + 1));
+        Poll::Ready(Some(Ok(message)))
     }
 }
 

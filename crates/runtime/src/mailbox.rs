@@ -32,10 +32,17 @@ pub(crate) struct Mailbox<T> {
 }
 
 struct State<T> {
-    items: VecDeque<(T, usize)>,
+    items: VecDeque<Queued<T>>,
     bytes: usize,
     missed: u64,
     closed: bool,
+}
+
+struct Queued<T> {
+    item: T,
+    bytes: usize,
+    /// How many messages the reader misses with it.
+    count: u64,
 }
 
 impl<T> Mailbox<T> {
@@ -52,21 +59,20 @@ impl<T> Mailbox<T> {
     }
 
     /// Adds an item, and drops the oldest ones if there are too many. Does not wake the reader.
-    fn push(&self, item: T, bytes: usize) {
+    fn push(&self, item: T, bytes: usize, count: u64) {
         let mut state = lock(&self.state);
         if state.closed {
             return;
         }
 
-        state.items.push_back((item, bytes));
+        state.items.push_back(Queued { item, bytes, count });
         state.bytes = state.bytes.saturating_add(bytes);
         if let Some(load) = &self.load {
             load.fetch_add(bytes, Ordering::Relaxed);
         }
 
         while self.is_overfull(&state) {
-            self.pop(&mut state);
-            state.missed += 1;
+            state.missed += self.pop(&mut state).map_or(0, |dropped| dropped.count);
         }
     }
 
@@ -91,13 +97,13 @@ impl<T> Mailbox<T> {
         state.bytes > share && load.load(Ordering::Relaxed) > LOAD_MAX
     }
 
-    fn pop(&self, state: &mut State<T>) -> Option<T> {
-        let (item, bytes) = state.items.pop_front()?;
-        state.bytes -= bytes;
+    fn pop(&self, state: &mut State<T>) -> Option<Queued<T>> {
+        let queued = state.items.pop_front()?;
+        state.bytes -= queued.bytes;
         if let Some(load) = &self.load {
-            load.fetch_sub(bytes, Ordering::Relaxed);
+            load.fetch_sub(queued.bytes, Ordering::Relaxed);
         }
-        Some(item)
+        Some(queued)
     }
 
     /// Ends the stream after the remaining items.
@@ -115,7 +121,7 @@ impl<T> Mailbox<T> {
         }
 
         match self.pop(&mut state) {
-            Some(item) => Poll::Ready(Some(Ok(item))),
+            Some(queued) => Poll::Ready(Some(Ok(queued.item))),
             None if state.closed => Poll::Ready(None),
             None => {
                 // Registered under the mutex, so that no item can arrive unnoticed.
@@ -209,6 +215,11 @@ impl<T: Clone> Subscribers<T> {
 
     /// Adds an item to all mailboxes that want it. They share its size.
     pub(crate) fn push(&self, item: &T, bytes: usize) {
+        self.push_block(item, bytes, 1);
+    }
+
+    /// Like [`Self::push`], for an item that has `count` messages.
+    pub(crate) fn push_block(&self, item: &T, bytes: usize, count: u64) {
         let mut mailboxes = lock(&self.mailboxes);
         let readers = mailboxes.open.iter().filter(|reader| reader.wants(item)).count();
         let bytes = ITEM_BYTES + bytes / readers.max(1);
@@ -217,7 +228,7 @@ impl<T: Clone> Subscribers<T> {
         mailboxes.open.retain(|reader| {
             let Some(mailbox) = reader.mailbox.upgrade() else { return false };
             if reader.wants(item) {
-                mailbox.push(item.clone(), bytes);
+                mailbox.push(item.clone(), bytes, count);
             }
             true
         });
@@ -263,7 +274,7 @@ mod tests {
     #[test]
     fn slow_reader_learns_what_it_missed() {
         let mailbox = Mailbox::new(3, 100);
-        (0..5).for_each(|n| mailbox.push(n, 1));
+        (0..5).for_each(|n| mailbox.push(n, 1, 1));
         assert_eq!(drain(&mailbox), [Err(Lagged(2)), Ok(2), Ok(3), Ok(4)]);
         assert_eq!(take(&mailbox), Poll::Pending);
     }
@@ -271,12 +282,12 @@ mod tests {
     #[test]
     fn one_item_always_fits() {
         let mailbox = Mailbox::new(100, 10);
-        mailbox.push('a', 6);
-        mailbox.push('b', 6);
+        mailbox.push('a', 6, 1);
+        mailbox.push('b', 6, 5);
         assert_eq!(take(&mailbox), Poll::Ready(Some(Err(Lagged(1)))));
 
-        mailbox.push('c', 60);
-        assert_eq!(drain(&mailbox), [Err(Lagged(1)), Ok('c')]);
+        mailbox.push('c', 60, 1);
+        assert_eq!(drain(&mailbox), [Err(Lagged(5)), Ok('c')]);
     }
 
     #[test]

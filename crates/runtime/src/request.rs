@@ -126,13 +126,21 @@ pub(crate) struct Publish {
 pub(crate) enum Publication {
     Plain {
         payload: Bytes,
-        reply: Receipt<PublishError>,
+        reply: Reply<u64, PublishError>,
     },
     /// The new value of the topic, or None to remove it.
     Value {
         payload: Option<Bytes>,
         reply: Reply<u64, RetainError>,
     },
+}
+
+impl Publish {
+    /// Its share of the queue, which has room for about as many messages in blocks as single ones.
+    pub(crate) fn queued_bytes(&self) -> usize {
+        let further = self.topic.messages() as usize - 1;
+        self.content.bytes().max(further * (PAYLOAD_BYTES_MAX / REQUESTS_MAX))
+    }
 }
 
 impl Publication {

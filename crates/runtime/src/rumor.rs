@@ -4,10 +4,10 @@ use crate::limits::RUMOR_BYTES_MAX;
 use bytes::Bytes;
 use roundelay_core::{
     InstanceId,
-    gossip::{Heard, Stamp, Topic},
+    gossip::{Block, Heard, Stamp, Topic},
 };
 
-/// How many rumors a subscriber may leave unread before it lags.
+/// How many rumors a subscriber may leave unread before it lags. A block counts once.
 pub(crate) const UNREAD_RUMORS_MAX: usize = 65_536;
 /// How many bytes of rumors a subscriber may leave unread before it lags.
 pub(crate) const UNREAD_RUMOR_BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX;
@@ -34,6 +34,21 @@ impl Rumor {
     /// passed on the rumor.
     pub fn stamp(&self) -> Stamp {
         self.topic.stamp().copied().unwrap_or_default()
+    }
+
+    /// Returns the messages in a rumor from [`Rumors::next_block`](crate::Rumors::next_block).
+    #[doc(hidden)]
+    pub fn block(&self) -> Block<'_> {
+        Block::of(&self.topic, &self.payload)
+    }
+
+    /// Returns one of them as a rumor of its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn message(&self, index: usize) -> Self {
+        let (topic, payload) = self.block().message(index);
+        let sequence = self.sequence + index as u64;
+        Self { origin: self.origin.clone(), sequence, topic, payload, ..*self }
     }
 }
 

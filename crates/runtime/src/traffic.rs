@@ -80,9 +80,14 @@ impl Counters {
     }
 
     pub(crate) fn count(&self, message: &Message, recipients: u64) {
+        let copies = match message {
+            Message::Gossip(message) => message.block().map_or(1, gossip::Rumor::count),
+            _ => 1,
+        };
+
         let counter = self.counter_of(message);
         // Only the driver writes, so this needs no atomic addition.
-        counter.store(counter.load(Relaxed) + recipients, Relaxed);
+        counter.store(counter.load(Relaxed) + copies * recipients, Relaxed);
     }
 
     fn counter_of(&self, message: &Message) -> &AtomicU64 {

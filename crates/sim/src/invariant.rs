@@ -59,6 +59,7 @@ pub(crate) use branches::Branches;
 pub(crate) use exclusion::may_share;
 
 use crate::{sim::Step, system::SystemUnderTest};
+use bytes::Bytes;
 use roundelay_core::{
     gossip::{self, Origin, Topic},
     id::{InstanceId, NodeId},
@@ -100,15 +101,15 @@ impl<'a> Seen<'a> {
     }
 
     /// Returns the ticket, the topic and the payload of a request for a rumor. A change of a value is one, too.
-    fn publication(self) -> Option<(u64, &'a Topic, &'a [u8])> {
+    fn publication(self) -> Option<(u64, &'a Topic, Bytes)> {
         let Self::Input(Input::Command(command)) = self else { return None };
 
         match command {
             stack::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }) => {
-                Some((*ticket, topic, payload))
+                Some((*ticket, topic, payload.clone()))
             }
             stack::Command::Values(values::Command::Set { ticket, topic, payload }) => {
-                Some((*ticket, topic, payload.as_deref().unwrap_or_default()))
+                Some((*ticket, topic, payload.clone().unwrap_or_default()))
             }
             _ => None,
         }

@@ -4,7 +4,9 @@ use crate::cron::{Caller, Cron};
 use bytes::Bytes;
 use core::time::Duration;
 use roundelay_core::{
-    detector, gossip, multicast, rules,
+    detector, gossip,
+    id::hash64,
+    multicast, rules,
     stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Wait},
@@ -28,7 +30,7 @@ pub enum Task {
     Job(Duration),
     /// Send a totally ordered message of this size.
     Send(usize),
-    /// Publish a rumor of this size.
+    /// Publish a rumor of this size. Some small ones are blocks of several messages.
     Publish(usize),
     /// Change a value.
     Set {
@@ -221,9 +223,9 @@ impl Application {
                 })
             }
             Task::Publish(bytes) => {
-                let payload = self.text(bytes);
                 let topic =
                     gossip::Topic::new(["default", "odd"][ticket as usize % 2]).expect("a topic");
+                let (topic, payload) = block_of(&topic, &self.text(bytes));
                 Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
             }
         };
@@ -251,6 +253,20 @@ impl Application {
         });
         text.into()
     }
+}
+
+/// Cuts a small text into a block of any length, which the text decides. Short blocks are the most frequent.
+fn block_of(topic: &gossip::Topic, text: &Bytes) -> (gossip::Topic, Bytes) {
+    if text.len() > gossip::PIECE_BYTES_MIN {
+        return (topic.clone(), text.clone());
+    }
+
+    let [length, halvings, ..] = hash64(text).to_le_bytes();
+    let count = 1 + (usize::from(length) >> (halvings % 16));
+    let end = |index| text.len() * index / count;
+    let messages: Vec<_> = (0..count).map(|index| text.slice(end(index)..end(index + 1))).collect();
+
+    gossip::Block::pack(topic, &messages, text.len()).next().expect("there is a message")
 }
 
 pub(crate) fn acquire(lock: LockName, ticket: u64, access: Access, wait: Wait) -> Command {

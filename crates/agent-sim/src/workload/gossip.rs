@@ -2,17 +2,20 @@
 
 use super::user::{Answer, User, index_of};
 use crate::{
+    fleet::calls,
     judge::{Excuse, Fact, Judge},
     secs, trace,
 };
-use roundelay_client::{Error, Event};
+use futures_util::stream;
+use roundelay_client::{Error, Event, api::v1};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     rc::{Rc, Weak},
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The time that a machine gets to catch up in an audit. It is shorter if only excused writes are missing.
 const AUDIT_MAX: Duration = secs(40);
@@ -28,7 +31,7 @@ pub(super) struct Gossip {
     judge: Rc<Judge>,
     kind: Kind,
     has_wrong_clocks: bool,
-    /// Each write has a topic of its own, so that no later one hides its loss.
+    /// Each value has a topic of its own, so that no later one hides its loss.
     writes: RefCell<Vec<Write>>,
     /// The open subscription of each machine.
     subscriptions: RefCell<BTreeMap<String, Weak<RefCell<Subscription>>>>,
@@ -62,7 +65,8 @@ impl Gossip {
         }
     }
 
-    pub(super) async fn write(&self, user: &mut User) {
+    /// Returns the index of a new write.
+    fn begin(&self, user: &User) -> usize {
         let index = self.writes.borrow().len();
         self.writes.borrow_mut().push(Write {
             origin: user.machine.clone(),
@@ -71,7 +75,15 @@ impl Gossip {
             readers: BTreeMap::new(),
             is_missed: false,
         });
+        index
+    }
 
+    pub(super) async fn write(&self, user: &mut User) {
+        if self.kind == Kind::Message && user.dice.one_in(6) {
+            return self.write_batch(user).await;
+        }
+
+        let index = self.begin(user);
         let topic = self.topic(index);
         let written = match self.kind {
             Kind::Message => user.limited().publish(&topic, index.to_string()).await,
@@ -80,6 +92,33 @@ impl Gossip {
 
         self.writes.borrow_mut()[index].answer = Answer::of(&topic, &written.map(drop));
         self.check_refusal(index);
+    }
+
+    /// Publishes several messages together, as a pipe does. Most batches are short, and some exceed one block.
+    async fn write_batch(&self, user: &mut User) {
+        let further = user.dice.below(300) >> user.dice.below(9);
+        let first = self.begin(user);
+        for _ in 0..=further {
+            self.begin(user);
+        }
+        let end = self.writes.borrow().len();
+
+        let answered = timeout(secs(8), self.publish_all(first..end)).await;
+        trace::note(format!("{} to {end}: {answered:?}", self.topic(first)));
+    }
+
+    async fn publish_all(&self, mut indexes: Range<usize>) -> anyhow::Result<()> {
+        let payloads = indexes.clone().map(|index| index.to_string().into()).collect();
+        let batch =
+            v1::PublishBatch { topic: self.topic(indexes.start), payloads, ..<_>::default() };
+        let mut answers = calls().await?.publish_stream(stream::iter([batch])).await?.into_inner();
+
+        while let Some(answer) = answers.message().await? {
+            for index in indexes.by_ref().take(answer.sequences.len()) {
+                self.writes.borrow_mut()[index].answer = Answer::Confirmed(trace::now());
+            }
+        }
+        Ok(())
     }
 
     /// Subscribes, until the stream fails.
@@ -104,14 +143,15 @@ impl Gossip {
                 continue;
             }
 
-            self.note_read(index_of(&message.payload), user);
-            if let Some(first) = seen.insert(message.topic.clone(), trace::now()) {
+            let index = index_of(&message.payload);
+            self.note_read(index, user);
+            if let Some(first) = seen.insert(self.topic(index), trace::now()) {
                 // It may come again if no running agent has the first copy.
                 let has_ended =
                     self.has_since(first, &user.machine, &[Fact::Stopped, Fact::Crashed]);
                 let excuse = has_ended.then_some(Excuse::FirstCopyForgotten);
                 self.judge
-                    .fail_unless(excuse, format!("a subscriber gets {} twice", message.topic));
+                    .fail_unless(excuse, format!("a subscriber gets {} twice", self.topic(index)));
             }
         }
         Ok(())

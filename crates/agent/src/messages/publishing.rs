@@ -138,9 +138,9 @@ impl Publisher {
         payload: &Bytes,
     ) -> Result<Option<u64>, Status> {
         let is_new = self.id.as_ref().is_none_or(|id| id.is_new);
-        let sequence = |first: &Entry| {
-            let is_same = first.payload == payload && first.retention() == self.retention;
-            is_same.then_some(first.sequence).ok_or_else(other_content)
+        let sequence = |first: Entry<'_>| {
+            let is_same = first.payload() == payload && first.retention() == self.retention;
+            is_same.then_some(first.sequence()).ok_or_else(other_content)
         };
 
         id.filter(|_| !is_new).and_then(|id| self.messages.rumors.find(id, sequence)).transpose()

@@ -1,11 +1,11 @@
 //! The last rumors in the order of their arrival, and the current values. Subscribers read them at their own pace.
 
 mod copies;
+mod entry;
 mod stored;
 
-pub(crate) use stored::{
-    AGE_MAX, Entry, Now, Retention, Stored, time_of, with_stamp, with_version,
-};
+pub(crate) use entry::{AGE_MAX, Entry, Now, Retention, time_of, with_stamp, with_version};
+pub(crate) use stored::Stored;
 
 use crate::{group::GroupState, message_log::follows};
 use futures_util::FutureExt as _;
@@ -62,7 +62,7 @@ impl RumorLog {
 
         loop {
             tokio::select! {
-                rumor = inputs.rumors.next() => {
+                rumor = inputs.rumors.next_block() => {
                     let Some(rumor) = rumor else { break };
                     self.add_waiting(rumor.ok(), &mut inputs.rumors);
                     tokio::task::yield_now().await;
@@ -111,7 +111,7 @@ impl RumorLog {
     }
 
     /// Examines the first rumor with this id.
-    pub(super) fn find<T>(&self, id: MessageId, examine: impl FnOnce(&Entry) -> T) -> Option<T> {
+    pub(super) fn find<T>(&self, id: MessageId, examine: impl FnOnce(Entry<'_>) -> T) -> Option<T> {
         self.stored.borrow().first_with(id, Now::read()).map(examine)
     }
 
@@ -150,7 +150,7 @@ impl RumorLog {
 
     /// Adds the rumors that have arrived. Those that the node has dropped are found by `settle`.
     fn add_waiting(&self, first: Option<Rumor>, rumors: &mut Rumors) {
-        let waiting = std::iter::from_fn(|| rumors.next().now_or_never()?).flatten();
+        let waiting = std::iter::from_fn(|| rumors.next_block().now_or_never()?).flatten();
         let now = Now::read();
         self.update(|stored| {
             first.into_iter().chain(waiting).for_each(|rumor| stored.add(rumor, now));

@@ -138,18 +138,18 @@ impl Place {
         };
 
         let is_wanted =
-            |entry: &Entry| topics.as_ref().is_none_or(|it| it.matches(entry.topic.as_str()));
-        let is_unfinished = |entry: &&Entry| {
-            !entry.is_passed_by(cursor) && is_wanted(entry) && !entry.is_repetition
+            |entry: &Entry<'_>| topics.as_ref().is_none_or(|it| it.matches(entry.topic().as_str()));
+        let is_unfinished = |entry: &Entry<'_>| {
+            !entry.is_passed_by(cursor) && is_wanted(entry) && !entry.block.is_repetition
         };
         let mut entries = rumors.starting_at(0).map(|(_, entry)| entry);
         let examined = entries.by_ref().rev().take(EXAMINED_MAX).filter(is_unfinished);
-        let mut times: Vec<u64> = examined.map(|entry| entry.time_ms).collect();
+        let mut times: Vec<u64> = examined.map(|entry| entry.block.time_ms).collect();
 
         // Of a longer backlog, only the oldest message matters.
         let is_longer = entries.next_back().is_some_and(|entry| !entry.is_passed_by(cursor));
         let oldest = if is_longer { entries.find(is_unfinished) } else { None };
-        times.extend(oldest.map(|entry| entry.time_ms));
+        times.extend(oldest.map(|entry| entry.block.time_ms));
 
         let count = times.len() as u64;
         Lag { count, at_least: oldest.is_some(), since_ms: times.into_iter().min() }

@@ -286,17 +286,17 @@ impl Subscription {
     }
 
     /// Handles the next entry. Returns false if it has to wait for the next event.
-    fn examine(&mut self, number: u64, entry: &Entry, log: &Stored) -> bool {
+    fn examine(&mut self, number: u64, entry: Entry<'_>, log: &Stored) -> bool {
         let (instance, sequences) = entry.place();
         let is_too_old = self
             .cursor
             .since_ms
             .is_some_and(|since| entry.fetched_from_ms().is_some_and(|ms| ms < since));
-        let is_wanted = is_wanted(self.topics.as_ref(), &entry.topic) && !is_too_old;
+        let is_wanted = is_wanted(self.topics.as_ref(), entry.topic()) && !is_too_old;
         let is_fifo = self.is_fifo;
 
         let passed = self.passed(instance, log);
-        if passed.contains(&entry.sequence) {
+        if passed.contains(&entry.sequence()) {
             self.recall_copy(entry, log);
             return true;
         }
@@ -313,11 +313,11 @@ impl Subscription {
     }
 
     /// Adds a rumor to the event, unless the subscriber has had it in another form. Returns false if the event is full.
-    fn deliver(&mut self, entry: &Entry, log: &Stored) -> bool {
+    fn deliver(&mut self, entry: Entry<'_>, log: &Stored) -> bool {
         if self.is_old_value(entry, log) {
             self.has_moved = true;
         } else if self.has_passed_copy(entry, log) {
-            self.cursor.copies.insert((entry.origin.instance, entry.sequences().start));
+            self.cursor.copies.insert((entry.instance(), entry.sequences().start));
             self.note_value(entry);
             self.has_moved = true;
         } else if self.prefers_table(entry, log) {
@@ -329,7 +329,7 @@ impl Subscription {
             return false;
         }
 
-        self.passed(entry.origin.instance, log).insert(entry.sequences());
+        self.passed(entry.instance(), log).insert(entry.sequences());
         true
     }
 
@@ -344,7 +344,7 @@ impl Subscription {
     }
 
     /// Whether the publisher has repeated this message, and the subscriber has passed it at another place.
-    fn has_passed_copy(&self, entry: &Entry, log: &Stored) -> bool {
+    fn has_passed_copy(&self, entry: Entry<'_>, log: &Stored) -> bool {
         log.copies_of(entry).iter().any(|(instance, sequences)| {
             self.cursor.passed.get(instance).is_some_and(|it| it.contains(&sequences.start))
                 && !self.cursor.copies.contains(&(*instance, sequences.start))

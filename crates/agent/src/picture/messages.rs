@@ -88,16 +88,16 @@ pub(super) fn describe(
 fn recent_topics(rumors: &Stored) -> Vec<Line> {
     let mut last = BTreeMap::new();
     for (_, entry) in rumors.starting_at(0).rev().take(RECENT_MAX) {
-        last.entry(&entry.topic).or_insert(entry);
+        last.entry(entry.topic()).or_insert(entry);
     }
 
     let mut last: Vec<_> = last.into_values().collect();
-    last.sort_by_key(|entry| Reverse(entry.time_ms));
+    last.sort_by_key(|entry| Reverse(entry.block.time_ms));
     let lines = last.into_iter().take(LINES_MAX + 1).map(|entry| Line {
-        topic: entry.topic.to_string(),
-        origin: entry.origin.name.clone(),
-        time_ms: entry.time_ms,
-        text: beginning(&entry.payload),
+        topic: entry.topic().to_string(),
+        origin: entry.block.origin.name.clone(),
+        time_ms: entry.block.time_ms,
+        text: beginning(entry.payload()),
     });
     lines.collect()
 }

@@ -73,7 +73,7 @@ impl Delivery {
         }
 
         cx.emit(Event::Heard(heard));
-        self.tracking.on_delivered((origin, sequence), shared, cx);
+        self.tracking.on_delivered(rumor, shared, cx);
     }
 
     /// Enables or disables the second delivery in the order of publication.

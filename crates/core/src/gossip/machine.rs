@@ -194,17 +194,36 @@ impl Gossip {
     /// Handles a pushed or requested rumor. A level below [`LEVELS`] delegates it to this node.
     fn on_rumor(&mut self, from: NodeId, rumor: Rumor, level: u8, cx: &mut Cx<'_>) {
         let Rumor { origin, sequence, .. } = rumor;
+        let last = rumor.last();
         if !self.shared.is_valid(&rumor) || !self.shared.store.has_room_for(origin) {
             return self.shared.ignore();
         }
 
         self.name_stream(origin, cx);
-        self.shared.note_has(from, origin, sequence);
+        self.shared.note_has(from, origin, sequence, last);
 
-        if self.shared.store.knows(origin, sequence) && !cx.has(Mutation::NoDeduplication) {
-            self.on_duplicate(from, &rumor, level, cx);
-        } else if self.shared.store.admits(&rumor) {
-            self.on_new_rumor(from, &rumor, level, cx);
+        if sequence == last {
+            return self.on_part(from, &rumor, level, cx);
+        }
+
+        // A repair or an earlier version may have brought some messages of this block.
+        let mut first = sequence;
+        while first <= last {
+            let part = rumor.part(first..=last.min(self.shared.store.last_like(origin, first)));
+            self.on_part(from, &part, level, cx);
+            first += part.count();
+        }
+    }
+
+    /// Handles a valid rumor whose messages are all known, or all unknown.
+    fn on_part(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
+        // A rumor can arrive over several paths. Suppose A pushes it to B and C, and B forwards it
+        // to C. If C took the second copy as new, it would deliver and forward the rumor again.
+        let is_known = self.shared.store.knows(rumor.origin, rumor.sequence);
+        if is_known && !cx.has(Mutation::NoDeduplication) {
+            self.on_duplicate(from, rumor, level, cx);
+        } else if self.shared.store.admits(rumor) {
+            self.on_new_rumor(from, rumor, level, cx);
         }
         // A rumor without room stays unknown, so neighbours will announce it again.
     }
@@ -229,9 +248,9 @@ impl Gossip {
     fn on_new_rumor(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
         let Self { forwarding, delivery, repair, membership, shared, .. } = self;
         let Rumor { origin, sequence, .. } = *rumor;
-        let arrival = repair.on_arrival(origin, sequence, from);
+        let arrival = repair.on_arrival(rumor, from);
         let is_repaired = level == LEVELS && arrival.asked.contains(&from);
-        shared.counters.received.add();
+        shared.counters.received.add_many(rumor.count());
 
         let retained = Retained {
             from: Some(from),
@@ -247,10 +266,8 @@ impl Gossip {
         delivery.deliver_if_named(rumor, shared, cx);
 
         if is_repaired {
-            shared.counters.repaired.add();
-            if rumor.begins_user_message() {
-                shared.counters.user_repaired.add();
-            }
+            shared.counters.repaired.add_many(rumor.count());
+            shared.counters.user_repaired.add_many(rumor.user_messages());
 
             repair.on_answer(from, arrival.request, rumor, cx);
             if membership.as_ref().is_none_or(|it| it.announces_repairs(cx.now())) {
@@ -269,16 +286,17 @@ impl Gossip {
 
     fn on_duplicate(&mut self, from: NodeId, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
         let Self { forwarding, repair, membership, shared, .. } = self;
-        shared.counters.duplicates.add();
-        if rumor.begins_user_message() {
-            shared.counters.user_duplicates.add();
-        }
+        shared.counters.duplicates.add_many(rumor.count());
+        shared.counters.user_duplicates.add_many(rumor.user_messages());
 
         let mut was_requested = false;
         if let Some(retained) = shared.store.get_mut(rumor.origin, rumor.sequence) {
             if level < retained.level {
                 // The first copy came by repair or a wrong table, and covered fewer members.
-                retained.level = level;
+                // If this one comes in parts, all of them are forwarded.
+                if rumor.last() == retained.rumor.last() {
+                    retained.level = level;
+                }
                 forwarding.forward(rumor, level, membership.as_mut(), shared, cx);
                 return;
             }

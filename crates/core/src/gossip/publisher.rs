@@ -1,7 +1,7 @@
 //! Publishes the rumors of this node, large ones in chunks.
 
 use super::{
-    Content, Event, Refusal, Rumor, Ticket, Topic,
+    Block, Content, Event, Refusal, Rumor, Ticket, Topic,
     anti_entropy::CONFIRMATION_INTERVAL,
     delivery::Delivery,
     effects::Cx,
@@ -79,7 +79,11 @@ impl Publisher {
         cx: &mut Cx<'_>,
     ) {
         let shared = &mut *outlet.shared;
-        if payload.len() > shared.config.rumor_bytes_max {
+        // Only a single message can be cut into chunks.
+        let block = Block::of(&topic, &payload);
+        let fits =
+            block.count() == 1 || block.is_valid() && payload.len() <= shared.config.piece_bytes;
+        if !fits || block.largest() > shared.config.rumor_bytes_max {
             return cx.emit(Event::Refused { ticket, reason: Refusal::TooLarge });
         }
         if !self.is_started || !self.accepts_rumors(&shared.store) {

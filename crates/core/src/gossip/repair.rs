@@ -140,8 +140,8 @@ impl Repair {
     // ---- Rumors that arrive ----
 
     /// A new rumor has arrived, requested or not. Returns what was done to get it.
-    pub(super) fn on_arrival(&mut self, origin: Origin, sequence: u64, from: NodeId) -> Arrival {
-        self.missing.arrive(origin, sequence, from)
+    pub(super) fn on_arrival(&mut self, rumor: &Rumor, from: NodeId) -> Arrival {
+        self.missing.arrive(rumor, from)
     }
 
     /// A requested rumor has arrived. `request` is the number of the request, if it is still open.
@@ -152,7 +152,7 @@ impl Repair {
         rumor: &Rumor,
         cx: &mut Cx<'_>,
     ) {
-        let can_request = self.missing.on_answer(from, request, rumor.payload_bytes(), cx.now());
+        let can_request = self.missing.on_answer(from, request, rumor, cx.now());
         if can_request {
             self.arm(cx);
         }

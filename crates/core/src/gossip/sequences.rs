@@ -146,7 +146,7 @@ impl SequenceSet {
         missing
     }
 
-    fn ranges(&self) -> impl Iterator<Item = (u64, u64)> {
+    pub(super) fn ranges(&self) -> impl Iterator<Item = (u64, u64)> {
         let prefix = self.up_to.checked_sub(1).map(|last| (0, last));
         prefix.into_iter().chain(self.beyond.iter().copied())
     }

@@ -1,7 +1,7 @@
 //! The data that all parts work on: the settings, the rumors and the neighbours.
 
 use super::{
-    Config, Content, Have, Neighbors, Origin, Rumor, Strategy, Timer,
+    Block, Config, Content, Have, Neighbors, Origin, Rumor, Strategy, Timer,
     effects::Cx,
     neighbors::{Neighbor, NeighborTable},
     sequences::SequenceSet,
@@ -67,8 +67,11 @@ impl Shared {
     pub(super) fn is_valid(&self, rumor: &Rumor) -> bool {
         let has_valid_content = match &rumor.content {
             Content::Record { name } => rumor.sequence == 0 && name.id() == rumor.origin.node,
-            Content::User { payload, .. } => {
-                rumor.sequence > 0 && payload.len() <= self.config.rumor_bytes_max
+            Content::User { topic, payload } => {
+                let block = Block::of(topic, payload);
+                rumor.sequence > 0
+                    && block.is_valid()
+                    && block.largest() <= self.config.rumor_bytes_max
             }
             Content::Piece { index, count, payload, .. } => {
                 let count_max = self.config.rumor_bytes_max.div_ceil(self.config.piece_bytes);
@@ -79,7 +82,7 @@ impl Shared {
             }
         };
 
-        has_valid_content && self.is_valid_number(rumor.origin, rumor.sequence)
+        has_valid_content && self.is_valid_number(rumor.origin, rumor.last())
     }
 
     /// Whether a rumor with this number can exist. No peer can know unpublished own rumors.
@@ -121,14 +124,14 @@ impl Shared {
         }
     }
 
-    /// Notes that a neighbour has this rumor.
-    pub(super) fn note_has(&mut self, from: NodeId, origin: Origin, sequence: u64) {
+    /// Notes that a neighbour has these rumors.
+    pub(super) fn note_has(&mut self, from: NodeId, origin: Origin, first: u64, last: u64) {
         if let Some(has) = self.neighbors.stream_mut(from, origin, self.config.origins_max) {
-            has.insert(sequence, sequence);
+            has.insert(first, last);
         }
 
         if origin == self.own {
-            self.store.confirm_one(sequence);
+            self.store.confirm_range(first, last);
         }
     }
 

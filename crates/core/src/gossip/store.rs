@@ -1,4 +1,6 @@
 //! What a node knows of every stream, and the rumors that it retains for others.
+//!
+//! Each index has one entry per [block](super::Block), under its first number.
 
 mod expiry;
 mod incomplete;
@@ -26,9 +28,9 @@ use reserve::Reserve;
 pub(super) use stream::{Answer, Overdue, RUMOR_COST, Retained};
 use stream::{Stream, cost};
 
-/// The additional memory that a retained rumor takes in the structures of the store.
+/// The additional memory that a retained block takes in the structures of the store.
 const INDEX_BYTES: usize = 320;
-/// This many rumors are exempt from [`INDEX_BYTES`], so that a small limit leaves room for repair.
+/// This many blocks are exempt from [`INDEX_BYTES`], so that a small limit leaves room for repair.
 const INDEXED_FREE: usize = 4096;
 
 /// How much of a large rumor is sent before a neighbour confirms some of it.
@@ -61,14 +63,16 @@ pub(super) struct Store {
     expires_at: Time,
     /// Own rumors that no neighbour has confirmed. They are never dropped.
     unconfirmed: BTreeSet<u64>,
+    unconfirmed_messages: usize,
     unconfirmed_bytes: usize,
     /// Streams that have rumors but no record, and since when. These rumors are held back, and not
     /// dropped.
     unnamed: BTreeMap<Origin, Time>,
     held_bytes: usize,
     incomplete: IncompleteRumors,
-    /// The number and the cost of all retained rumors, without records.
+    /// The messages, the blocks and the cost of all retained rumors, without records.
     retained: usize,
+    retained_blocks: usize,
     retained_bytes: usize,
     /// The hashes of all streams that are compared, except for the changes since the last call of
     /// [`Self::hashes`].
@@ -91,11 +95,13 @@ impl Store {
             reserve: Reserve::new(config),
             expires_at: Time::ZERO,
             unconfirmed: BTreeSet::new(),
+            unconfirmed_messages: 0,
             unconfirmed_bytes: 0,
             unnamed: BTreeMap::new(),
             held_bytes: 0,
             incomplete: IncompleteRumors::new(config.piece_bytes),
             retained: 0,
+            retained_blocks: 0,
             retained_bytes: 0,
             hashes: HashTree::default(),
             changed: Vec::new(),
@@ -106,6 +112,12 @@ impl Store {
 
     pub(super) fn knows(&self, origin: Origin, sequence: u64) -> bool {
         self.streams.get(&origin).is_some_and(|stream| stream.known.contains(sequence))
+    }
+
+    /// The last number that is in the same retained block as this one, or else equally known or unknown.
+    pub(super) fn last_like(&self, origin: Origin, sequence: u64) -> u64 {
+        let Some(stream) = self.streams.get(&origin) else { return u64::MAX };
+        stream.get(sequence).map_or_else(|| stream.known.span(sequence).1, |it| it.rumor.last())
     }
 
     /// Whether this stream has rumors, but not its record.
@@ -151,7 +163,8 @@ impl Store {
 
             let is_held = self.unnamed.remove(origin).is_some();
             for retained in stream.user_rumors() {
-                self.retained -= 1;
+                self.retained -= retained.rumor.count() as usize;
+                self.retained_blocks -= 1;
                 self.retained_bytes -= cost(&retained.rumor);
                 self.reserve.note_dropped(&retained.rumor);
                 if is_held {
@@ -235,24 +248,27 @@ impl Store {
     /// Adds an unknown rumor that [`Self::admits`]. Returns whether it is the first of its stream.
     pub(super) fn insert(&mut self, retained: Retained) -> bool {
         let Rumor { origin, sequence, .. } = retained.rumor;
+        let messages = retained.rumor.count() as usize;
         let bytes = cost(&retained.rumor);
         self.make_room_for(origin);
 
         let stream = self.streams.entry(origin).or_default();
         let is_first = stream.known.end() == 0;
-        let added = stream.known.insert(sequence, sequence);
+        let added = stream.known.insert(sequence, retained.rumor.last());
         assert!(added, "the caller has checked that there is room");
         stream.change(origin, &mut self.changed);
 
         match &retained.rumor.content {
             Content::Record { name } => stream.name = Some(name.clone()),
             Content::User { .. } | Content::Piece { .. } => {
-                self.retained += 1;
+                self.retained += messages;
+                self.retained_blocks += 1;
                 self.retained_bytes += bytes;
                 self.reserve.note_stored(&retained.rumor);
 
                 if origin == self.own {
                     self.unconfirmed.insert(sequence);
+                    self.unconfirmed_messages += messages;
                     self.unconfirmed_bytes += bytes;
                 } else if stream.name.is_none() {
                     self.unnamed.entry(origin).or_insert(retained.arrived);
@@ -308,9 +324,9 @@ impl Store {
         rumors
     }
 
-    /// The memory of this number of rumors, which cost `bytes` together.
-    fn memory(rumors: usize, bytes: usize) -> usize {
-        bytes + rumors.saturating_sub(INDEXED_FREE) * INDEX_BYTES
+    /// The memory of this number of blocks, which cost `bytes` together.
+    fn memory(blocks: usize, bytes: usize) -> usize {
+        bytes + blocks.saturating_sub(INDEXED_FREE) * INDEX_BYTES
     }
 
     /// Marks rumors that no neighbour retains as known, if there is room.
@@ -385,40 +401,34 @@ impl Store {
 
     /// Notes that a neighbour has these own rumors.
     pub(super) fn confirm(&mut self, sequences: &SequenceSet) {
-        let rest = self.unconfirmed.split_off(&sequences.up_to());
-        let mut confirmed = core::mem::replace(&mut self.unconfirmed, rest);
-        for (first, last) in sequences.beyond() {
-            confirmed.extend(self.unconfirmed.range(first..=last));
-        }
-
-        for sequence in confirmed {
-            self.unconfirmed.remove(&sequence);
-            self.make_droppable(sequence);
-        }
-    }
-
-    /// Notes that a neighbour has this own rumor.
-    pub(super) fn confirm_one(&mut self, sequence: u64) {
-        if self.unconfirmed.remove(&sequence) {
-            self.make_droppable(sequence);
+        for (first, last) in sequences.ranges() {
+            self.confirm_range(first, last);
         }
     }
 
     /// Notes that a neighbour has all own rumors.
     pub(super) fn confirm_all(&mut self) {
-        for sequence in core::mem::take(&mut self.unconfirmed) {
-            self.make_droppable(sequence);
+        self.confirm_range(0, u64::MAX);
+    }
+
+    /// Notes that a neighbour has a range of own rumors. A block is dropped as a whole, so it stays unconfirmed
+    /// unless the range has all its messages.
+    pub(super) fn confirm_range(&mut self, first: u64, last: u64) {
+        while let Some(&sequence) = self.unconfirmed.range(first..=last).next() {
+            let rumor = &self.streams[&self.own].retained[&sequence].rumor;
+            if rumor.last() > last {
+                break;
+            }
+
+            self.unconfirmed.remove(&sequence);
+            self.unconfirmed_messages -= rumor.count() as usize;
+            self.unconfirmed_bytes -= cost(rumor);
+            self.droppable.push_back((self.own, sequence));
         }
     }
 
-    fn make_droppable(&mut self, sequence: u64) {
-        let retained = self.get(self.own, sequence).expect("unconfirmed rumors are retained");
-        self.unconfirmed_bytes -= cost(&retained.rumor);
-        self.droppable.push_back((self.own, sequence));
-    }
-
     pub(super) fn unconfirmed(&self) -> usize {
-        self.unconfirmed.len()
+        self.unconfirmed_messages
     }
 
     pub(super) fn first_unconfirmed(&self) -> Option<u64> {
@@ -453,7 +463,7 @@ impl Store {
     // ---- Look-ups ----
 
     pub(super) fn get(&self, origin: Origin, sequence: u64) -> Option<&Retained> {
-        self.streams.get(&origin)?.retained.get(&sequence).map(|retained| &**retained)
+        self.streams.get(&origin)?.get(sequence)
     }
 
     /// Stops rumor mongering from pushing a rumor.
@@ -464,7 +474,7 @@ impl Store {
     }
 
     pub(super) fn get_mut(&mut self, origin: Origin, sequence: u64) -> Option<&mut Retained> {
-        self.streams.get_mut(&origin)?.retained.get_mut(&sequence).map(|retained| &mut **retained)
+        self.streams.get_mut(&origin)?.get_mut(sequence)
     }
 
     /// The retained rumors of the application.

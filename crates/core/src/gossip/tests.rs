@@ -3,6 +3,7 @@
 //! `fixed` and `joined` run whole networks under seeded faults. The other modules check the exact
 //! effects of single steps of one [`TestNode`]. Tests refer to nodes by number.
 
+mod blocks;
 mod catch_up;
 mod chunks;
 mod comparison;

@@ -4,7 +4,7 @@
 mod recorded;
 
 use super::Stamp;
-use alloc::{string::String, sync::Arc};
+use alloc::{boxed::Box, string::String, sync::Arc};
 use core::{
     cmp::Ordering,
     fmt,
@@ -25,7 +25,14 @@ const DEFAULT_TOPIC: &str = "default";
 #[derive(Clone, Default)]
 pub struct Topic {
     text: Option<Arc<str>>,
-    stamp: Option<Arc<Stamp>>,
+    attachment: Option<Arc<Attachment>>,
+}
+
+/// The facts about a rumor that travel with its topic.
+struct Attachment {
+    stamp: Option<Stamp>,
+    /// The end of each message in the payload, if the rumor is a [block](super::Block) of several.
+    ends: Box<[u16]>,
 }
 
 impl Topic {
@@ -36,7 +43,7 @@ impl Topic {
             return None;
         }
 
-        Some(Self { text: (text != DEFAULT_TOPIC).then(|| text.into()), stamp: None })
+        Some(Self { text: (text != DEFAULT_TOPIC).then(|| text.into()), attachment: None })
     }
 
     /// Whether this is the topic of rumors without one.
@@ -51,17 +58,36 @@ impl Topic {
 
     /// The stamp of the rumor that this topic comes from.
     pub fn stamp(&self) -> Option<&Stamp> {
-        self.stamp.as_deref()
+        self.attachment.as_ref()?.stamp.as_ref()
     }
 
     /// The same topic, for a rumor with this stamp.
     #[must_use]
     pub fn with_stamp(&self, stamp: Stamp) -> Self {
-        Self { text: self.text.clone(), stamp: Some(Arc::new(stamp)) }
+        self.with(Some(stamp), self.ends().into())
     }
 
     pub(crate) fn without_stamp(&self) -> Self {
-        Self { text: self.text.clone(), stamp: None }
+        Self { text: self.text.clone(), attachment: None }
+    }
+
+    /// How many messages the rumor has that this topic comes from.
+    #[doc(hidden)]
+    pub fn messages(&self) -> u64 {
+        self.ends().len().max(1) as u64
+    }
+
+    pub(super) fn ends(&self) -> &[u16] {
+        self.attachment.as_ref().map_or(&[], |it| &it.ends)
+    }
+
+    /// The same topic, for another rumor.
+    pub(super) fn with(&self, stamp: Option<Stamp>, ends: Box<[u16]>) -> Self {
+        let ends = if ends.len() > 1 { ends } else { Box::default() };
+        let is_needed = stamp.is_some() || !ends.is_empty();
+
+        let attachment = is_needed.then(|| Arc::new(Attachment { stamp, ends }));
+        Self { text: self.text.clone(), attachment }
     }
 }
 

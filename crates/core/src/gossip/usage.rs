@@ -36,7 +36,7 @@ impl Gossip {
                 &rumor.content
                 && !is_internal(topic)
             {
-                usage.retained += usize::from(rumor.begins_user_message());
+                usage.retained += rumor.user_messages() as usize;
                 usage.retained_bytes += payload.len();
             }
         }
@@ -45,13 +45,15 @@ impl Gossip {
 }
 
 impl Rumor {
-    /// Whether this is the message of a user, or its first chunk.
-    pub(super) fn begins_user_message(&self) -> bool {
+    /// How many messages of users begin in this rumor.
+    pub(super) fn user_messages(&self) -> u64 {
         match &self.content {
-            Content::User { topic, .. } | Content::Piece { index: 0, topic, .. } => {
-                !is_internal(topic)
+            Content::User { topic, .. } | Content::Piece { index: 0, topic, .. }
+                if !is_internal(topic) =>
+            {
+                self.count()
             }
-            Content::Record { .. } | Content::Piece { .. } => false,
+            _ => 0,
         }
     }
 }

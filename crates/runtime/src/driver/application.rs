@@ -11,7 +11,8 @@ use crate::{
     error::{Loss, PublishError, SendError},
     event::{Event, Installed},
     lease::Grant,
-    rumor::{Lagged, Reach, Rumor},
+    mailbox::Subscribers,
+    rumor::{Lagged, Reach, Rumor, RumorItem},
     shared::Shared,
 };
 use bytes::Bytes;
@@ -199,8 +200,7 @@ impl Application {
     pub(super) fn on_rumor(&mut self, rumor: gossip::Heard) {
         self.shared.learn(&rumor.name);
 
-        let bytes = rumor.payload.len();
-        self.shared.rumors.push(&Ok(Rumor::from(rumor)), bytes);
+        push_rumor(&self.shared.rumors, rumor);
         self.has_new_rumors = true;
     }
 
@@ -210,8 +210,7 @@ impl Application {
             self.shared.fifo_rumors.push(&Err(Lagged(missed)), 0);
         }
 
-        let bytes = rumor.payload.len();
-        self.shared.fifo_rumors.push(&Ok(Rumor::from(rumor)), bytes);
+        push_rumor(&self.shared.fifo_rumors, rumor);
         self.has_new_rumors = true;
     }
 
@@ -249,4 +248,11 @@ impl Application {
         }
         ends
     }
+}
+
+fn push_rumor(subscribers: &Subscribers<RumorItem>, heard: gossip::Heard) {
+    let rumor = Rumor::from(heard);
+    let bytes = rumor.payload.len() + size_of_val(rumor.block().ends());
+    let count = rumor.topic.messages();
+    subscribers.push_block(&Ok(rumor), bytes, count);
 }

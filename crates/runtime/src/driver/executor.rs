@@ -581,7 +581,11 @@ impl Executor {
     fn on_gossip(&mut self, event: gossip::Event) {
         let application = &mut self.application;
         match event {
-            gossip::Event::Heard(rumor) => application.on_rumor(rumor),
+            gossip::Event::Heard(rumor) => {
+                // Subscribers and earlier versions take each message of a block alone, so all count towards the batch.
+                self.inputs += rumor.topic.messages() as usize - 1;
+                application.on_rumor(rumor);
+            }
             gossip::Event::InOrder { missed, heard } => application.on_fifo_rumor(missed, heard),
             gossip::Event::Published { ticket, sequence } => {
                 application.replies().on_published(ticket, sequence);

@@ -1768,7 +1768,7 @@ pub struct Rumor {
     pub topic: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "8")]
     pub stamp: ::core::option::Option<Stamped>,
-    #[prost(oneof = "rumor::Content", tags = "4, 5, 7")]
+    #[prost(oneof = "rumor::Content", tags = "4, 5, 7, 9")]
     pub content: ::core::option::Option<rumor::Content>,
 }
 /// Nested message and enum types in `Rumor`.
@@ -1782,7 +1782,18 @@ pub mod rumor {
         User(::prost::bytes::Bytes),
         #[prost(message, tag = "7")]
         Piece(super::Piece),
+        #[prost(message, tag = "9")]
+        Block(super::Block),
     }
+}
+/// Several messages, whose numbers and ids follow those of the first. Only for nodes with rules 9 or later.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Block {
+    /// The end of each message in the payload: two bytes, big-endian.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub ends: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub payload: ::prost::bytes::Bytes,
 }
 /// A fragment of a large rumor.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -429,6 +429,16 @@ fn to_content(
             Core::Record { name }
         }
         Content::User(payload) => Core::User { topic, payload: cache.rumor(&payload) },
+        Content::Block(v1::Block { ends, payload }) => {
+            let (ends, rest) = ends.as_chunks();
+            let ends = ends.iter().map(|end| u16::from_be_bytes(*end)).collect();
+            let topic =
+                gossip::Block::topic_with(&topic, ends, &payload).filter(|_| rest.is_empty());
+            Core::User {
+                topic: topic.ok_or(WireError::Field("block"))?,
+                payload: cache.rumor(&payload),
+            }
+        }
         Content::Piece(v1::Piece { index, count, payload }) => {
             check(index < count, "fragment")?;
             // The core copies the chunks when it joins them.

@@ -356,7 +356,7 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
 
     let (content, topic) = match &rumor.content {
         gossip::Content::Record { name } => (Content::Record(name.to_string()), None),
-        gossip::Content::User { topic, payload } => (Content::User(payload.clone()), Some(topic)),
+        gossip::Content::User { topic, payload } => (from_block(topic, payload), Some(topic)),
         gossip::Content::Piece { index, count, topic, payload } => {
             let piece = v1::Piece { index: *index, count: *count, payload: payload.clone() };
             (Content::Piece(piece), Some(topic))
@@ -371,6 +371,16 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
         topic: topic.map(from_topic).unwrap_or_default(),
         stamp: topic.and_then(from_stamp),
     }
+}
+
+fn from_block(topic: &Topic, payload: &Bytes) -> v1::rumor::Content {
+    let ends = gossip::Block::of(topic, payload).ends();
+    if ends.is_empty() {
+        return v1::rumor::Content::User(payload.clone());
+    }
+
+    let ends = ends.iter().flat_map(|end| end.to_be_bytes()).collect();
+    v1::rumor::Content::Block(v1::Block { ends, payload: payload.clone() })
 }
 
 fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {

@@ -50,6 +50,7 @@ pub(super) fn encode(message: &Message, labels: &[Label], frame: &mut BytesMut) 
     let payload = match message {
         Message::Order(message) => header.order(message, labels),
         Message::Lock(message) => header.lock(message),
+        Message::Gossip(message) if message.block().is_some() => None,
         Message::Gossip(gossip::Message::Rumor(rumor)) => header.rumor(rumor, None),
         Message::Gossip(gossip::Message::Delegated { level, rumor }) => {
             header.rumor(rumor, Some(*level))

@@ -115,3 +115,25 @@ async fn largest_rumor_arrives_complete() {
     }
     all_leave(nodes).await;
 }
+
+#[tokio::test]
+async fn each_rumor_of_a_batch_has_its_own_number_and_id() {
+    let nodes = group_of_three().await;
+    let mut rumors = nodes[1].subscribe_fifo(None);
+
+    let size = |index: usize| if index == 400 { 100_000 } else { index % 7 };
+    let payloads: Vec<_> = (0..1000).map(|index| vec![index as u8; size(index)].into()).collect();
+    let mut id = roundelay::MessageId::new("lines", 1);
+    let publisher = nodes[0].publisher(Topic::default()).with_id(id);
+    let numbers = publisher.enqueue_all(payloads.clone()).await.unwrap().await;
+    assert_eq!(numbers.len(), payloads.len());
+
+    for (payload, number) in payloads.into_iter().zip(numbers) {
+        let rumor = soon("the next rumor", next(&mut rumors)).await;
+        assert_eq!(
+            (Ok(rumor.sequence), rumor.stamp().id, rumor.payload),
+            (number, Some(id), payload)
+        );
+        id = id.next();
+    }
+}

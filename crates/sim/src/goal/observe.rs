@@ -191,15 +191,17 @@ impl Goals {
 
     fn on_gossip(&mut self, who: Instance, event: &gossip::Event) {
         match event {
-            gossip::Event::Heard(gossip::Heard { origin, sequence, .. }) => {
-                self.on_rumor(who, *origin, *sequence);
+            gossip::Event::Heard(gossip::Heard { origin, sequence, topic, .. }) => {
+                for sequence in *sequence..sequence + topic.messages() {
+                    self.on_rumor(who, *origin, sequence);
+                }
             }
             gossip::Event::InOrder { heard, .. } => {
                 let streams = self.in_order.entry(who).or_default();
                 let progress = streams.entry(heard.origin).or_default();
 
-                progress.delivered = heard.sequence;
-                progress.waiting = progress.waiting.split_off(&(heard.sequence + 1));
+                progress.delivered = heard.sequence + heard.topic.messages() - 1;
+                progress.waiting = progress.waiting.split_off(&(progress.delivered + 1));
             }
             gossip::Event::Published { ticket, .. } | gossip::Event::Refused { ticket, .. } => {
                 self.unpublished.remove(&(who, *ticket));

@@ -3,7 +3,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen, numbers::chunks_max};
 use bytes::Bytes;
 use roundelay_core::{
-    gossip::{Event, Heard, Origin, Topic},
+    gossip::{Block, Event, Heard, Origin, Topic},
     stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct NoDuplicateRumors {
     /// Requests to publish a rumor that have no answer yet, by ticket.
-    asked: BTreeMap<(Origin, u64), Bytes>,
+    asked: BTreeMap<(Origin, u64), Vec<Bytes>>,
     published: BTreeMap<Origin, BTreeMap<u64, Bytes>>,
     heard: BTreeSet<(Instance, Origin, u64)>,
 }
@@ -29,7 +29,7 @@ impl Invariant for NoDuplicateRumors {
         let own = who.origin();
         match seen {
             Seen::Input(_) if let Some((ticket, topic, payload)) = seen.publication() => {
-                self.asked.insert((own, ticket), content(topic, payload));
+                self.asked.insert((own, ticket), contents(topic, &payload).collect());
             }
             Seen::Emitted(stack::Event::Gossip(event)) => match event {
                 Event::Heard(heard) => self.on_heard(who, heard)?,
@@ -54,12 +54,13 @@ impl NoDuplicateRumors {
     fn on_published(&mut self, own: Origin, ticket: u64, sequence: u64) -> Checked {
         let published = self.published.entry(own).or_default();
         let before = published.last_key_value().map_or(0, |(sequence, _)| *sequence);
-        let fits =
-            |it: &Bytes| (1..=chunks_max(it.len())).contains(&sequence.saturating_sub(before));
-        let Some(content) = self.asked.remove(&(own, ticket)).filter(fits) else {
+        let fits = |it: &Vec<Bytes>| {
+            (1..=chunks_max(it[0].len())).contains(&sequence.saturating_sub(before))
+        };
+        let Some(contents) = self.asked.remove(&(own, ticket)).filter(fits) else {
             return Err(format!("reports ticket {ticket} as number {sequence}, after {before}"));
         };
-        published.insert(sequence, content);
+        published.extend((sequence..).zip(contents));
         Ok(())
     }
 
@@ -70,15 +71,27 @@ impl NoDuplicateRumors {
         ensure!(is_named, "{origin:?} is not called {name}");
         let hops_fit = (*hops == 0) == (*origin == who.origin());
         ensure!(hops_fit, "receives number {sequence} of {origin:?} after {hops} hops");
-        let is_new = self.heard.insert((who, *origin, *sequence));
-        ensure!(is_new, "receives number {sequence} of {origin:?} again");
+
         let all =
             self.published.get(origin).ok_or_else(|| format!("{origin:?} never sent anything"))?;
-        let sent = all.get(sequence).ok_or_else(|| format!("number {sequence} was never sent"))?;
-        let received = content(topic, payload);
-        ensure!(*sent == received, "number {sequence} says {received:?} but was sent as {sent:?}");
+        for (sequence, received) in (*sequence..).zip(contents(topic, payload)) {
+            let is_new = self.heard.insert((who, *origin, sequence));
+            ensure!(is_new, "receives number {sequence} of {origin:?} again");
+
+            let sent =
+                all.get(&sequence).ok_or_else(|| format!("number {sequence} was never sent"))?;
+            ensure!(
+                *sent == received,
+                "number {sequence} says {received:?} but was sent as {sent:?}"
+            );
+        }
         Ok(())
     }
+}
+
+fn contents<'a>(topic: &'a Topic, payload: &'a Bytes) -> impl Iterator<Item = Bytes> {
+    let block = Block::of(topic, payload);
+    (0..block.count()).map(move |index| content(topic, block.payload(index)))
 }
 
 /// Combines the topic and the payload of a rumor. Neither may change.

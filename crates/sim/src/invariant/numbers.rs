@@ -12,7 +12,7 @@ pub(super) fn chunks_max(bytes: usize) -> u64 {
 pub(super) fn rumors_in(message: &Message) -> Option<Range> {
     let (origin, first, count) = match message {
         Message::Rumor(rumor) | Message::Delegated { rumor, .. } => {
-            (rumor.origin, rumor.sequence, 1)
+            (rumor.origin, rumor.sequence, rumor.count())
         }
         Message::Rumors { origin, first, said } => (*origin, *first, said.len() as u64),
         _ => return None,

@@ -27,9 +27,10 @@ impl Invariant for RumorsInOrder {
         let Seen::Emitted(stack::Event::Gossip(Event::InOrder { missed, heard })) = seen else {
             return Ok(());
         };
-        let Heard { origin, sequence, payload, .. } = heard;
+        let Heard { origin, sequence, topic, payload, .. } = heard;
+        let last = sequence + topic.messages() - 1;
         // Earlier rumors may have been delivered before the application asked for order.
-        let Some(before) = self.delivered.insert((who, *origin), *sequence) else { return Ok(()) };
+        let Some(before) = self.delivered.insert((who, *origin), last) else { return Ok(()) };
         ensure!(*sequence > before, "receives number {sequence} of {origin:?} after {before}");
         let chunks = (sequence - before).checked_sub(*missed);
         if chunks.is_some_and(|chunks| (1..=chunks_max(payload.len())).contains(&chunks)) {

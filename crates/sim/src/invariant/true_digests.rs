@@ -33,8 +33,8 @@ impl Invariant for TrueDigests {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(_) if let Some((ticket, _, payload)) = seen.publication() => {
-                let chunks = chunks_max(payload.len());
+            Seen::Input(_) if let Some((ticket, topic, payload)) = seen.publication() => {
+                let chunks = chunks_max(payload.len()).max(topic.messages());
                 self.asked.insert((who, ticket), chunks);
                 *self.own.entry(who).or_default() += chunks;
             }

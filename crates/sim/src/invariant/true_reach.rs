@@ -35,8 +35,10 @@ impl Invariant for TrueReach {
 
         let Seen::Emitted(stack::Event::Gossip(event)) = seen else { return Ok(()) };
         match event {
-            Event::Heard(Heard { origin, sequence, .. }) => {
-                self.heard.entry((*origin, *sequence)).or_default().insert(who.node);
+            Event::Heard(Heard { origin, sequence, topic, .. }) => {
+                for sequence in *sequence..sequence + topic.messages() {
+                    self.heard.entry((*origin, sequence)).or_default().insert(who.node);
+                }
             }
             Event::HeardBy { sequence, heard: count, .. } => {
                 let heard = self.heard.get(&(who.origin(), *sequence)).map_or(0, BTreeSet::len);

@@ -1,37 +1,26 @@
 //! The content of the rumor log, and its limits.
 
-use super::copies::{Copies, Place};
+use super::{
+    copies::{Copies, Place},
+    entry::{Entry, Now, Origin, StoredBlock, time_of},
+};
 use bytes::Bytes;
 use rangemap::RangeSet;
-use roundelay::{
-    InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Stamp, Topic, core::values::Table,
-    host::clock::wall_ms, values::Version,
-};
-use roundelay_client::{
-    api::{
-        cursor::{self, Cursor},
-        v1,
-    },
-    boot,
-};
+use roundelay::{InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table};
+use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
     sync::Arc,
-    time::Duration,
 };
 
 /// The memory limit of the log. Two of the largest rumors fit into it. The node has the same limits for the rumors that
 /// it keeps for other nodes (`gossip/store/reserve.rs`).
 const BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX + (1 << 20);
-/// The memory of an entry without payload and topic, including allocator overhead.
-const ENTRY_BYTES: usize = 384;
 /// A topic with at most this many bytes in the log is quiet. When busy topics fill the log, the
 /// entries of quiet ones move to a reserve.
 const QUIET_BYTES: usize = 2 << 20;
 const RESERVE_BYTES: usize = 8 << 20;
-/// How long a rumor is stored after its publication.
-pub(crate) const AGE_MAX: Duration = Duration::from_hours(24);
 /// The most instances that are remembered, unless all of them have entries.
 const STREAMS_MAX: usize = 200_000;
 /// An agent that has not looked at its log for this long was frozen. The rumors of that time then arrive within as long again.
@@ -40,11 +29,11 @@ const FREEZE_MS: u64 = 3_000;
 /// The content of the log. Entries are numbered from 0.
 #[derive(Default)]
 pub(crate) struct Stored {
-    entries: VecDeque<Entry>,
-    /// The number of the first of `entries`.
+    blocks: VecDeque<StoredBlock>,
+    /// The number of the first entry in `blocks`.
     pub(crate) first: u64,
-    /// Earlier entries of quiet topics, with their numbers.
-    reserve: VecDeque<(u64, Entry)>,
+    /// Earlier blocks of quiet topics.
+    reserve: VecDeque<StoredBlock>,
     reserve_bytes: usize,
     topic_bytes: BTreeMap<Topic, usize>,
     /// The number of entries that were dropped.
@@ -76,49 +65,8 @@ pub(crate) struct Stream {
     pub(crate) gone: RangeSet<u64>,
 }
 
-pub(crate) struct Origin {
-    pub(crate) name: String,
-    pub(crate) instance: InstanceId,
-}
-
-pub(crate) struct Entry {
-    pub(crate) origin: Arc<Origin>,
-    pub(crate) topic: Topic,
-    arrived: Now,
-    /// The time of publication, in milliseconds since 1970.
-    pub(crate) time_ms: u64,
-    /// Whether an earlier entry has the same id.
-    pub(crate) is_repetition: bool,
-    pub(crate) sequence: u64,
-    hops: u32,
-    pub(crate) payload: Bytes,
-}
-
-/// The effect of a message on the value of its topic.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Retention {
-    None,
-    Retain,
-    Remove,
-}
-
-/// A moment on both clocks of this machine, in milliseconds.
-#[derive(Clone, Copy)]
-pub(crate) struct Now {
-    pub(crate) boot_ms: u64,
-    /// The time since 1970.
-    pub(crate) wall_ms: u64,
-}
-
-impl Now {
-    pub(crate) fn read() -> Self {
-        let wall_ms = wall_ms();
-        Self { boot_ms: boot::now().as_millis() as u64, wall_ms }
-    }
-}
-
 impl Stored {
-    pub(crate) fn get(&self, number: u64) -> Option<&Entry> {
+    pub(crate) fn get(&self, number: u64) -> Option<Entry<'_>> {
         self.starting_at(number).next().and_then(|(at, entry)| (at == number).then_some(entry))
     }
 
@@ -126,21 +74,30 @@ impl Stored {
     pub(crate) fn starting_at(
         &self,
         number: u64,
-    ) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
-        let start = self.reserve.partition_point(|(reserved, _)| *reserved < number);
-        let reserve = self.reserve.range(start..);
-
-        let numbers = number.max(self.first)..self.end();
-        let entries = numbers.map(|number| (number, &self.entries[(number - self.first) as usize]));
-        reserve.map(|(number, entry)| (*number, entry)).chain(entries)
+    ) -> impl DoubleEndedIterator<Item = (u64, Entry<'_>)> {
+        let blocks = [&self.reserve, &self.blocks].into_iter().flat_map(move |blocks| {
+            blocks.range(blocks.partition_point(|block| block.number <= number).saturating_sub(1)..)
+        });
+        blocks.flat_map(move |block| block.starting_at(number))
     }
 
     /// The number of the next entry.
     pub(crate) fn end(&self) -> u64 {
-        self.first + self.entries.len() as u64
+        self.blocks.back().map_or(self.first, |block| block.numbers().end)
     }
 
+    /// Adds the messages of a rumor. If one of their ids is known, each of them is examined and stored alone.
     pub(crate) fn add(&mut self, rumor: Rumor, now: Now) {
+        let count = rumor.block().count();
+        if rumor.stamp().id.is_none_or(|id| self.copies.are_new(id, count as u64)) {
+            self.add_block(rumor, now);
+        } else {
+            (0..count).for_each(|index| self.add_block(rumor.message(index), now));
+        }
+    }
+
+    fn add_block(&mut self, rumor: Rumor, now: Now) {
+        let number = self.end();
         let stamp = rumor.stamp();
         let Rumor { origin, life: instance, sequence, hops, topic, payload } = rumor;
         let stream = self.stream(instance, || origin.clone());
@@ -151,7 +108,8 @@ impl Stored {
 
         let origin = Arc::clone(&stream.origin);
         let time_ms = time_of(&stamp, now);
-        let mut entry = Entry {
+        let mut block = StoredBlock {
+            number,
             origin,
             topic,
             arrived: now,
@@ -161,31 +119,32 @@ impl Stored {
             hops,
             payload,
         };
-        stream.known.insert(entry.sequences());
+        stream.known.insert(block.sequences());
 
         if let Some(id) = stamp.id {
-            entry.is_repetition = self.note_id(id, &entry, now);
+            block.is_repetition = self.note_id(id, &block, now);
         }
 
-        self.bytes += entry.bytes();
-        *self.topic_bytes.entry(entry.topic.clone()).or_default() += entry.bytes();
-        self.entries.push_back(entry);
+        self.bytes += block.bytes();
+        *self.topic_bytes.entry(block.topic.clone()).or_default() += block.bytes();
+        self.blocks.push_back(block);
         self.expire(now.boot_ms);
     }
 
     /// The first entry with this id. An entry may stay beyond its age, if a younger one has arrived before it.
-    pub(crate) fn first_with(&self, id: MessageId, now: Now) -> Option<&Entry> {
-        self.get(self.copies.first(id)?).filter(|entry| !entry.is_old(now.boot_ms))
+    pub(crate) fn first_with(&self, id: MessageId, now: Now) -> Option<Entry<'_>> {
+        self.get(self.copies.first(id)?).filter(|entry| !entry.block.is_old(now.boot_ms))
     }
 
-    /// Returns whether the next entry is a copy. Agents that are cut off may accept other contents for the same id.
-    fn note_id(&mut self, id: MessageId, entry: &Entry, now: Now) -> bool {
+    /// Returns whether the next block is a copy. Agents that are cut off may accept other contents for the same id.
+    fn note_id(&mut self, id: MessageId, block: &StoredBlock, now: Now) -> bool {
         let Some(first) = self.first_with(id, now) else {
-            self.copies.add_first(id, self.end());
+            self.copies.add_first(id, block.numbers());
             return false;
         };
 
-        let is_copy = first.payload == entry.payload && first.retention() == entry.retention();
+        let entry = block.first();
+        let is_copy = first.payload() == entry.payload() && first.retention() == entry.retention();
         if is_copy {
             self.copies.add_copy(id, first.place(), entry.place());
         }
@@ -193,13 +152,13 @@ impl Stored {
     }
 
     /// Whether an entry has a value that is no longer the current one.
-    pub(crate) fn is_replaced(&self, entry: &Entry) -> bool {
-        let versions = entry.stamp().version.zip(self.values.get(&entry.topic));
+    pub(crate) fn is_replaced(&self, entry: Entry<'_>) -> bool {
+        let versions = entry.stamp().version.zip(self.values.get(entry.topic()));
         versions.is_some_and(|(version, current)| version < current.version)
     }
 
     /// The places of all copies of an entry, if it has several.
-    pub(crate) fn copies_of(&self, entry: &Entry) -> &[Place] {
+    pub(crate) fn copies_of(&self, entry: Entry<'_>) -> &[Place] {
         self.copies.places(entry.stamp().id, &entry.place())
     }
 
@@ -218,54 +177,54 @@ impl Stored {
     }
 
     /// Whether an entry may have waited for a frozen agent.
-    pub(crate) fn is_late(&self, entry: &Entry) -> bool {
-        self.after_freeze.contains(&entry.arrived.boot_ms)
+    pub(crate) fn is_late(&self, entry: Entry<'_>) -> bool {
+        self.after_freeze.contains(&entry.block.arrived.boot_ms)
     }
 
-    /// Drops the oldest entries beyond the limits. The agent calls this about once per second.
+    /// Drops the oldest blocks beyond the limits. The agent calls this about once per second.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         if self.running_ms.replace(now_ms).is_some_and(|last| now_ms >= last + FREEZE_MS) {
             self.after_freeze = now_ms..now_ms + FREEZE_MS;
         }
 
-        while let Some(entry) =
-            self.entries.pop_front_if(|entry| self.bytes > BYTES_MAX || entry.is_old(now_ms))
+        while let Some(block) =
+            self.blocks.pop_front_if(|block| self.bytes > BYTES_MAX || block.is_old(now_ms))
         {
-            self.bytes -= entry.bytes();
-            if self.topic_bytes[&entry.topic] <= QUIET_BYTES {
-                self.reserve_bytes += entry.bytes();
+            self.first = block.numbers().end;
+            self.bytes -= block.bytes();
+            if self.topic_bytes[&block.topic] <= QUIET_BYTES {
+                self.reserve_bytes += block.bytes();
                 // A small payload shares its memory with its neighbors, which may be dropped now.
-                let payload = Bytes::copy_from_slice(&entry.payload);
-                self.reserve.push_back((self.first, Entry { payload, ..entry }));
+                let payload = Bytes::copy_from_slice(&block.payload);
+                self.reserve.push_back(StoredBlock { payload, ..block });
             } else {
-                self.discard(self.first, &entry);
+                self.discard(&block);
             }
-            self.first += 1;
         }
 
-        while let Some((number, entry)) = self
+        while let Some(block) = self
             .reserve
-            .pop_front_if(|(_, entry)| self.reserve_bytes > RESERVE_BYTES || entry.is_old(now_ms))
+            .pop_front_if(|block| self.reserve_bytes > RESERVE_BYTES || block.is_old(now_ms))
         {
-            self.reserve_bytes -= entry.bytes();
-            self.discard(number, &entry);
+            self.reserve_bytes -= block.bytes();
+            self.discard(&block);
         }
     }
 
-    fn discard(&mut self, number: u64, entry: &Entry) {
-        self.dropped += 1;
-        if let Some(id) = entry.stamp().id {
-            self.copies.remove(id, number);
+    fn discard(&mut self, block: &StoredBlock) {
+        self.dropped += block.topic.messages();
+        if let Some(id) = block.first().stamp().id {
+            self.copies.remove(id, block.numbers());
         }
 
-        let bytes = self.topic_bytes.get_mut(&entry.topic).expect("each entry is counted");
-        *bytes -= entry.bytes();
+        let bytes = self.topic_bytes.get_mut(&block.topic).expect("each block is counted");
+        *bytes -= block.bytes();
         if *bytes == 0 {
-            self.topic_bytes.remove(&entry.topic);
+            self.topic_bytes.remove(&block.topic);
         }
 
-        if let Some(stream) = self.streams.get_mut(&entry.origin.instance) {
-            stream.gone.insert(entry.sequences());
+        if let Some(stream) = self.streams.get_mut(&block.origin.instance) {
+            stream.gone.insert(block.sequences());
         }
     }
 
@@ -287,80 +246,4 @@ impl Stream {
     pub(crate) fn is_expired(&self) -> bool {
         self.known == self.gone
     }
-}
-
-impl Entry {
-    pub(crate) fn stamp(&self) -> Stamp {
-        self.topic.stamp().copied().unwrap_or_default()
-    }
-
-    /// The time since the publication. It does not depend on the clock of the publisher.
-    pub(crate) fn age_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.arrived.boot_ms).saturating_add(self.stamp().age_ms)
-    }
-
-    fn is_old(&self, now_ms: u64) -> bool {
-        self.age_ms(now_ms) > AGE_MAX.as_millis() as u64
-    }
-
-    pub(crate) fn retention(&self) -> Retention {
-        match self.stamp() {
-            Stamp { version: None, .. } => Retention::None,
-            Stamp { is_removal: false, .. } => Retention::Retain,
-            Stamp { is_removal: true, .. } => Retention::Remove,
-        }
-    }
-
-    /// The time of publication on the own clock, if the node has fetched this rumor later.
-    pub(crate) fn fetched_from_ms(&self) -> Option<u64> {
-        let age_ms = self.stamp().age_ms;
-        (age_ms > 0).then(|| self.arrived.wall_ms.saturating_sub(age_ms))
-    }
-
-    pub(crate) fn is_passed_by(&self, cursor: &Cursor) -> bool {
-        cursor.passed.get(&self.origin.instance).is_some_and(|it| it.contains(&self.sequence))
-    }
-
-    pub(crate) fn place(&self) -> Place {
-        (self.origin.instance, self.sequences())
-    }
-
-    pub(crate) fn sequences(&self) -> Range<u64> {
-        cursor::sequences(self.sequence, self.payload.len())
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.topic.as_str().len() + self.payload.len()
-    }
-
-    pub(crate) fn to_rumor(&self) -> v1::Rumor {
-        let rumor = v1::Rumor {
-            origin: self.origin.name.clone(),
-            sequence: self.sequence,
-            hops: self.hops,
-            payload: self.payload.clone(),
-            topic: self.topic.as_str().to_owned(),
-            instance: cursor::instance_bytes(self.origin.instance),
-            time_ms: self.time_ms,
-            ..v1::Rumor::default()
-        };
-        with_stamp(rumor, &self.stamp())
-    }
-}
-
-/// The time of publication. Earlier versions do not say it.
-pub(crate) fn time_of(stamp: &Stamp, arrived: Now) -> u64 {
-    if stamp.time_ms > 0 { stamp.time_ms } else { arrived.wall_ms.saturating_sub(stamp.age_ms) }
-}
-
-/// Marks a rumor that changes a value.
-pub(crate) fn with_stamp(rumor: v1::Rumor, stamp: &Stamp) -> v1::Rumor {
-    match stamp.version {
-        Some(version) => with_version(rumor, version, stamp.is_removal),
-        None => rumor,
-    }
-}
-
-pub(crate) fn with_version(rumor: v1::Rumor, version: Version, removed: bool) -> v1::Rumor {
-    v1::Rumor { version: cursor::version_bytes(version.to_number()), removed, ..rumor }
 }

@@ -22,7 +22,7 @@ pub(super) struct Beginning {
     pub(super) next: u64,
 }
 
-type Numbered<'a> = (u64, &'a Entry);
+type Numbered<'a> = (u64, Entry<'a>);
 
 pub(super) fn find(
     start: Option<Start>,
@@ -31,7 +31,7 @@ pub(super) fn find(
     log: &Stored,
     now: Now,
 ) -> Result<Beginning, Status> {
-    let wanted = log.starting_at(0).filter(|(_, entry)| is_wanted(topics, &entry.topic));
+    let wanted = log.starting_at(0).filter(|(_, entry)| is_wanted(topics, entry.topic()));
 
     let (earlier, age_ms) = match start {
         Some(Start::Cursor(bytes)) => {
@@ -42,17 +42,18 @@ pub(super) fn find(
             return Ok(Beginning { backlog: numbers(&by_time(unread)), cursor, next: 0 });
         }
         Some(Start::SinceMs(age_ms)) => {
-            let is_recent = |it: &Entry| !it.is_repetition && it.age_ms(now.boot_ms) <= age_ms;
-            (by_time(wanted.filter(|(_, entry)| is_recent(entry))), age_ms)
+            let is_recent =
+                |it: Entry<'_>| !it.block.is_repetition && it.age_ms(now.boot_ms) <= age_ms;
+            (by_time(wanted.filter(|(_, entry)| is_recent(*entry))), age_ms)
         }
         Some(Start::Last(count @ 1..)) => {
-            let mut all = by_time(wanted.filter(|(_, entry)| !entry.is_repetition));
+            let mut all = by_time(wanted.filter(|(_, entry)| !entry.block.is_repetition));
             let count = usize::try_from(count).unwrap_or(usize::MAX);
             (all.split_off(all.len().saturating_sub(count)), 0)
         }
         None if is_once => {
-            let is_current = |it: &Entry| !it.is_repetition && !log.is_replaced(it);
-            (by_time(wanted.filter(|(_, entry)| is_current(entry))), 0)
+            let is_current = |it: Entry<'_>| !it.block.is_repetition && !log.is_replaced(it);
+            (by_time(wanted.filter(|(_, entry)| is_current(*entry))), 0)
         }
         Some(Start::Last(0)) | None => (Vec::new(), 0),
     };
@@ -68,7 +69,7 @@ pub(super) fn find(
 /// Sorts entries by the time of their publication. An agent that catches up gets them in another order.
 fn by_time<'a>(entries: impl Iterator<Item = Numbered<'a>>) -> Vec<Numbered<'a>> {
     let mut entries: Vec<_> = entries.collect();
-    entries.sort_by_key(|(_, entry)| (entry.time_ms, entry.origin.instance, entry.sequence));
+    entries.sort_by_key(|(_, entry)| (entry.block.time_ms, entry.instance(), entry.sequence()));
     entries
 }
 
@@ -83,7 +84,7 @@ fn before(entries: &[Numbered<'_>], log: &Stored) -> Cursor {
 
     for (_, entry) in entries {
         let place = entry.place();
-        let copies = log.copies_of(entry).iter().filter(|copy| **copy != place);
+        let copies = log.copies_of(*entry).iter().filter(|copy| **copy != place);
         cursor.copies.extend(copies.map(|(instance, sequences)| (*instance, sequences.start)));
 
         let (instance, sequences) = place;

@@ -2,6 +2,7 @@ use super::*;
 use bytes::Bytes;
 use roundelay::{
     MessageId, Name, RUMOR_BYTES_MAX, Rumor, Stamp,
+    core::gossip::Block,
     values::{Value, Version},
 };
 
@@ -409,4 +410,25 @@ fn agent_that_was_frozen_passes_on_only_the_current_value() {
 
     add_value(&mut log, 8, Some("x".into()));
     assert_eq!(read(&mut subscription, &log, 0), "v8");
+}
+
+#[test]
+fn repeated_block_brings_only_its_new_messages() {
+    let block = |instance, first_id, texts: [&'static str; 3]| {
+        let first = stamped(instance, 1, |it| it.id = Some(MessageId::new("a", first_id)));
+        let (topic, payload) =
+            Block::pack(&first.topic, &texts.map(Bytes::from), 100).next().unwrap();
+        Rumor { topic, payload, ..first }
+    };
+    let mut log = Stored::default();
+    log.add(block(1, 1, ["a", "b", "c"]), at(0));
+
+    let mut subscription = subscribe(&log, Some(Start::Last(2)), 0);
+    assert_eq!(read(&mut subscription, &log, 0), "2 3");
+
+    log.add(block(2, 2, ["b", "c", "d"]), at(0));
+    assert_eq!(read(&mut subscription, &log, 0), "3");
+
+    log.expire(TWO_DAYS);
+    assert!(log.dropped == 6 && log.streams.values().all(|stream| stream.known == stream.gone));
 }

@@ -172,34 +172,33 @@ impl Subscription {
     }
 
     /// Whether an entry has a value that this subscriber must not get.
-    pub(super) fn is_old_value(&self, entry: &Entry, log: &Stored) -> bool {
+    pub(super) fn is_old_value(&self, entry: Entry<'_>, log: &Stored) -> bool {
         let stamp = entry.stamp();
         let Some((version, last)) = stamp.version.zip(self.last_change) else { return false };
 
         // The cursor has no trace of a removal that was skipped.
-        let is_examined = log.values.number(&entry.topic).is_some_and(|number| number <= last);
+        let is_examined = log.values.number(entry.topic()).is_some_and(|number| number <= last);
         ((is_examined || self.is_resuming) && log.is_replaced(entry))
-            || !self.is_news(&entry.topic, version, stamp.is_removal)
+            || !self.is_news(entry.topic(), version, stamp.is_removal)
     }
 
     /// Whether a value has waited for a frozen agent. Its replacement may be right behind it, so the subscriber gets the
     /// current one from the table, as after a restart.
-    pub(super) fn prefers_table(&self, entry: &Entry, log: &Stored) -> bool {
+    pub(super) fn prefers_table(&self, entry: Entry<'_>, log: &Stored) -> bool {
         let is_following = self.tracking.is_some() && self.end.is_none() && self.backlog.is_empty();
         is_following && !self.is_fifo && entry.stamp().version.is_some() && log.is_late(entry)
     }
 
     /// Notes the value of an entry that the subscriber gets.
-    pub(super) fn note_value(&mut self, entry: &Entry) {
+    pub(super) fn note_value(&mut self, entry: Entry<'_>) {
         if let Some(version) = entry.stamp().version.filter(|_| self.last_change.is_some()) {
-            self.cursor.note_value(entry.topic.as_str(), version.to_number());
+            self.cursor.note_value(entry.topic().as_str(), version.to_number());
         }
     }
 
     /// Notes the version of a second copy that an earlier call has skipped. The subscriber has never learned of it.
-    pub(super) fn recall_copy(&mut self, entry: &Entry, log: &Stored) {
-        let is_copy =
-            self.cursor.copies.contains(&(entry.origin.instance, entry.sequences().start));
+    pub(super) fn recall_copy(&mut self, entry: Entry<'_>, log: &Stored) {
+        let is_copy = self.cursor.copies.contains(&(entry.instance(), entry.sequences().start));
         if is_copy && self.has_passed_copy(entry, log) && !self.is_old_value(entry, log) {
             self.note_value(entry);
         }

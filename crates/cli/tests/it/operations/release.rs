@@ -289,6 +289,27 @@ fn subscriptions_continue_across_versions() {
     }
 }
 
+/// One agent gets the lines as they are published, and the other one by its catch-up.
+#[test]
+fn released_agents_get_each_line_of_a_block() {
+    for released in programs().iter().filter(|program| !is_first_release(program)) {
+        let lines = (1..=1000).map(|line| line.to_string() + "\n").collect::<String>();
+        let mut group = Group { program: released.into(), ..Group::new(3) };
+        group.join(0, "");
+        group.program = PROGRAM.into();
+        group.join(1, "");
+        group.spawn(1, "publish news").pipe(&lines).ok();
+
+        group.program = released.into();
+        group.join(2, "");
+        for agent in [0, 2] {
+            let reader = group.spawn(agent, "subscribe news --fifo --since 1h --count 1000 --raw");
+            assert!(reader.pipe("").ok() == lines, "agent {agent} of {released}");
+        }
+        group.stop();
+    }
+}
+
 /// The agent of the first release has neither streaming calls nor patterns.
 #[test]
 fn commands_work_with_released_agents() {

@@ -6,7 +6,7 @@
 
 use crate::{
     gossip::{
-        CHECKED_MAX, Config, Event, Heard, Origin,
+        Block, CHECKED_MAX, Config, Event, Heard, Origin,
         effects::Cx,
         store::{RUMOR_COST, Store},
     },
@@ -78,7 +78,8 @@ impl FifoBuffer {
 
             while let Some(heard) = queue.pop_ready() {
                 self.bytes -= cost(&heard);
-                let before = self.delivered.insert(*origin, heard.sequence).unwrap_or(0);
+                let last = heard.sequence + heard.topic.messages() - 1;
+                let before = self.delivered.insert(*origin, last).unwrap_or(0);
                 let missed = missed(before, &heard, config.piece_bytes);
                 cx.emit(Event::InOrder { missed, heard });
             }
@@ -138,10 +139,11 @@ impl Queue {
 /// How many numbers were skipped between the last delivered one and this rumor.
 fn missed(before: u64, heard: &Heard, chunk_bytes: usize) -> u64 {
     // A large rumor takes one number per chunk, and has the last of them.
-    let own = heard.payload.len().div_ceil(chunk_bytes).max(1) as u64;
+    let first = Block::of(&heard.topic, &heard.payload).payload(0);
+    let own = first.len().div_ceil(chunk_bytes).max(1) as u64;
     (heard.sequence - before).saturating_sub(own)
 }
 
 fn cost(heard: &Heard) -> usize {
-    RUMOR_COST + heard.payload.len()
+    RUMOR_COST * heard.topic.messages() as usize + heard.payload.len()
 }

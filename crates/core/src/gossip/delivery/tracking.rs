@@ -6,7 +6,8 @@
 
 use crate::{
     gossip::{
-        CHECKED_MAX, Event, FOLLOWED_MAX, Inquiry, MEMBERS_MAX, Message, Origin, Strategy, Timer,
+        CHECKED_MAX, Event, FOLLOWED_MAX, Inquiry, MEMBERS_MAX, Message, Origin, Rumor, Strategy,
+        Timer,
         effects::{Alarm, Cx, send_shared},
         membership::{Delegates, Membership},
         neighbors::NeighborTable,
@@ -185,8 +186,9 @@ impl Tracking {
     }
 
     /// The application has received a rumor. Another node may have asked for that already.
-    pub(super) fn on_delivered(&mut self, key: Key, shared: &Shared, cx: &mut Cx<'_>) {
-        if let Some(question) = self.questions.get_mut(&key) {
+    pub(super) fn on_delivered(&mut self, rumor: &Rumor, shared: &Shared, cx: &mut Cx<'_>) {
+        let keys = (rumor.origin, rumor.sequence)..=(rumor.origin, rumor.last());
+        for (_, question) in self.questions.range_mut(keys) {
             question.unreported.push(shared.own.node);
             question.answer(&mut self.alarm, &shared.neighbors, cx);
         }

@@ -92,7 +92,7 @@ impl Mongering {
         let mut bytes = 0;
 
         for _ in 0..self.hot.len() {
-            if rumors == WANT_RUMORS || bytes >= WANT_BYTES {
+            if rumors >= WANT_RUMORS || bytes >= WANT_BYTES {
                 break;
             }
 
@@ -102,7 +102,7 @@ impl Mongering {
 
             send_record(&[peer], hot.origin, neighbors, store, cx);
             cx.send(peer, Message::Rumor(retained.rumor.forwarded()));
-            rumors += 1;
+            rumors += retained.rumor.count() as usize;
             bytes += retained.rumor.payload_bytes();
 
             hot.pushes += 1;
@@ -127,7 +127,12 @@ pub(crate) fn on_known(
     if !shared.store.knows(origin, sequence) {
         return shared.ignore();
     }
-    shared.note_has(from, origin, sequence);
+    shared.note_has(from, origin, sequence, sequence);
+
+    // An earlier version answers each message of a block, but one push gets one toss.
+    if shared.store.get(origin, sequence).is_some_and(|it| it.rumor.sequence != sequence) {
+        return;
+    }
 
     let Strategy::Rumor { k } = shared.config.strategy else { return };
     let (numerator, denominator) = fraction(k);

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 /// Sends a rumor to all eager neighbours that may not have it.
 pub(super) fn push(rumor: &Rumor, shared: &mut Shared, cx: &mut Cx<'_>) {
     let eager = shared.neighbors.active().filter(|(_, neighbor)| neighbor.is_eager());
-    let behind = eager.filter(|(_, neighbor)| !neighbor.has_rumor(rumor.origin, rumor.sequence));
+    let behind = eager.filter(|(_, neighbor)| !neighbor.has_rumor(rumor.origin, rumor.last()));
     let to: Vec<NodeId> = behind.map(|(peer, _)| peer).collect();
 
     send_record(&to, rumor.origin, &mut shared.neighbors, &shared.store, cx);

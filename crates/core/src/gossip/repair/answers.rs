@@ -64,7 +64,8 @@ fn batch_len(rumors: &[Rumor]) -> usize {
 
 /// Whether this rumor can share a message with others.
 fn is_small(rumor: &Rumor) -> bool {
-    matches!(&rumor.content, Content::User { payload, .. } if payload.len() < BATCH_BYTES)
+    rumor.count() == 1
+        && matches!(&rumor.content, Content::User { payload, .. } if payload.len() < BATCH_BYTES)
 }
 
 /// The entry of a rumor of the application in [`Message::Rumors`].

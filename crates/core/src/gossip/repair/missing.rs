@@ -3,8 +3,8 @@
 use super::requests::Requests;
 use crate::{
     gossip::{
-        CHECKED_MAX, Origin, Range, WANT_RUMORS, neighbors::NeighborTable, sequences::length,
-        store::Overdue,
+        CHECKED_MAX, Origin, Range, Rumor, WANT_RUMORS, neighbors::NeighborTable,
+        sequences::length, store::Overdue,
     },
     id::NodeId,
     time::Time,
@@ -162,8 +162,8 @@ impl MissingRanges {
     }
 
     /// A rumor has arrived from this neighbour.
-    pub(super) fn arrive(&mut self, origin: Origin, sequence: u64, from: NodeId) -> Arrival {
-        let Some((_, range)) = self.take(origin, sequence, sequence).pop() else {
+    pub(super) fn arrive(&mut self, rumor: &Rumor, from: NodeId) -> Arrival {
+        let Some((_, range)) = self.take(rumor.origin, rumor.sequence, rumor.last()).pop() else {
             return Arrival::default();
         };
 
@@ -387,14 +387,14 @@ impl MissingRanges {
         &mut self,
         from: NodeId,
         request: Option<u64>,
-        bytes: usize,
+        rumor: &Rumor,
         now: Time,
     ) -> bool {
         if let Some(requests) = self.requests.get_mut(&from) {
             if let Some(asked) = requests.take_unanswered_since() {
                 self.answer_delay.sample(now.since(asked));
             }
-            requests.receive(request, bytes, now);
+            requests.receive(request, rumor.count(), rumor.payload_bytes(), now);
         }
 
         self.resume(from, now)

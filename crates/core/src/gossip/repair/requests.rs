@@ -157,10 +157,10 @@ impl Requests {
         }
     }
 
-    /// A requested rumor has arrived. Answers arrive in order, so if the request is not known, it
+    /// Requested rumors have arrived. Answers arrive in order, so if the request is not known, it
     /// is the oldest one.
-    pub(super) fn receive(&mut self, number: Option<u64>, bytes: usize, now: Time) {
-        self.measure_pace(bytes, now);
+    pub(super) fn receive(&mut self, number: Option<u64>, rumors: u64, bytes: usize, now: Time) {
+        self.measure_pace(rumors, bytes, now);
 
         let Some(number) = number.or_else(|| self.open.keys().next().copied()) else { return };
         let Some(request) = self.open.get_mut(&number) else { return };
@@ -170,14 +170,14 @@ impl Requests {
         }
     }
 
-    fn measure_pace(&mut self, bytes: usize, now: Time) {
+    fn measure_pace(&mut self, rumors: u64, bytes: usize, now: Time) {
         if self.is_answering {
             self.took += now.since(self.progress);
         }
         self.is_answering = true;
         self.progress = now;
 
-        self.rumors += 1;
+        self.rumors += rumors;
         self.bytes += bytes;
         if self.rumors >= 4 * WANT_RUMORS as u64 || self.bytes >= 4 * WANT_BYTES {
             // Later rumors count more.

@@ -53,13 +53,14 @@ impl Store {
         let stream = self.streams.get_mut(&origin).expect("its stream is known");
         let retained = stream.retained.remove(&sequence).expect("listed rumors are retained");
 
-        self.retained -= 1;
+        self.retained -= retained.rumor.count() as usize;
+        self.retained_blocks -= 1;
         self.retained_bytes -= cost(&retained.rumor);
         self.reserve.note_dropped(&retained.rumor);
     }
 
     fn is_within_limit(&self) -> bool {
-        let rumors = self.retained - self.reserve.len();
-        Self::memory(rumors, self.retained_bytes - self.reserve.bytes) <= self.bytes_max
+        let blocks = self.retained_blocks - self.reserve.len();
+        Self::memory(blocks, self.retained_bytes - self.reserve.bytes) <= self.bytes_max
     }
 }

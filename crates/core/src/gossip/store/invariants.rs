@@ -33,7 +33,7 @@ impl Store {
 
     fn check_counters(&self) {
         let listed = self.droppable.len() + self.reserve.len() + self.unconfirmed.len();
-        assert!(listed <= self.retained, "droppable and unconfirmed rumors are retained");
+        assert!(listed <= self.retained_blocks, "droppable and unconfirmed rumors are retained");
         assert!(self.retained * RUMOR_COST <= self.retained_bytes, "each rumor has a cost");
 
         let kept_bytes = self.held_bytes + self.reserve.bytes + self.unconfirmed_bytes;
@@ -58,10 +58,11 @@ impl Store {
         let mut rumors = 0;
         let mut bytes = 0;
         for retained in self.streams.values().flat_map(Stream::user_rumors) {
-            rumors += 1;
+            rumors += retained.rumor.count() as usize;
             bytes += cost(&retained.rumor);
         }
 
+        assert_eq!(self.retained_blocks, self.user_rumors().count(), "the blocks are counted");
         assert_eq!(self.retained, rumors, "the retained rumors are counted");
         assert_eq!(self.retained_bytes, bytes, "the retained bytes are counted");
     }

@@ -11,7 +11,7 @@ use crate::{
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
-/// The overhead that each retained rumor counts for, so that empty rumors are limited too.
+/// The overhead that each retained message counts for, so that empty ones are limited too.
 pub(crate) const RUMOR_COST: usize = 64;
 
 /// The rumors of one origin that a node knows.
@@ -20,7 +20,7 @@ pub(super) struct Stream {
     pub(super) known: SequenceSet,
     /// From the record, or a placeholder.
     pub(super) name: Option<Name>,
-    /// Boxed, because most look-ups only need the numbers.
+    /// The blocks by their first number. Boxed, because most look-ups only need the numbers.
     pub(super) retained: BTreeMap<u64, Box<Retained>>,
     pub(super) is_retired: bool,
     /// The hash in the hash tree, and whether it is out of date.
@@ -62,6 +62,7 @@ pub(crate) struct Answer {
     pub(crate) rumors: Vec<Rumor>,
     /// The ranges that are known, but no longer retained.
     pub(crate) forgotten: Vec<Range>,
+    messages: u64,
     bytes: usize,
 }
 
@@ -74,6 +75,17 @@ impl Stream {
     /// The retained rumors, without the record.
     pub(super) fn user_rumors(&self) -> impl Iterator<Item = &Retained> {
         self.retained.range(1..).map(|(_, retained)| &**retained)
+    }
+
+    /// The block with this number.
+    pub(super) fn get(&self, sequence: u64) -> Option<&Retained> {
+        let (_, retained) = self.retained.range(..=sequence).next_back()?;
+        (sequence <= retained.rumor.last()).then_some(retained)
+    }
+
+    pub(super) fn get_mut(&mut self, sequence: u64) -> Option<&mut Retained> {
+        let (_, retained) = self.retained.range_mut(..=sequence).next_back()?;
+        (sequence <= retained.rumor.last()).then_some(retained)
     }
 
     /// Marks the hash as out of date, and lists the stream in `changed` once.
@@ -97,7 +109,7 @@ impl Stream {
 
     /// Whether this rumor may have been given up. The range also covers rumors that have arrived.
     pub(super) fn may_be_given_up(&self, sequence: u64) -> bool {
-        let content = self.retained.get(&sequence).map(|retained| &retained.rumor.content);
+        let content = self.get(sequence).map(|retained| &retained.rumor.content);
         let has_arrived = matches!(content, Some(Content::User { .. }));
 
         !has_arrived
@@ -108,14 +120,15 @@ impl Stream {
     pub(super) fn answer(&self, range: Range, age_max: Duration, now: Time, answer: &mut Answer) {
         let end = range.last.saturating_add(1).min(self.known.end());
         let mut next = range.first;
-        let retained = self.retained.range(next.min(end)..end);
+        let start = self.get(next).map_or(next, |block| block.rumor.sequence);
+        let retained = self.retained.range(start.min(end)..end);
         let mut retained = retained.filter(|(_, it)| !it.is_outdated(age_max, now)).peekable();
 
         while next < end && !answer.is_full() {
-            if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence == next) {
-                answer.bytes += found.rumor.payload_bytes();
-                answer.rumors.push(found.as_answer(age_max, now));
-                next += 1;
+            if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence <= next) {
+                let last = found.rumor.last().min(end.min(next.saturating_add(answer.room())) - 1);
+                answer.add(found.as_answer(age_max, now).part(next..=last));
+                next = last + 1;
                 continue;
             }
 
@@ -171,8 +184,19 @@ impl Retained {
 }
 
 impl Answer {
+    fn add(&mut self, rumor: Rumor) {
+        self.messages += rumor.count();
+        self.bytes += rumor.payload_bytes();
+        self.rumors.push(rumor);
+    }
+
+    /// How many more messages fit.
+    fn room(&self) -> u64 {
+        WANT_RUMORS as u64 - self.messages
+    }
+
     fn is_full(&self) -> bool {
-        self.rumors.len() >= WANT_RUMORS || self.bytes >= WANT_BYTES
+        self.room() == 0 || self.bytes >= WANT_BYTES
     }
 }
 
@@ -182,7 +206,7 @@ pub(super) fn cost(rumor: &Rumor) -> usize {
         Content::Record { .. } => RUMOR_COST,
         Content::User { topic, payload } | Content::Piece { topic, payload, .. } => {
             let topic_bytes = if topic.is_default() { 0 } else { topic.as_str().len() };
-            RUMOR_COST + payload.len() + topic_bytes
+            (RUMOR_COST + topic_bytes) * rumor.count() as usize + payload.len()
         }
     }
 }

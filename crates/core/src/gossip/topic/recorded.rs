@@ -1,4 +1,5 @@
-//! The form of a topic in recordings: its text, as in earlier versions. A stamp follows on a second line.
+//! The form of a topic in recordings: its text, as in earlier versions. A stamp follows on a second line, and the
+//! ends of a block after tabs.
 
 use super::Topic;
 use crate::{
@@ -10,13 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 impl Serialize for Topic {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let Some(&Stamp { time_ms, age_ms, id, version, is_removal }) = self.stamp() else {
-            return to.serialize_str(self.as_str());
-        };
-
-        let id = write_pair(id.map(|id| (id.series, id.number)));
-        let version = write_pair(version.map(|version| (version.counter(), version.writer())));
-        to.serialize_str(&format!("{self}\n{time_ms} {age_ms} {id} {version} {is_removal}"))
+        let stamp = self.stamp().map(write_stamp).unwrap_or_default();
+        let ends: Vec<_> = self.ends().iter().map(|end| format!("\t{end}")).collect();
+        to.serialize_str(&[self.as_str(), &stamp, &ends.concat()].concat())
     }
 }
 
@@ -26,7 +23,21 @@ impl<'de> Deserialize<'de> for Topic {
     }
 }
 
+fn write_stamp(&Stamp { time_ms, age_ms, id, version, is_removal }: &Stamp) -> String {
+    let id = write_pair(id.map(|id| (id.series, id.number)));
+    let version = write_pair(version.map(|version| (version.counter(), version.writer())));
+    format!("\n{time_ms} {age_ms} {id} {version} {is_removal}")
+}
+
 fn read(text: &str) -> Option<Topic> {
+    let mut fields = text.split('\t');
+    let topic = read_stamped(fields.next()?)?;
+
+    let ends = fields.map(|end| end.parse().ok()).collect::<Option<_>>()?;
+    Some(topic.with(topic.stamp().copied(), ends))
+}
+
+fn read_stamped(text: &str) -> Option<Topic> {
     let Some((text, stamp)) = text.split_once('\n') else { return Topic::new(text) };
     let words: Vec<&str> = stamp.split(' ').collect();
     let [time_ms, age_ms, id, version, is_removal] = words[..] else { return None };
@@ -62,10 +73,11 @@ mod tests {
         let id = Some(MessageId::new("order", 7));
         let version = Some(Version::new(u64::MAX, 3));
         let full = Stamp { time_ms: 1, age_ms: 2, id, version, is_removal: true };
-        for topic in [plain.with_stamp(full), plain.with_stamp(Stamp::default()), plain] {
+        let block = plain.with(Some(full), [0, 7].into());
+        for topic in [block, plain.with_stamp(full), plain.with_stamp(Stamp::default()), plain] {
             let read: Topic =
                 postcard::from_bytes(&postcard::to_allocvec(&topic).unwrap()).unwrap();
-            assert_eq!((&read, read.stamp()), (&topic, topic.stamp()));
+            assert_eq!((&read, read.stamp(), read.ends()), (&topic, topic.stamp(), topic.ends()));
         }
     }
 }

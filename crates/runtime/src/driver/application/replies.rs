@@ -22,7 +22,7 @@ pub(crate) struct Replies {
     locks: ByTicket<Result<Grant, tokenring::Refusal>>,
     releases: ByTicket<()>,
     sends: HashMap<u64, Receipt<SendError>, RandomState>,
-    publications: HashMap<u64, Receipt<PublishError>, RandomState>,
+    publications: ByTicket<Result<u64, PublishError>>,
     values: ByTicket<Result<u64, RetainError>>,
     jobs: ByTicket<scheduler::Answer>,
     holds: ByTicket<holds::Answer>,
@@ -149,7 +149,7 @@ impl Replies {
 
 // Gossip.
 impl Replies {
-    pub(crate) fn await_publication(&mut self, ticket: u64, reply: Receipt<PublishError>) {
+    pub(crate) fn await_publication(&mut self, ticket: u64, reply: Reply<u64, PublishError>) {
         self.publications.insert(ticket, reply);
     }
 
@@ -159,14 +159,14 @@ impl Replies {
 
     pub(crate) fn on_published(&mut self, ticket: u64, sequence: u64) {
         self.has_answered |= match self.publications.remove(&ticket) {
-            Some(receipt) => receipt.answer(Ok(sequence)),
+            Some(reply) => reply.send(Ok(sequence)).is_ok(),
             None => answer(&mut self.values, ticket, Ok(sequence)),
         };
     }
 
     pub(crate) fn on_publish_refused(&mut self, ticket: u64, error: PublishError) {
         match self.publications.remove(&ticket) {
-            Some(receipt) => _ = receipt.answer(Err(error)),
+            Some(reply) => _ = reply.send(Err(error)),
             None => self.on_value_refused(ticket, error.into()),
         }
     }

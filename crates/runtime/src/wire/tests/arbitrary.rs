@@ -355,6 +355,12 @@ impl Random {
         let content = match self.below(4) {
             0 => Content::Record { name },
             1 => Content::Piece { index, count, topic, payload },
+            2 if topic.stamp().is_none_or(|stamp| stamp.version.is_none()) => {
+                let payloads = [payload, self.payload()];
+                let (topic, payload) =
+                    gossip::Block::pack(&topic, &payloads, usize::MAX).next().unwrap();
+                Content::User { topic, payload }
+            }
             _ => Content::User { topic, payload },
         };
 
