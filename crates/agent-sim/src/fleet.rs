@@ -208,6 +208,16 @@ impl Fleet {
         self.judge.record(self.name(at), Fact::LostData);
     }
 
+    /// Copies the disk of a machine. The result switches the machine off, and puts the copy back.
+    pub(crate) fn back_up(&self, at: usize) -> impl FnOnce(&mut Self) + use<> {
+        let backup = self.hosts[at].machine.disk().back_up();
+        move |fleet| {
+            fleet.cut_power(at);
+            fleet.note(at, "disk from a backup");
+            fleet.hosts[at].machine.disk().restore(&backup);
+        }
+    }
+
     /// Switches a machine off for good, and removes it from the lists.
     pub(crate) fn discard(&mut self, at: usize) {
         self.erase(at);

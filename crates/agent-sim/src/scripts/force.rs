@@ -72,3 +72,24 @@ fn machine_returns_after_a_restart_and_force() {
         fleet.start_all(&[2]);
     });
 }
+
+#[test]
+fn restarted_member_does_not_follow_old_copies() {
+    on_fleet(durable(), |fleet| {
+        fleet.send(0, "common");
+        fleet.wait(secs(3));
+        let backups = [1, 2].map(|at| fleet.back_up(at));
+
+        let position = fleet.send(0, "forgotten");
+        fleet.wait(secs(3));
+        fleet.cut_power(0);
+        for restore in backups {
+            restore(fleet);
+        }
+        fleet.start_all(&[1, 2]);
+        assert_eq!(fleet.send(1, "other"), position);
+
+        fleet.start(0);
+        assert!(fleet.run_until(secs(60), |fleet| fleet.has_printed(0, "the group has split")));
+    });
+}

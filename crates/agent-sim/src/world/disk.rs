@@ -18,6 +18,9 @@ pub(crate) struct Disk {
     synced: BTreeMap<u64, u64>,
 }
 
+/// The files of a disk.
+pub(crate) struct Backup(BTreeMap<PathBuf, Vec<u8>>);
+
 impl Disk {
     pub(super) fn new(dir: PathBuf) -> Self {
         fs::create_dir(&dir).unwrap();
@@ -28,6 +31,22 @@ impl Disk {
         fs::remove_dir_all(&self.dir).unwrap();
         fs::create_dir(&self.dir).unwrap();
         self.synced.clear();
+    }
+
+    pub(crate) fn back_up(&self) -> Backup {
+        Backup(
+            files(&self.dir).iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect(),
+        )
+    }
+
+    pub(crate) fn restore(&mut self, backup: &Backup) {
+        for path in files(&self.dir).iter().filter(|path| !backup.0.contains_key(*path)) {
+            fs::remove_file(path).unwrap();
+        }
+        for (path, content) in &backup.0 {
+            fs::write(path, content).unwrap();
+            self.sync(&File::open(path).unwrap()).unwrap();
+        }
     }
 
     pub(super) fn begin_write(&self) -> io::Result<()> {

@@ -338,6 +338,11 @@ impl Multicast {
         self.order().config.durable
     }
 
+    /// The last position of this view that was delivered from the log after a restart (T12).
+    pub(crate) fn delivered_again(&self, view: u64) -> Option<u64> {
+        self.order().delivered_again.filter(|(of, _)| *of == view).map(|(_, position)| position)
+    }
+
     /// The position of the last delivery.
     pub fn position(&self) -> u64 {
         self.order().position

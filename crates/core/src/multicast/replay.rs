@@ -36,6 +36,11 @@ impl Segment {
         Self { view, begins, start, marked: 0, before, messages }
     }
 
+    /// The last position that the log proves to be delivered.
+    pub(super) fn delivered(&self) -> u64 {
+        self.marked.max(self.start)
+    }
+
     fn received(&self, sender: usize) -> u64 {
         self.begins[sender] + self.messages[sender].len() as u64
     }

@@ -24,6 +24,12 @@ impl Order {
         replay.deliver_marked(cx);
         self.clock = replay.clock;
 
+        let last = replay
+            .segment
+            .as_ref()
+            .filter(|it| it.view == installed.view && it.delivered() > installed.order.position);
+        self.delivered_again = last.map(|segment| (segment.view.number, segment.delivered()));
+
         let history = core::mem::replace(&mut replay.history, History::new(&self.config));
         for delivery in history.since(0) {
             self.report_gap_until(delivery.position - 1, cx);

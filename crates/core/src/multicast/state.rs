@@ -61,6 +61,8 @@ pub(super) struct Order {
     pub(super) replay: Option<Box<Replay>>,
     /// Whether an earlier instance left a record without a view.
     pub(super) is_record_blank: bool,
+    /// The last view of the earlier instance, and the position up to which its messages were delivered from the log.
+    pub(super) delivered_again: Option<(u64, u64)>,
     pub(super) is_leaving: bool,
     pub(super) is_drained: bool,
     pub(super) resent: Tally,
@@ -181,6 +183,7 @@ impl Order {
             previous: None,
             journal: config.durable.then(Journal::default),
             replay: None,
+            delivered_again: None,
             is_record_blank: false,
             is_leaving: false,
             is_drained: false,

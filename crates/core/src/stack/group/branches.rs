@@ -83,7 +83,15 @@ impl Group {
 
     /// Puts this node on the branch of a value that it has installed or restored.
     pub(super) fn enter_branch(&mut self, value: &Value) {
-        self.rivals.enter(Branch::of(self.change.machine.group_id(), value), self.position());
+        let mut branch = Branch::of(self.change.machine.group_id(), value);
+
+        // Suppose A delivers up to 100 from its log, while B and C return from copies that end at 10, and order other
+        // messages from there. If A claimed no position, it would catch up with them from 101, and mix both orders.
+        let order = self.order.as_ref().map(|order| &order.machine);
+        if let Some(position) = order.and_then(|order| order.delivered_again(branch.view)) {
+            branch.delivered = position;
+        }
+        self.rivals.enter(branch, self.position());
     }
 
     /// Updates the branch of this node. A joiner follows the members of one branch, catches up with
