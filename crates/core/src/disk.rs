@@ -46,7 +46,7 @@ pub(crate) enum Speed {
 /// The results of the tests of one disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Fitness {
-    /// The duration of the last test. The driver runs the first one by itself, if there is a disk.
+    /// The duration of the last test. None without a disk, and zero before the first result.
     last: Option<Duration>,
     /// Whether that test has ended since the last heartbeat.
     is_recent: bool,
@@ -58,6 +58,10 @@ pub(crate) struct Fitness {
 }
 
 impl Fitness {
+    pub(crate) fn note_exists(&mut self) {
+        self.last.get_or_insert_default();
+    }
+
     /// Whether the node has a disk.
     pub(crate) fn exists(&self) -> bool {
         self.last.is_some()

@@ -67,6 +67,9 @@ pub(crate) const ANSWERED_HASH: u8 = 9;
 /// The first rules under which a loss keeps the messages that a survivor has delivered (T12).
 pub const KEPT_ORDER: u8 = 9;
 
+/// The first rules under which a member reports that its disk is slow (V15).
+pub(crate) const DISK_REPORTS: u8 = 9;
+
 /// The first rules under which a rumor can be a block of several messages.
 pub const BLOCKS: u8 = 9;
 

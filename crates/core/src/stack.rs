@@ -532,6 +532,7 @@ impl Stack {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
             (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
+            (Command::HasDisk, _) => self.on_disk_found(cx),
             (Command::DiskTested(took), _) => self.on_disk_tested(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),

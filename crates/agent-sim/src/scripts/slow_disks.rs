@@ -71,6 +71,20 @@ fn slow_member_observes_until_it_is_fit() {
 }
 
 #[test]
+fn slow_machine_stays_out_after_its_restart() {
+    on_fleet(Setup::of(3), |fleet| {
+        let view = fleet.view(0);
+        fleet.slow_down_disk(2, SLOW);
+        fleet.keep_busy(0, secs(20));
+
+        fleet.kill(2);
+        fleet.start(2);
+        fleet.keep_busy(0, secs(30));
+        assert_eq!(fleet.view(0), view + 1);
+    });
+}
+
+#[test]
 fn fixed_member_waits_until_it_is_fit() {
     on_fleet(Setup { has_key: false, ..Setup::of(3) }, |fleet| {
         let view = fleet.view(0);

@@ -1,7 +1,7 @@
 //! Decides whether a node with a slow disk does without a place (V15).
 
 use super::{leavers::Leavers, plan::Plan};
-use crate::{id::NodeId, time::Time};
+use crate::{id::NodeId, rules, time::Time};
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
@@ -25,12 +25,16 @@ impl Rest {
     }
 
     /// Whether the group is better off without a disk that takes this long: it goes on, and most of its members have much
-    /// quicker ones. Otherwise each restart would cost a group with equally slow disks a member.
+    /// quicker ones. Otherwise each restart would cost a group with equally slow disks a member. So would each step of an
+    /// upgrade, if the silence of an earlier version counted as a quick disk.
     pub(super) fn helps(&self, own: Duration, plan: &Plan, leavers: &Leavers, now: Time) -> bool {
         let staying = leavers.staying(plan).voters;
-        let reports = staying.iter().filter_map(|voter| self.reports.get(&voter.name.id()));
-        let similar =
-            reports.filter(|(took, time)| *took > own / 2 && now.since(*time) < REPORT_LIFETIME);
+        let is_similar =
+            |(took, time): &(Duration, Time)| *took > own / 2 && now.since(*time) < REPORT_LIFETIME;
+        let similar = staying.iter().filter(|voter| {
+            rules::known_to(voter.instance) < rules::DISK_REPORTS
+                || self.reports.get(&voter.name.id()).is_some_and(is_similar)
+        });
 
         2 * similar.count() < staying.len()
     }

@@ -25,6 +25,15 @@ impl Stack {
         self.update_rest(cx);
     }
 
+    /// A join waits for the first test, so that the restart of a slow machine does not hold up the group again.
+    pub(super) fn on_disk_found(&mut self, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+
+        group.disk.note_exists();
+        group.test_disk(cx);
+        self.update_rest(cx);
+    }
+
     pub(super) fn on_disk_tested(&mut self, took: Duration, cx: &mut Cx<'_>) {
         let Some(group) = &mut self.group else { return };
 

@@ -160,8 +160,9 @@ pub enum Command {
     },
     /// The time to [leave](Command::Leave) is over, and the driver ends this node. A last member saves its state first.
     Halt,
-    /// One sync has taken this long. A driver with a disk sends this after the start, and for each
-    /// [`TestWanted`](disk::Event::TestWanted).
+    /// The node has a disk. The driver sends this right after the start.
+    HasDisk,
+    /// One sync has taken this long. The driver sends this for each [`TestWanted`](disk::Event::TestWanted).
     DiskTested(Duration),
 }
 

@@ -172,6 +172,10 @@ impl DataDir {
         }
     }
 
+    pub(super) fn can_test_speed(&self) -> bool {
+        self.speed.is_some()
+    }
+
     pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<Duration> {
         self.speed.as_mut().map_or(Poll::Pending, |speed| speed.poll(cx))
     }

@@ -93,10 +93,6 @@ impl Executor {
 
     /// Starts the core, with the state that an earlier instance has saved.
     pub(super) fn start(&mut self, role_settings: Vec<roles::Command>) {
-        if self.stack().holds().is_some() {
-            self.data_dir.test_speed();
-        }
-
         let saved = self.data_dir.take_saved();
         if let Some(saved) = &saved {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
@@ -106,6 +102,10 @@ impl Executor {
 
         for settings in role_settings {
             self.command(Command::Roles(settings));
+        }
+
+        if self.data_dir.can_test_speed() {
+            self.command(Command::HasDisk);
         }
 
         if let Some(saved) = self.data_dir.take_holds() {

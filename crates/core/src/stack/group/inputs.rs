@@ -84,6 +84,7 @@ impl Group {
             | Command::Roles(_)
             | Command::Values(_)
             | Command::Recover { .. }
+            | Command::HasDisk
             | Command::DiskTested(_)
             | Command::Leave => {}
         }
