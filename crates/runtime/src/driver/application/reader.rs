@@ -187,7 +187,9 @@ impl Reader {
             return;
         }
 
-        if let Some(view) = take_view_before(view, to) {
+        if let Some(loss) = view.take_if(|view| view.loss && view.position <= to) {
+            self.deliver(Delivered::View(loss), 0);
+        } else if let Some(view) = take_view_before(view, to) {
             if from <= view.position {
                 self.deliver(Delivered::Missed { from, to: view.position }, 0);
                 from = view.position + 1;
