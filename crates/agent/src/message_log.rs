@@ -381,7 +381,10 @@ impl MessageLog {
             result = change(&mut stored, end);
 
             let first = if end.generation == before.generation { before.last + 1 } else { 1 };
-            stored.arrivals.note(first, wall_ms());
+            // Earlier messages come from the disk or from a catch-up, long after they were sent.
+            if let Some(joined_at) = end.joined_at {
+                stored.arrivals.note(first.max(joined_at + 1), wall_ms());
+            }
         });
         stored.trim();
         result
