@@ -242,6 +242,9 @@ impl Detector {
         let peer = self.peer(id);
         peer.hear(cx.now(), gap_max);
 
+        // A message can be handled after its link has closed. Suppose B sends a heartbeat and
+        // crashes, and the closed link is reported first. The heartbeat must not make B count as up
+        // again.
         if peer.has_link || cx.has(Mutation::UpWithoutLink) {
             set_state(id, peer, State::Up, cx);
         }

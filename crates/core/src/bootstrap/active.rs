@@ -119,8 +119,10 @@ impl Bootstrap {
         leader: u16,
         cx: &mut Cx<'_>,
     ) {
-        // A yes that has lapsed never counts again. Only a fresh answer of an active node can
-        // replace it, not a late copy of what a dead leader sent.
+        // A yes that has lapsed never counts again. Suppose A announces its view and crashes. B
+        // says yes to a second bootstrap, which completes, but loses the link to its starter. A's
+        // late announcement would make B active in the first group, beside the second. So only a
+        // fresh answer of an active node can replace the yes.
         let is_fresh = nonce != 0 && nonce == self.nonce;
 
         match &self.state {
@@ -185,6 +187,10 @@ impl Bootstrap {
 
     /// Uses the first view once a strict majority is known to be active (V8).
     fn install_when_majority(&mut self, cx: &mut Cx<'_>) {
+        // Suppose A, the first of two nodes without disks, grants a lock as soon as its walk
+        // returns, and crashes before B hears of the view. B's yes lapses, so B and the restarted A
+        // create another group, which grants the same fence again. Once B is active, it refuses
+        // that second bootstrap.
         if let State::Active(active) = &self.state
             && (self.has_active_majority(active) || cx.has(Mutation::UsedEarly))
         {

@@ -72,6 +72,10 @@ impl Bootstrap {
             Verdict::No(reason) => return self.refuse(start, reason, cx),
         }
 
+        // A yes to another walk gives up the own one (V8, S3). Suppose B's walk has passed A and is
+        // delayed on its last hop. A restarts and begins a walk, to which B says yes. If B kept its
+        // own, both walks would return, and A and B would each create a first view. A walk needs
+        // the yes of every other starter, so two running starters never both complete.
         let keeps_own = self.own_start().is_some() && cx.has(Mutation::YesNotKept);
         if !keeps_own && (self.wants_start || self.own_start().is_some()) {
             self.give_up(StartError::GaveWay(self.name(start.index)), cx);

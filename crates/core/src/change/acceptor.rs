@@ -153,6 +153,10 @@ impl MemberState {
         }
 
         self.paxos.accepted = Some((ballot, value));
+
+        // The vote is on disk before the proposer can count it (V1). Otherwise this member could
+        // complete a quorum for one value, restart without that vote, and complete a quorum for
+        // another.
         self.save(node, cx);
         self.send(ballot.by.into(), Body::Accepted { ballot }, cx);
     }

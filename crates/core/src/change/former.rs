@@ -48,6 +48,9 @@ impl ViewChange {
         let newest = self.newest_value().ok_or(ForceError::NotAMember)?;
 
         // The lost members may have used `force` themselves since this node last heard of them.
+        // Suppose A left in view 5, and B later forced the group into the next epoch and granted
+        // locks in several views there. If A began that same epoch, its fences would be below B's.
+        // Skipping an epoch covers one such recovery.
         let unknown = if cx.omits(RestartMutation::SkipsNoEpoch) { 0 } else { EPOCH_VIEWS };
         let number =
             first_view_after(last.saturating_add(unknown), least).ok_or(ForceError::UsedUp)?;

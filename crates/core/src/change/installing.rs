@@ -228,7 +228,10 @@ impl ViewChange {
             member.ceiling = record.ceiling;
         }
 
-        // The votes of the earlier instance bind this one (V1).
+        // The votes of the earlier instance bind this one (V1, V6). Suppose A and B accept a value,
+        // B installs it, and A restarts. If A had forgotten the value, A and C could decide a
+        // second successor. If A had forgotten a promise, it could accept an older ballot, whose
+        // value the newer proposer has not seen.
         if !cx.has(Mutation::RestartForgets) {
             member.paxos.promised = record.promised;
             member.paxos.accepted = record.accepted;

@@ -87,6 +87,9 @@ impl MemberState {
 
     /// Whether these members can decide the end of the view.
     pub(super) fn decides(&self, members: u64, cx: &Cx<'_>) -> bool {
+        // Any two quorums must share a member (V1). If any half could decide, a partition of four
+        // members would let A and B install one successor, and C and D another. Only one half
+        // contains the first member, so that half may decide.
         let is_half = 2 * members.count_ones() as usize >= self.view().len();
         self.view().is_quorum(members) || (is_half && cx.has(Mutation::HalfDecides))
     }

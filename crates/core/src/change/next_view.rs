@@ -105,10 +105,18 @@ impl NextView<'_> {
     /// Whether the view ends with a loss, instead of waiting for absent members that may remember (V5).
     fn accepts_loss(&self, cx: &Cx<'_>) -> bool {
         let absent = self.reports.iter().filter(|report| report.is_none()).count();
+
+        // Under earlier rules, a loss needs the reports of all members. If A and B restart without
+        // logs and C never returns, they wait forever, although C's report alone could not prevent
+        // the loss.
         if !self.all_know(rules::EARLY_LOSS) || cx.omits(RestartMutation::LossWaitsForAll) {
             return absent == 0;
         }
 
+        // The group waits while absent members could prevent the loss. Suppose A keeps running, B
+        // restarts without a log, and C is cut off for a moment. A and C together have every
+        // delivered message. If A and B went on, they would needlessly drop those that only C still
+        // has.
         let is_certain = !self.has_enough_memory(absent);
         is_certain
             || self.is_restart_without_logs()
@@ -133,6 +141,9 @@ impl NextView<'_> {
         let mute = (0..n).filter(|p| self.is_mute(*p)).count();
         let intact = (0..n).filter(|p| self.is_intact(*p)).count();
 
+        // Suppose A delivers a message that only A and B have. Then A crashes, and B restarts
+        // without a log. B and C are a quorum, but neither knows of the message. A cut from their
+        // reports would silently give its position to another one.
         intact + further >= n.div_ceil(2).saturating_sub(mute).max(1)
     }
 
@@ -191,8 +202,11 @@ impl NextView<'_> {
         let ceilings = self.reports.iter().flatten().map(|report| report.ceiling);
         order.position = ceilings.fold(order.position, u64::max);
 
-        // A member that is only cut off may have delivered more than any of these, and may have raised its own ceiling.
-        // Each reported ceiling is at least the position of its member, so the largest possible lead covers that.
+        // A member that is only cut off may have delivered more than any of these. Suppose A and B
+        // acknowledge messages that they cannot deliver yet, and restart. If C has delivered those
+        // beyond the ceilings of A and B, the next view would use C's positions again. Each
+        // reported ceiling is at least the position of its member, so the largest possible lead
+        // covers that.
         let needs_margin = self.reports.contains(&None) && self.all_know(rules::EARLY_LOSS);
         if needs_margin && !cx.omits(RestartMutation::LossWithoutMargin) {
             order.position += lead_max(self.reports.len());
@@ -217,6 +231,8 @@ impl NextView<'_> {
         let listed = self.installed.view.members[position].clone();
         match self.reports[position].and_then(|report| report.life) {
             Some(instance) if instance != listed.life => {
+                // The new instance must not pass for the old one (V7). It has forgotten its guards
+                // and its pending sends, so the lock and the order have to treat it as a newcomer.
                 Member { life: instance, incarnation: self.number, ..listed }
             }
             _ => listed,
@@ -240,6 +256,9 @@ impl NextView<'_> {
 
     /// The member's state of the locks, and whether it leaves without holding one (H18).
     fn lock_memory(&self, position: usize) -> Option<(&tokenring::Report, bool)> {
+        // Only the listed instance can report its locks (H3). Suppose A grants a lock and restarts
+        // while its client still works. The new instance knows of no guard. If its report counted,
+        // A would not be lost, and the next view would grant the lock without an embargo.
         let lock = self.report(position)?.lock.as_ref()?;
         Some((lock, self.leaves(position) && lock.guards.is_empty()))
     }
@@ -264,6 +283,10 @@ impl NextView<'_> {
         let old = &self.installed.view;
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
         let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
+
+        // Suppose A alone admitted B and C, and were cut off before they have caught up. B and C
+        // would be a quorum that does not know the order, while A, which knows it, would have to
+        // stop.
         let newcomers: Vec<&Joiner> = newcomers.take(survivors.len()).collect();
 
         let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();

@@ -149,6 +149,11 @@ impl Proposer {
     pub(super) fn last_accepted(&self, view: &View) -> Option<&Value> {
         let accepted = self.promises.values().filter_map(|promise| promise.accepted.as_deref());
         let (_, value) = accepted.max_by_key(|(ballot, _)| *ballot)?;
+
+        // Suppose A accepts its own value, whose cut has a message that only A holds, and restarts
+        // without a log. Every later ballot would repeat the value, and wait for that message
+        // forever. Dropping the value is safe once all have promised and the acceptors are no
+        // quorum: no earlier ballot has decided, and none can gain another vote (V3.3).
         let is_abandoned = self.is_undecided(view) && self.has_lost_messages(value, view);
         (!is_abandoned).then_some(value)
     }

@@ -78,6 +78,10 @@ impl MemberState {
     /// Chooses a value that may have been decided already (V3.1), or computes a new one from the
     /// reports (V3.2). Returns `None` while too little is known.
     fn choose(&self, proposer: &Proposer, keep: u64, node: &Local, cx: &Cx<'_>) -> Option<Value> {
+        // Suppose A and B accept A's value, and A installs it and is cut off. C starts a ballot
+        // with B, and cannot tell whether the value was decided. A new value could give the view a
+        // second successor. Every quorum includes an acceptor of a decided value, and every later
+        // ballot has repeated that value, so the one with the highest ballot is the safe choice.
         if let Some(value) = proposer.last_accepted(self.view())
             && !cx.has(Mutation::ProposesAnew)
         {
@@ -155,6 +159,8 @@ impl MemberState {
             return;
         }
 
+        // Suppose only C has a message, reports it, and crashes. If A and B decided a cut with that
+        // message before fetching it, they could neither deliver the cut nor change it.
         let insists = purpose == Purpose::Propose { is_new: true };
         cx.emit(Event::Gather { cut: value.order.clone().into(), holders, insists });
         self.paxos.gathering = Some((purpose, value));

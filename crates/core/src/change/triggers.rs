@@ -38,6 +38,10 @@ impl MemberState {
 
         let keep = self.keep(node);
         self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep, node);
+
+        // A wedged member starts ballots too (V10). Suppose A sends `Prepare` and crashes. B and C
+        // have promised, and only a new view unfreezes them (V2). If they left the change to A, the
+        // group would stop although it has a quorum.
         if !self.may_start(keep, node, cx) || (cx.has(Mutation::NobodyDrives) && self.is_wedged()) {
             self.ending.turn = None;
             return;

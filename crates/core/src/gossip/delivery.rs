@@ -65,6 +65,8 @@ impl Delivery {
             Heard { origin, name, sequence, hops, topic: topic.clone(), payload: payload.clone() };
 
         if let Some(fifo) = &mut self.fifo {
+            // Rumors take different paths. If A's rumor 1 is lost and repaired after rumor 2 has
+            // arrived, a subscriber would apply the older update last. So 2 waits for 1.
             if cx.has(Mutation::TellsOutOfTurn) {
                 cx.emit(Event::InOrder { missed: 0, heard: heard.clone() });
             } else {

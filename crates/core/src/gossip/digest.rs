@@ -22,6 +22,8 @@ pub(super) fn send_digest<'a>(
     let mut entries = 0;
 
     for (origin, sequences) in streams {
+        // A digest names the gaps. If B has rumors 1 and 3 and claimed everything up to 3, its
+        // neighbours would see no reason to offer 2, and the origin would count 2 as confirmed.
         let mut have = sequences.to_have(origin);
         if cx.has(Mutation::DigestsHideGaps) {
             have.up_to = have.beyond.pop().map_or(have.up_to, |(_, last)| last + 1);

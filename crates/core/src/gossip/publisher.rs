@@ -98,6 +98,10 @@ impl Publisher {
 
         let needed_confirmation = self.needs_confirmation(&shared.store);
         let rumor = outlet.append(Content::User { topic, payload }, cx.now());
+
+        // The rumor stays in the store until a neighbour confirms it. Suppose its push is lost, and
+        // further rumors fill the store. Dropping it would remove the only copy, which no repair
+        // can bring back.
         if cx.has(Mutation::DropsUnconfirmed) {
             outlet.shared.store.confirm_all();
         }

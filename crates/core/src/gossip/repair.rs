@@ -119,6 +119,8 @@ impl Repair {
         }
 
         for (peer, ranges) in self.missing.take_requests() {
+            // An announcement carries no payload. If the push to B is lost, and its neighbours only
+            // announce the rumor, B knows of it but never gets it without this request.
             if !cx.has(Mutation::NeverAsks) {
                 cx.send(peer, Message::Want { ranges, together: true });
             }

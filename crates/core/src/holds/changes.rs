@@ -32,7 +32,10 @@ impl Holds {
             self.save(cx);
         }
 
-        // A disk that has missed an end still has the hold as closed, which is safe.
+        // The reply waits for the disk (L11). Otherwise a take could succeed, all members could
+        // lose power before they save it, and the restarted group would grant the lock while the
+        // holder still runs. Only an end need not wait: a disk that has missed it still has the
+        // hold as closed, which is safe.
         let needs_save = changes.iter().any(|change| !matches!(change, Change::End(_)))
             && !self.omits(Mutation::RepliesBeforeSave);
         let reply = self.confirmation(number, changes);
@@ -57,6 +60,10 @@ impl Holds {
             return;
         }
 
+        // A closed hold still blocks its lock. Suppose C is cut off with the token, and the holder
+        // renews through A and B in their next view. C's timer runs out while its lease still runs.
+        // If C ended the hold by itself, it would grant the lock. Once all members have closed the
+        // hold, no later view can renew it, so it is safe to end.
         if self.omits(Mutation::EndsAtOnce) {
             self.remove(id);
             self.requests.ending.insert(id);
@@ -78,6 +85,10 @@ impl Holds {
 
     /// Withdraws the wait for a guard in place of this hold, if there is one (L14).
     pub(super) fn revoke_return(&mut self, id: HoldId) {
+        // This wait is exempt from the holds of its lock, so it must not outlast its own hold.
+        // Suppose that hold has permit 0, and ends while its client waits for the token. Another
+        // client gets permit 0 and turns it into a hold. The first client would then get the same
+        // permit.
         if let Some((lock, ticket)) = self.returns.remove(&id)
             && !self.omits(Mutation::ReturnsClosed)
         {
@@ -88,6 +99,9 @@ impl Holds {
     fn apply(&mut self, change: &Change, now: Time) {
         match change {
             Change::Take(hold) => self.add(Hold { state: State::Held, ..Hold::clone(hold) }, now),
+            // A break only prevents renewals (L7). Suppose the holder renews, and an operator
+            // breaks the hold just afterwards. A holder that hears nothing more works until its
+            // deadline. If the break ended the hold, the next holder would start beside it.
             Change::Break { ids, .. } if self.omits(Mutation::BreakEnds) => {
                 for id in ids {
                     self.close(*id);

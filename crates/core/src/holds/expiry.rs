@@ -136,6 +136,8 @@ impl Holds {
         let Some(hold) = self.table.get(id) else { return };
         let ttl = hold.terms.ttl;
 
+        // Suppose the ttl is 10 s, the holder's clock is 10 % slow, and this member's is 10 % fast.
+        // The holder works for 11.1 s, but a timer of one ttl would free the lock after 9.1 s.
         let span = if self.omits(Mutation::NoClockMargin) { ttl } else { longest_elsewhere(ttl) };
         self.expiry.set(id, now + span);
     }

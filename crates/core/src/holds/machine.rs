@@ -241,6 +241,8 @@ impl Holds {
     /// Returns the view, unless this member is wedged (L8).
     pub(super) fn open(&self) -> Option<&Members> {
         match &self.role {
+            // Suppose the proposer A has copied its table into the next view, and then replies to
+            // B's take. The take would succeed, and the next view would erase its hold.
             Role::Member { is_wedged: true, .. } if !self.omits(Mutation::WedgedReplies) => None,
             role => role.members(),
         }
@@ -248,6 +250,8 @@ impl Holds {
 
     /// Returns a member whose version has no holds (L12).
     pub(super) fn old_member(&self) -> Option<&Name> {
+        // Such a member takes no part in exchanges. If a take succeeded beside it, the client would
+        // release its guard, and that member would get the token and grant the lock.
         if self.omits(Mutation::TakenBesideOld) {
             return None;
         }
@@ -355,6 +359,10 @@ impl Holds {
             Role::Member { members, .. } | Role::Restarted(Restarted { members, .. }) => members,
             Role::Outside => return,
         };
+
+        // Messages of other views are ignored (L8). Suppose C is cut off, misses the renewals, and
+        // sends a close when its timer runs out. If that message counted after C has joined again,
+        // it would close a hold that was renewed all along.
         if message.view != members.view.number && !self.omits(Mutation::AnyView) {
             return;
         }

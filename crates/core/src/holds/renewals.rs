@@ -140,6 +140,9 @@ impl Holds {
     }
 
     fn finish_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        // A renewal needs every member, because the timer of any one can close the hold (L3). If A
+        // and B were enough, the holder would extend its deadline while C's timer runs on. C would
+        // then close and end the hold before that deadline.
         let by_majority = self.omits(Mutation::RenewedByMajority);
         let is_complete = |batch: &mut Batch| batch.exchange.is_complete(members, by_majority);
         let Some(mut batch) = self.renewals.batch.take_if(is_complete) else { return };
@@ -169,6 +172,9 @@ impl Holds {
     }
 
     fn is_renewable(&self, id: HoldId) -> bool {
+        // Suppose all members have closed a hold, and A is about to end it. A renewal that
+        // overtakes the end would give the holder another ttl, just before the lock becomes free. A
+        // broken hold that could be renewed would never expire (L3, L7).
         self.table.is_held(id) || (self.omits(Mutation::RenewsClosed) && self.table.contains(id))
     }
 

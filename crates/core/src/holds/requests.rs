@@ -170,6 +170,9 @@ impl Holds {
 
     /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
     pub(super) fn advance_requests(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        // A change needs every member, because each one grants locks by its own table, and any one
+        // may propose the next view (L1, L6). Suppose a take succeeded with A and B alone. The
+        // client would release its guard, and C would get the token and grant the lock.
         let by_majority = self.omits(Mutation::ChangedByMajority);
         if self.is_stalled {
             self.abandon_takes(cx);
@@ -196,6 +199,10 @@ impl Holds {
         is_guarded: bool,
         cx: &mut Cx<'_>,
     ) {
+        // Only the guard protects the lock until all members have the hold. Suppose A's guard ends
+        // while the take is on its way, and B grants the lock before the take arrives. All members
+        // then store the hold, but B's client has the lock. A guard that is valid now has been
+        // valid throughout (H7), which rules this out.
         if is_guarded || self.omits(Mutation::TakenWithoutGuard) {
             answer(ticket, Answer::Taken(hold), cx);
         } else {

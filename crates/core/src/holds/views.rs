@@ -71,6 +71,9 @@ impl Holds {
         let Some(me) = view.position(self.me) else { return };
         let members = Members::new(view.clone(), me);
 
+        // Every member starts from the decided table (L9). Suppose C joins after a take is
+        // complete. No exchange repeats that take, so with an empty table C would grant the lock as
+        // soon as it gets the token.
         let mut table = Table::decode(Branch::additions(later)).unwrap_or_default();
         if joins && self.omits(Mutation::NewcomerWithoutTable) {
             table = Table::default();
@@ -119,7 +122,11 @@ impl Holds {
 
         let members = Members::new(value.view.clone(), me);
         let table = Table::decode(table_of(value)).unwrap_or_default();
-        // No take can succeed in a view with a member of an earlier version.
+
+        // The own disk may be an old copy (L13). Suppose A is restored from a backup that predates
+        // a take, and proposes the next view. Its table would replace B's, and free a lock whose
+        // holder still runs. So A asks the others first, unless the view has a member of an earlier
+        // version: no take can succeed there.
         let needs_others = members.old_member().is_none() && !self.omits(Mutation::TrustsOwnDisk);
         let missing = if needs_others { all(members.view.len()) & !(1 << me) } else { 0 };
         self.role = Role::Restarted(Restarted { members, table, missing });
@@ -133,6 +140,8 @@ impl Holds {
 
     /// Returns whether a node of an earlier version must stay out of the next view (L12).
     pub(crate) fn excludes_old_nodes(&self) -> bool {
+        // Such a node skips the table in the decided value. Once admitted, it would request the
+        // token of a held lock, and grant it.
         let table = self.final_table().map_or(&self.table, |(table, _)| table);
         !table.is_empty() && !self.omits(Mutation::AdmitsOld)
     }
@@ -246,6 +255,9 @@ impl Holds {
         let ids = self.table.holds().map(|hold| hold.id);
         let unwatched: Vec<HoldId> = ids.filter(|id| joins || !before.contains(*id)).collect();
         for id in unwatched {
+            // Suppose the holder renews just before C joins. The table has no times, so C has to
+            // assume that a whole ttl is left. With a shorter timer, C would close the hold before
+            // the holder's deadline.
             if joins && self.omits(Mutation::NewcomerExpires) {
                 self.expiry.set(id, now);
             } else {

@@ -133,6 +133,9 @@ impl Jobs {
         let success = if succeeded { Some(run.clone()) } else { None };
         let record = Record { lock, last: Some(run), success, forgotten: 0 };
 
+        // The answer waits until all members have the record (J3). Suppose A answered at once,
+        // released the lock, and crashed. The next caller would find no success at B or C, and run
+        // the job again in the same period.
         if cx.has(Mutation::JobRecordedEarly) {
             self.register.merge([record], cx);
             return cx.emit(Event::Answered { ticket, answer: Answer::Recorded });

@@ -58,8 +58,9 @@ impl Acks {
 
         let mut is_new = false;
         for (sender, stream) in queue.streams.iter().enumerate() {
-            // Messages that wait for the clock of a third member must be limited too. The oldest
-            // one is always acknowledged, because others may wait for exactly that.
+            // Suppose B misses C's clock, and so delivers nothing. If B kept acknowledging, A's
+            // window would keep opening, and B's queue would grow without limit. The oldest message
+            // is always acknowledged, because others may wait for exactly that.
             let is_full = stream.undelivered_bytes() > queue.limits.buffered
                 || stream.undelivered() > UNSTABLE_MESSAGES_MAX;
             self.withheld |= is_full;

@@ -31,6 +31,10 @@ impl Membership {
             return false;
         }
 
+        // The clock counts only once the messages up to `after` are here (T1). Lamport assumes FIFO
+        // links, but here a clock can overtake a message. Suppose A and B each send at time 1, and
+        // A's message to C is lost. If C trusted A's next clock, it would deliver B's message
+        // first, while the others deliver A's first.
         let stream = &mut self.queue.streams[from];
         let is_early = cx.has(Mutation::ClockBeforeSequence);
         let after = if is_early { after.min(stream.received()) } else { after };
@@ -39,6 +43,9 @@ impl Membership {
         }
 
         self.raise_clock(time, cx);
+
+        // A clock gets no answer (T2). Otherwise B would answer A's clock, A would answer B's, and
+        // an idle group would never fall silent.
         if cx.has(Mutation::AnswersIdleFrames) {
             self.owe_reply(from, cx);
         }
@@ -89,6 +96,9 @@ impl Membership {
 
     /// T2: received times raise the clock to their maximum.
     pub(super) fn raise_clock(&mut self, time: u64, cx: &Cx<'_>) {
+        // Suppose B's clock is 0 when it receives A's message of time 5. If the clock stayed there,
+        // B's next message would get time 1 and precede one that B had already received. If B sent
+        // nothing, A's message would wait for B's clock forever.
         if !cx.has(Mutation::ClockStaysBehind) {
             self.order.clock = self.order.clock.max(time);
         }
@@ -222,6 +232,8 @@ impl Membership {
 
     /// The time of the next clock (T1). It stays below own messages that wait for the disk.
     fn time_to_announce(&self) -> u64 {
+        // Suppose A's message of time 5 waits for the disk. Clock 5 would promise that no such
+        // message follows, and others could deliver messages that belong after it.
         match self.order.window.get(self.sent() + 1) {
             Some(unsent) => unsent.time - 1,
             None => self.order.clock,

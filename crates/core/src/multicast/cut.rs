@@ -63,6 +63,9 @@ impl Cut {
             least.push(received.min().unwrap_or(0).max(*begin));
         }
 
+        // Suppose A and B have A's message, and A delivers it and crashes before C receives it. Of
+        // the two reports, only B's contains the message. Any cut below the maximum would drop it,
+        // and give its position to another message.
         let ends = if cx.has(Mutation::CutIsLeast) { least.clone() } else { most };
         let messages: u64 = ends.iter().zip(&began.begins).map(|(end, begin)| end - begin).sum();
 

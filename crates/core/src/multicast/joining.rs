@@ -362,6 +362,9 @@ impl Order {
             return;
         }
 
+        // The snapshot keeps the position at which it was requested (T8). Suppose that was 10, and
+        // this member delivers 11 and 12 before the application answers. Labelled 12, the state
+        // would make the newcomer continue at 13, and silently lack two messages.
         if cx.has(Mutation::MisplacesSnapshots) {
             donation.position = self.position;
         }

@@ -160,6 +160,9 @@ impl Membership {
             return;
         }
 
+        // A repetition keeps its sequence and time, by which receivers recognize it. Suppose B has
+        // A's message, and only the acknowledgement is lost. Under a new sequence, all members
+        // would deliver the message twice.
         if cx.has(Mutation::ResendsAnew)
             && let Some(own) = window.get(acknowledged + 1)
         {
@@ -179,6 +182,8 @@ impl Membership {
 
     /// Sends own messages again, at most `part` of them. Returns the sequence after the last one.
     fn resend(&mut self, to: usize, first: u64, last: u64, part: usize, cx: &mut Cx<'_>) -> u64 {
+        // Within a view, only the sender repairs a loss. If A's message to B is lost and never
+        // repeated, B can use none of A's later messages or clocks (T1, T5), and stops delivering.
         let part = if cx.has(Mutation::NeverResends) { 0 } else { part };
         let fragment_bytes = self.order.config.fragment_bytes;
 

@@ -185,6 +185,9 @@ impl Multicast {
             order = order.begin_new_group(cx); // This node had caught up with another group.
         }
 
+        // After a loss, the survivors first catch up with each other (T12). Suppose C has delivered
+        // up to position 7, and D up to 5. If each skipped to the cut at once, D would report 6 and
+        // 7 as lost, although C has applied them and could supply them.
         let shares = all_newcomers_know(view, rules::KEPT_ORDER)
             && !cx.omits(RestartMutation::KeepsOwnOrder);
         let has_source = view.len() > 1 && (shares || !cut.lost);

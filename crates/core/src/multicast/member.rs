@@ -61,8 +61,15 @@ impl Membership {
             return; // The messages from before the view come first.
         }
 
+        // Condition (b). Suppose A and B each send a message at time 1, and each receives the
+        // other's late. Without waiting for clocks, B could deliver its own first, while A does the
+        // same. A clock of at least 1 from A proves that B has all of A's messages up to that time.
         let clock = if cx.has(Mutation::NoClocks) { u64::MAX } else { self.queue.lowest_clock() };
         while let Some(head) = self.queue.head() {
+            // Condition (c). A clock is no receipt. Suppose A and B each send at time 1, and only
+            // B's message arrives anywhere. It raises C's clock, so A soon has both clocks, and its
+            // own message is first. If A delivered it and crashed, B and C would give that position
+            // to B's message. A majority always includes a member whose report shapes the cut (V5).
             let has_majority = self.queue.has_majority(head) || cx.has(Mutation::NoMajority);
             let is_paused = self.order.is_paused();
             if is_paused || head.time > clock || !has_majority {
@@ -112,6 +119,9 @@ impl Membership {
             return;
         }
 
+        // The window bounds the memory of all members, and receivers rely on it: they keep only a
+        // limited number of delivered messages for others (`Stream::release`). If A ran further
+        // ahead of C and crashed, B could have dropped messages that C needs for the cut (T7).
         let has_room = self.order.window.has_room(payload.len()) || cx.has(Mutation::ExceedsShare);
         if self.is_active() && has_room {
             // The new message is the last of the queue, so it cannot unblock the first one.
@@ -132,7 +142,9 @@ impl Membership {
     pub(super) fn send_again(&mut self, payload: Bytes, cx: &mut Cx<'_>) {
         debug_assert!(self.report.is_none(), "a wedged member sends nothing (V2)");
 
-        // T2: only sending advances the clock by one.
+        // Sending advances the clock by one (T2). Suppose A has announced clock 5, and C has
+        // therefore delivered B's message of time 5. Another message of A at time 5 would belong
+        // before the one that C has already delivered.
         if !cx.has(Mutation::SendsWithoutTick) {
             self.order.clock += 1;
         }
@@ -188,6 +200,10 @@ impl Membership {
             Outcome::Duplicate => self.owe_reply(from, cx),
             Outcome::Received => self.on_received(from, before + 1, collects, cx),
             Outcome::Buffered => {
+                // A buffered fragment is not acknowledged, because a receipt covers the whole
+                // message and all before it (T5). Suppose B misses A's message 1 and acknowledges
+                // message 2. A would count a majority for both, and could deliver them and crash.
+                // No survivor could supply message 1.
                 if cx.has(Mutation::HeaderIsReceipt) {
                     self.acks.received[from] = sequence;
                 }
@@ -227,6 +243,10 @@ impl Membership {
     fn write_received(&mut self, sender: usize, from: u64, to: u64, cx: &mut Cx<'_>) -> bool {
         let Some(journal) = &mut self.order.journal else { return true };
 
+        // A member that restarts with its log reports as if it had forgotten nothing. Suppose B
+        // acknowledges A's message before writing it, and A delivers it. Then A fails for good, and
+        // B loses power. The reports of B and C would suffice for a cut, which would lack the
+        // delivered message without announcing a loss.
         let is_early = cx.has(Mutation::AcksBeforeDurable);
         for (sequence, message) in self.queue.streams[sender].range(from, to) {
             let entry = if is_early {

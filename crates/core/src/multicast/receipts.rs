@@ -37,6 +37,8 @@ impl Receipts {
     /// Records that `member` has received everything from `sender` up to `sequence`. Returns
     /// whether that is new.
     pub(super) fn raise(&mut self, member: usize, sender: usize, sequence: u64) -> bool {
+        // Receipts are sequences per member, not counts per message. If B's repeated receipt
+        // counted twice, A would take itself and B for a majority of five.
         let entry = &mut self.entries[sender * self.members + member];
         let is_new = sequence > *entry;
         if is_new {

@@ -178,12 +178,13 @@ impl Replay {
     }
 
     /// Delivers the messages of the last view, as far as the earlier instance has marked them as delivered (T12).
-    ///
-    /// The later ones have no known position. A member that is lost may have received a message with a smaller time
-    /// that this log lacks, and may have delivered that one first.
     pub(super) fn deliver_marked(&mut self, cx: &Cx<'_>) {
         let Some(segment) = &self.segment else { return };
 
+        // Messages after the mark have no known position. Suppose A and B each send at time 1, and
+        // A's message never reaches B. A's comes first in the order, and other members may have
+        // delivered it. If B delivered its whole log, it would put its own message at that
+        // position.
         let last = if cx.omits(RestartMutation::GuessesOrder) {
             segment.start + segment.deliveries(0).count() as u64
         } else {

@@ -33,6 +33,10 @@ impl Membership {
 
         let tickets = member.order.tickets.len();
         assert_eq!(tickets, unordered.len(), "delivered messages are not sent again");
+
+        // Suppose A is wedged while its message waits for the disk, so that no report has it. A
+        // message beyond the cut was delivered nowhere, so sending it again cannot duplicate it. It
+        // goes first, or A's next message would overtake it.
         for payload in unordered {
             member.send_again(payload, cx);
         }
@@ -82,11 +86,17 @@ impl Membership {
         assert!(has_ended, "the previous view has ended");
 
         order.incarnation = incarnation;
+
+        // All members take `cut.clock` as the first clock of every sender. If a newcomer began at
+        // 0, its first message would break that promise, and the others would reject it (T1).
         order.clock = order.clock.max(cut.clock);
 
         let share = (order.config.unstable_bytes_max / n).max(1);
         let unordered = order.window.begin(share, cut.begins[me]);
 
+        // A newcomer that is behind stays mute (V4), and V5 needs one report less for it. Suppose
+        // such a member C acknowledged A's message, and A delivered it and crashed. B's report
+        // alone would then decide the cut, although B may lack the message.
         let is_behind = order.position < cut.position;
         let resend = Resend::new(cut.begins[me], order.config.repeat, cx.now());
         let member = Self {
@@ -131,6 +141,9 @@ impl Membership {
 
     /// Sends the messages of a removed incarnation that are not in the order (T8).
     fn send_former(&mut self, cx: &mut Cx<'_>) {
+        // Suppose A sends a message and is cut off. The cut may include it without A's knowledge,
+        // so sending it again at once could deliver it twice. By now, A has caught up and has seen
+        // which of its messages were ordered.
         for FormerSend { ticket, payload, .. } in self.order.take_former_sends(cx) {
             self.send(ticket, payload, cx);
         }
@@ -152,6 +165,9 @@ impl Membership {
         };
         let received = self.queue.streams.iter().enumerate().map(received).collect();
 
+        // From here on, the report must stay true. Suppose A and B report without C's message, and
+        // B then receives and acknowledges it. C would count a majority and could deliver the
+        // message, while A and B decide a cut without it.
         self.report = Some(Report { received, clock: self.order.clock });
         self.stop_timers(cx);
     }
@@ -420,6 +436,9 @@ impl Multicast {
 
     /// Saves the delivered position, if it has changed. The stack calls this with each heartbeat (T12).
     pub(crate) fn save_position(&mut self, cx: &mut Cx<'_>) {
+        // The log shows which messages were received, but not which were delivered. Suppose A and B
+        // deliver messages, A is lost for good, and B loses power. Without a mark, B could prove
+        // the position of none of them, and `force` would drop them all.
         if !cx.omits(RestartMutation::ForgetsPosition) {
             self.in_view(|member| member.save_position(cx));
         }

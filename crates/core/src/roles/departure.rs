@@ -213,6 +213,9 @@ impl Departure {
         let staying = places.leavers.staying(plan);
         let all_stop = staying.voters.iter().all(|voter| places.excludes(voter.instance));
 
+        // Members that stop together keep their view (R11). If A, B and C left one by one, the last
+        // view would list only C. After the restart, A and B could not continue without C's disk,
+        // although they were a majority.
         let can_stop = progress.has_disk
             && plan.voters.len() > 1
             && !cx.omits(RestartMutation::LeavesOneByOne);
@@ -238,6 +241,10 @@ impl Departure {
             has_room && fleet.successors(plan, places).any(|it| !it.in_group || counts_volunteers);
         // A view change would remove a successor that has not caught up (V4).
         let is_catching_up = self.wait == Some(Wait::Successor) && !progress.is_settled;
+
+        // The successor joins before this member leaves (R10). If C left A and B first, and A
+        // failed before the successor is admitted, B would have no quorum. With C still in the
+        // view, the group survives that failure.
         if (expects_successor || is_catching_up)
             && !cx.omits(RestartMutation::LeavesBeforeSuccessor)
         {
@@ -280,6 +287,9 @@ impl Departure {
             );
         }
 
+        // Suppose A stopped at position 5, while B and C go on to deliver B's last message at 6.
+        // After the restart, their saved reports put that message into the cut. A needs it, but
+        // without a durable log no member has it any more.
         let all_agree = others.all(|id| self.ends.get(&id) == Some(&end));
         (all_agree || cx.omits(RestartMutation::StopsAtOwnEnd)).then_some(Exit::Stop)
     }

@@ -221,6 +221,9 @@ impl Scheduler {
     }
 
     fn on_report(&mut self, ticket: Ticket, change: Job, is_result: bool, cx: &mut Cx<'_>) {
+        // A result counts as recorded only when the other members have it (J3). If A answered at
+        // once and crashed, B would find no success, and could run the job again in the same
+        // period.
         if cx.has(Mutation::JobRecordedEarly) {
             self.register.merge([Arc::new(change)], cx);
             return answer(ticket, Answer::Recorded, cx);

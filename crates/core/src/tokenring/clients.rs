@@ -59,6 +59,9 @@ impl TokenRing {
 
         // A circulating token comes without a request.
         if !circulates && !lock.waiters.is_empty() && lock.request.is_none() {
+            // One counter serves all locks, and outlives each of them (H13). Suppose the token has
+            // served request 5 of A, and A then forgets the idle lock. A counter per lock would
+            // restart at 1, and the token would treat the new request as served.
             self.requests += 1;
             let request = Request { number: self.requests, recorded: false, sent: cx.now() };
             self.lock_mut(name).request = Some(request);

@@ -22,6 +22,10 @@ impl TokenRing {
         let Some(lock) = self.locks.get(name) else { return false };
         let Some(token) = &lock.token else { return false };
         let ring = self.ring.as_ref().expect("tokens exist only in a view");
+
+        // The token stays while a client has the lock exclusively, because it does not list such a
+        // guard. If A passed it on, B would find the lock free and grant it while A's client still
+        // works.
         let is_held = lock.granted.is_some() && !cx.has(Mutation::PassedWhileHeld);
         if is_held || ring.is_wedged() {
             return false;
@@ -32,7 +36,9 @@ impl TokenRing {
         let is_next_unreachable = next.is_none() && ring.is_wanted_elsewhere(token, circulates);
         let has_turn_left = lock.turn_left > 0;
 
-        // Local clients come first during their turn, and whenever no other member can take the token.
+        // Local clients come first during their turn, and whenever no other member can take the
+        // token. The turn has to end (§5, rule 3): if two clients of A each queue again while the
+        // other has the lock, A's queue is never empty, and B would wait forever.
         let is_local_turn = has_turn_left || cx.has(Mutation::EndlessTurn) || next.is_none();
         if lock.is_wanted_here() && is_local_turn {
             let is_allowed = ring.allows(lock.next_access()) && !self.is_reserved(name, lock);
@@ -71,6 +77,11 @@ impl TokenRing {
     /// Returns whether this token may be granted here and now (H10; §4, rules 3 and 4).
     fn may_grant(&self, ring: &Ring, lock: &Lock, token: &Token, cx: &Cx<'_>) -> bool {
         let now = cx.now();
+
+        // The token alone does not prove that this member may grant (§4, rule 3). Suppose A has it
+        // and is cut off. B and C form a view without A, replace the token, and grant the lock
+        // after the embargo. No message tells A of this, so only the end of its lease keeps it from
+        // granting the lock too.
         let has_lease = now < ring.lease.deadline(now) || cx.has(Mutation::GrantsWithoutLease);
         let is_embargoed = self.embargo_of(lock).is_some_and(|end| now < end);
 
@@ -204,6 +215,10 @@ impl TokenRing {
             return false;
         }
 
+        // The view forms the high bits of the fence (H10). Suppose A grants sequence 7 and crashes
+        // with the token. No survivor knows how far A has counted, so the new token cannot continue
+        // from there. With the sequence alone, the next holder would get fence 1, and a resource
+        // would reject it but accept a late write of A's client.
         let fence = if cx.has(Mutation::ViewNotInFence) {
             lock.count_grant(access, 0)
         } else {

@@ -111,6 +111,8 @@ impl TokenRing {
             if ring.homes.are_older_half { now < lock.embargo } else { !ring.unknown_fresh };
 
         match &lock.token {
+            // If the home forgot the lock while B has the token, C's request would make it create a
+            // second one (H2).
             None if home == ring.me && lock.exists => Action::KeepRecord,
             None => Action::Forget,
             Some(token) if ring.is_wanted_elsewhere(token, false) => Action::Keep,
@@ -130,6 +132,9 @@ impl TokenRing {
         self.to_repeat.remove(name);
         self.blocked.remove(name);
 
+        // Suppose the home forgets a token after sequence 7, and a client asks again in the same
+        // view. Without the floor, the new token would count from the start and repeat those
+        // fences.
         let token = self.locks.remove(name).and_then(|lock| lock.token);
         if let (Some(token), Some(ring)) = (token, &mut self.ring) {
             ring.floor = ring.floor.max(token.sequence);

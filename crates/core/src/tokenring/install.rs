@@ -135,6 +135,14 @@ impl TokenRing {
     /// Starts the embargo, which lasts until all guards of lost instances have expired (§4, rule
     /// 4). A new member does not know when the last instance was lost, so it always waits.
     fn set_embargo(&mut self, view: &View, placement: &Placement, joins: bool, cx: &Cx<'_>) {
+        // Suppose A is cut off while its client has the lock. If B granted the replaced token at
+        // once, both clients would have valid guards until A's lease ends.
+        //
+        // One lease is long enough. A's lease counts from a clock reading that a quorum has
+        // returned. That quorum shares a member with the one that decided this view, and a member
+        // returns no reading after its promise (H6). So A took the reading before this instant, and
+        // its lease ends within `view.lease` on its own clock. `longest_elsewhere` covers a slow
+        // clock at A and a fast one here.
         let lost = placement.lost && !cx.has(Mutation::NoEmbargo);
         if view.number > 1 && (lost || joins) {
             self.embargo = self.embargo.max(cx.now() + longest_elsewhere(view.lease));
@@ -279,6 +287,9 @@ impl TokenRing {
 
     /// Drops all guards, because the group continues without this instance (H7). Waiting clients keep their places.
     pub(super) fn on_out(&mut self, cx: &mut Cx<'_>) {
+        // A guard has no deadline of its own: it is valid while its member has a lease. Suppose A
+        // is removed, B grants the lock, and A joins again. A's new lease must not make the old
+        // guard valid beside B's.
         self.drop_guards(Loss::Excluded, cx);
         self.end_view(cx);
 

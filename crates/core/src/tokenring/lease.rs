@@ -59,6 +59,9 @@ impl Lease {
         self.returned[from] = self.returned[from].max(reading);
 
         if let Some(newest) = self.newest_at_quorum(view, me) {
+            // The lease counts from the reading, not from its return (H5). Suppose B's echo is
+            // delayed while B and C remove A and wait out the embargo. Counted from its arrival,
+            // the echo would give A a new lease while B grants the same locks.
             self.deadline = self.deadline.max(newest + self.length);
         }
     }

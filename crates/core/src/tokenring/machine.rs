@@ -65,7 +65,10 @@ impl TokenRing {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         let Some(ring) = &self.ring else { return };
         if message.view != ring.view.number {
-            // H17: messages of other views are ignored, and not acknowledged.
+            // Messages of other views are ignored, and not acknowledged (H17). Suppose a view ends
+            // while A's pass to B is in flight. The next view places the token at B, which passes
+            // it to C. Pass numbers restart with each view, so B could take the late pass for a new
+            // one, and have a second token.
             return;
         }
         let Some(from) = ring.peer_position(from) else { return self.ignored.add() };
@@ -76,7 +79,9 @@ impl TokenRing {
                 self.on_stamp(from, stamp, echo, answer, cx);
                 self.on_heard(from, cx);
             }
-            // V2: the report has to stay true.
+
+            // The report has to stay true (V2). Suppose B reports that A's pass has not arrived,
+            // and then acknowledges it before A reports. Neither report would contain the token.
             _ if is_wedged => {}
             Body::Pass { number, lock, token } => self.on_pass(from, number, lock, token, cx),
             Body::PassAck(received) => self.on_pass_ack(from, &received, cx),

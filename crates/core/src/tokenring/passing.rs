@@ -35,10 +35,14 @@ impl TokenRing {
         }
         lock.recall = None;
         if !lock.permits.is_empty() {
+            // The token lists every permit in use before it leaves (H8). Otherwise A could admit a
+            // reader and pass the token to B, which would find the lock free and admit a writer.
             token.taken.extend(lock.permits_in_use(ring.me));
         }
 
         if circulates {
+            // Every hop counts, including the one that closes the round. Otherwise the last member
+            // and the first would report the same `(view, hop)` for two different visits.
             if to > 0 || !cx.has(Mutation::HopNotCounted) {
                 token.hops += 1;
             }
@@ -76,6 +80,11 @@ impl TokenRing {
 
         let is_repeat = receipt == Receipt::Duplicate;
         self.acknowledge_pass(number, is_repeat, cx);
+
+        // The number of the pass alone identifies a duplicate (H9). Suppose A passes the token to
+        // B, the acknowledgement is lost, and B passes the token on to C. A repeats its pass. If B
+        // accepted it, B and C would each have a token. The token's sequence cannot decide this: a
+        // token that returns without a grant has the same sequence as a duplicate.
         if is_repeat && !cx.has(Mutation::DuplicatePass) {
             return;
         }
@@ -129,12 +138,18 @@ impl Ring {
         circulates: bool,
         cx: &Cx<'_>,
     ) -> Option<usize> {
+        // A pass is never taken back, so a token for an unreachable member would be stuck until the
+        // link recovers or the view ends, while others could use the lock (H16).
         let is_reachable = |peer: &usize| self.links[*peer].accepts_tokens();
         if circulates {
             return self.order.first().copied().filter(is_reachable);
         }
 
-        // The first waiting member in ring order that can be reached (§5, rule 3).
+        // The token goes to the first waiting member after this one (§5, rule 3). It always moves
+        // in the same direction and skips no reachable waiter, so each other member has at most one
+        // turn first. If the search began at a fixed position, A and B could alternate while C
+        // waits forever. A backward search would be fair too, but would serve C before B, against
+        // the order of the ring.
         let mut waiting = self.order.iter().copied().filter(|peer| token.is_wanted_by(*peer));
         if cx.has(Mutation::FarthestFirst) {
             return waiting.rfind(is_reachable);
@@ -149,6 +164,9 @@ impl Ring {
 
     /// Repeats the passes to a member that were sent `after` ago or earlier (H1).
     pub(super) fn repeat_passes(&mut self, to: usize, after: Duration, cx: &mut Cx<'_>) {
+        // Suppose A's pass to B is lost. Now no member has the token, and since none has failed, no
+        // view change replaces it. A cannot take it back either: if only the acknowledgement was
+        // lost, there would be two. So A repeats the pass until B acknowledges it.
         if cx.has(Mutation::PassSentOnce) {
             return;
         }

@@ -187,6 +187,9 @@ impl TokenRing {
             return false;
         }
 
+        // The waiter keeps the token, so no member can admit another reader (H14). If the token
+        // moved on, readers at A and B could overlap forever while a writer waits at C. The recall
+        // is necessary because a permit otherwise ends without a message.
         if lock.recall.is_none_or(|recall| recall.due <= cx.now()) {
             let answered = lock.recall.map_or(0, |recall| recall.answered);
             let factor = if all_answered { ANSWERED_FACTOR } else { 1 };
@@ -229,7 +232,9 @@ impl TokenRing {
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(token) = &mut lock.token else { return };
 
-        // H8: an answer about earlier permits does not end a newer one.
+        // An answer counts only for the entry with its fence (H8). Suppose A answers that its
+        // readers have finished, gets the token again, and admits another reader. A late copy of
+        // that answer would clear the new entry, and let a writer in beside the reader.
         let is_answered_entry =
             |taken: &Taken| usize::from(taken.at) == from && taken.fence == fence;
         let Some(at) = token.taken.iter().position(is_answered_entry) else { return };

@@ -47,6 +47,11 @@ impl Placement {
         let merge =
             Merge { view, reports, next, homes: Homes::new(view), next_homes: Homes::new(next) };
         let lost = set_of((0..view.len()).filter(|position| merge.is_lost(*position)));
+
+        // Suppose the home A creates a token, grants the lock to its own client, and is cut off. No
+        // report mentions that lock, so the new home would create a token and grant it at once.
+        // After the loss of a home, tokens that are created on demand therefore wait for the
+        // embargo too (H2).
         let unknown_fresh = match (merge.homes.are_older_half, merge.next_homes.are_older_half) {
             (true, true) => merge.has_lost_home(),
             // A member of version 0.1.0 does not remember when the last home was lost.
@@ -147,6 +152,9 @@ impl<'a> Merge<'a> {
     /// Returns whether the receiver of a pass reports that it has not arrived (H1). A receiver
     /// without a report may have granted the token.
     fn is_in_flight(&self, from: usize, pass: &Sent) -> bool {
+        // A missing acknowledgement proves nothing. Suppose A passes the token to B, B passes it to
+        // C, and C grants the lock and is cut off. A may still report its pass as unacknowledged.
+        // Placing that token at B would let B grant the lock without an embargo.
         let received = self.report(pass.to.into()).and_then(|report| report.received.get(from));
         received.is_some_and(|received| !received.has(pass.number))
     }

@@ -53,6 +53,9 @@ impl TokenRing {
             return ring.send(next, body(hops), cx);
         }
 
+        // Only the home creates a token, and only if it has no record of one (H2). Otherwise A and
+        // B could both ask for a new lock, find no token, and each create one. A request that
+        // misses the token proves nothing, because the token may be in flight.
         let home = ring.home(name);
         if home != ring.me {
             ring.send(home, body(hops), cx);
@@ -98,6 +101,11 @@ impl TokenRing {
         let lock = self.lock_mut(&name);
         let position = usize::from(requester);
         let is_repeat = lock.token.as_ref().is_some_and(|token| token.wanted[position] >= number);
+
+        // A member without the token records the request too, and adds it when the token arrives
+        // (H12). Suppose A and B pass a busy token back and forth. C's request reaches A just after
+        // the token has left, follows it to B, and is late again. It could miss the token forever,
+        // but the token cannot miss the record.
         if lock.token.is_some() || !cx.has(Mutation::RequestNotRecorded) {
             lock.record(position, number);
         }

@@ -48,7 +48,10 @@ impl TokenRing {
             ring.lease.on_returned(from, Time::from_nanos(echo), &ring.view, ring.me);
         }
 
-        // H6: after its promise, a member returns no reading.
+        // After its promise, a member returns no reading (H6). Suppose A and B decide a view
+        // without C. A installs it and starts the embargo, but B learns of the decision late. If B
+        // still returned readings, B and C would be a quorum that extends C's lease beyond A's
+        // embargo.
         if !ring.is_wedged() {
             let received = &mut ring.lease.received[from];
             let is_first = *received == 0;

@@ -78,6 +78,9 @@ impl View {
 
     /// The size of a strict majority: ⌊n/2⌋ + 1 (T3).
     pub fn majority(&self) -> usize {
+        // The tie rule does not apply to delivery. In a group of two, A could otherwise deliver a
+        // message that only A has, and restart without it. B's report suffices for the cut (V5),
+        // which would lack that message.
         self.len() / 2 + 1
     }
 

@@ -150,6 +150,9 @@ impl Tracking {
         let awaited = ask(passed_on, level, Some(from), membership, shared, cx);
 
         let mut unreported = Vec::new();
+
+        // The question can overtake the rumor. If B listed itself merely because it was asked, the
+        // origin would report a delivery that may never happen.
         if shared.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard) {
             unreported.push(shared.own.node);
         }

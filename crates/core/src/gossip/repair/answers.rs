@@ -13,6 +13,9 @@ const BATCH_BYTES: usize = 16 * 1024;
 /// Answers a request. The neighbour asks again for what does not fit into one answer.
 pub(crate) fn answer_request(from: NodeId, ranges: &[Range], shared: &mut Shared, cx: &mut Cx<'_>) {
     let Answer { mut rumors, forgotten, .. } = shared.store.answer(ranges, cx.now());
+
+    // Records are repaired like other rumors. If B missed A's record and could not request it, B
+    // would never learn A's name, and every comparison would find the same difference.
     if cx.has(Mutation::RecordsStayAtHome) {
         rumors.retain(|rumor| !rumor.is_record());
     }

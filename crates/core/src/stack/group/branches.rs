@@ -38,6 +38,11 @@ impl Group {
 
         let local = self.local(cx);
         let view = self.rivals.branch.as_ref().map_or(0, |own| own.view);
+
+        // Suppose an operator forces A to continue alone, while B and C are only cut off. Each side
+        // has a quorum of its own view, so no view change ends the split. Unless one side gives way
+        // when they meet, both grant the same locks forever. The loser waits until the winner has
+        // the larger view: see `lift_fences`.
         if let Some(winner) = self.rivals.winner(from, local).cloned()
             && (winner.view > view || cx.has(Mutation::FencesNotLifted))
             && !cx.has(Mutation::NobodyGivesWay)
@@ -146,6 +151,9 @@ impl Group {
 
     /// Moves to a view above that of a losing rival, so that the rival can give way.
     fn lift_fences(&mut self, cx: &mut Cx<'_>) {
+        // Suppose the loser was forced into view 65,536, and the winner is in view 5. A resource
+        // that has seen a fence of the loser would reject every holder of the winner. Since a node
+        // gives way only to a larger view, the winner's fences are larger by then.
         if let Some(view) = self.rivals.view_to_exceed(self.local(cx))
             && !cx.has(Mutation::FencesNotLifted)
         {

@@ -84,6 +84,9 @@ impl Group {
 
     fn on_notice(&mut self, notice: Notice, cx: &mut Cx<'_>) {
         match notice {
+            // A hold does not keep the token, so each member has to block the lock itself (L2).
+            // Otherwise A's client would release its guard after the take, the token would go to B,
+            // and B would grant the lock while the holder still works.
             Notice::Added(_) if self.omits(Mutation::GrantsDespiteHold) => {}
             Notice::Added(Hold { lock, access, slot, .. }) => {
                 self.with_lock(cx, |ring, _| ring.reserve(lock, access, slot));
