@@ -548,6 +548,7 @@ impl Stored {
     }
 
     fn start_over(&mut self, end: &mut End) {
+        self.arrivals = Arrivals::default();
         self.entries = VecDeque::new();
         self.bytes = 0;
         self.ids = Ids::default();
