@@ -6,6 +6,7 @@ import signal
 import socket
 import ssl
 import tarfile
+import tomllib
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -93,6 +94,14 @@ def test_crates_build_from_their_packages(clone: Path, tmp_path: Path) -> None:
         with tarfile.open(crate) as archive:
             for name in ("README.md", "LICENSE-MIT", "LICENSE-APACHE"):
                 assert archive.extractfile(f"{crate.stem}/{name}").read() == (clone / name).read_bytes()
+
+
+def test_oldest_tokio_compiles(tmp_path: Path) -> None:
+    run("git", "clone", "--quiet", ROOT, tmp_path)
+    tokio = tomllib.loads((tmp_path / "Cargo.toml").read_text())["workspace"]["dependencies"]["tokio"]
+    run("cargo", "update", "tokio", "--precise", tokio["version"], cwd=tmp_path)
+    # The program depends on every published crate. Its users do not have the flags of .cargo/config.toml.
+    run("cargo", "check", "--locked", "--package=roundelay-cli", cwd=tmp_path, RUSTFLAGS="")
 
 
 def test_programs_of_the_manual_run(clone: Path, tmp_path: Path) -> None:
