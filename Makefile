@@ -209,7 +209,7 @@ check-arm64:                         ## checks the code for Linux on arm64
 lint-python: python-if-possible
 	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
-	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py bench/*.py
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py packaging/release.py bench/*.py
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -335,5 +335,5 @@ dist-targets:                        ## installs the Rust libraries for all TARG
 	rustup target add $(TARGETS)
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --exclude roundelay-agent-sim --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked
+	$(CARGO) package --workspace --exclude roundelay-agent-sim --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked --allow-dirty
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

@@ -32,7 +32,7 @@ for target; do
     name=roundelay-$version-$target
     mkdir "$work/$name"
     cp -R "$program" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT deploy "$work/$name"
-    tar -C "$work" -czf "$dist/$name.tar.gz" "$name"
+    tar -C "$work" --owner=0 --group=0 -czf "$dist/$name.tar.gz" "$name"
     WHEEL_PROGRAM=$work/$name/roundelay WHEEL_PLATFORM=$platform "$PYTHON" -m hatchling build --target wheel --directory "$dist"
 done
 
