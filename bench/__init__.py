@@ -1,1 +1,1 @@
-"""Measures the table of docs/performance.md. `make bench` builds the programs and runs this package."""
+"""Measures the tables of docs/performance.md. `make bench` builds the programs and runs this package."""

@@ -1,4 +1,4 @@
-"""Measures Roundelay beside an earlier release and the installed peers, and prints a Markdown table."""
+"""Measures Roundelay beside an earlier release and the installed peers, and prints Markdown tables."""
 
 import argparse
 import os
@@ -13,11 +13,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from . import catalog, rounds
-from .table import Table
+from .table import Tables
 from .trial import Setup
 from .workloads import ROOT
 
-SELECTIONS = {"short": list(catalog.SHORT), "fleet": list(catalog.FLEET)} | {it: [it] for it in catalog.ALL}
+GROUPS = {"comparison": catalog.COMPARISON, "short": catalog.SHORT, "fleet": catalog.FLEET}
+SELECTIONS = {name: list(group) for name, group in GROUPS.items()} | {it: [it] for it in catalog.ALL}
 
 
 def main() -> int:
@@ -35,7 +36,7 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    table = Table(args.results, _machine(args.scale), versions)
+    tables = Tables(args.results, _machine(args.scale), versions)
     began = time.monotonic()
     has_failed = False
     for name in [name for word in args.names for name in SELECTIONS[word]] or catalog.ALL:
@@ -44,11 +45,11 @@ def main() -> int:
         result = rounds.run(benchmark, args.rounds or benchmark.rounds, current, earlier)
 
         has_failed |= bool(result.failed)
-        table.add(name, result)
+        tables.add(name, result)
         if args.write:
-            table.write_into(args.write)
+            tables.write_into(args.write)
 
-    print(table.markdown(), end="")
+    print(tables.markdown(), end="")
     return int(has_failed)
 
 
@@ -60,7 +61,7 @@ def _parse() -> argparse.Namespace:
     add("--probes", type=_existing, required=True, help="the program of crates/probes")
     add("--earlier", type=_existing, nargs=2, metavar=("PROGRAM", "CLIENT"), help="an earlier release")
     add("--results", type=Path, required=True, help="the file that keeps the results between runs")
-    add("--write", type=_existing, metavar="PAGE", help="replace the table in this page")
+    add("--write", type=_existing, metavar="PAGE", help="replace the measured tables in this page")
     add("--rounds", type=int, help="the number of rounds, instead of that of each benchmark")
     add("--scale", type=float, default=1, help="multiply the sizes by this, to try the benchmarks out")
     args = parser.parse_args()

@@ -1,37 +1,18 @@
-"""A group of agents on loopback, and the resources that they use."""
+"""A group of agents on loopback."""
 
 import os
-import time
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
-from pathlib import Path
 
 import roundelay
 
-from .trial import Process, Trial
+from .trial import Server, Trial
 
 
-@dataclass(frozen=True)
-class Agent:
-    address: str
-    process: Process
-
+class Agent(Server):
     def grants_lock(self) -> bool:
         with suppress(roundelay.Error), roundelay.lock(self.address, agent=self.address):
             return True
         return False
-
-    def megabytes(self, field: str) -> float:
-        self.process.check_running()
-        words = Path(f"/proc/{self.process.pid}/status").read_text().split()
-        return int(words[words.index(f"{field}:") + 1]) * 1024 / 1e6
-
-    def processor_time(self) -> float:
-        """Returns the seconds that all threads have used, including those that have ended."""
-        self.process.check_running()
-        # This is the result of `clock_getcpuclockid` on Linux. Python lacks that function.
-        return time.clock_gettime(~self.process.pid << 3 | 2)
 
 
 class Group:
@@ -64,12 +45,3 @@ class Group:
     def megabytes(self, field: str = "VmRSS") -> float:
         """Returns the memory of the largest agent."""
         return max(agent.megabytes(field) for agent in self.agents)
-
-    def meter(self, work: Callable[[], None]) -> tuple[float, float]:
-        """Returns the processor time of all agents during some work, and its duration, in seconds."""
-        began = time.monotonic()
-        before = sum(agent.processor_time() for agent in self.agents)
-        work()
-
-        elapsed = time.monotonic() - began
-        return sum(agent.processor_time() for agent in self.agents) - before, elapsed

@@ -1,12 +1,16 @@
-"""The benchmarks, in the order of the table."""
+"""The benchmarks, in the order of the tables."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
-from . import corosync, peers, workloads
+from . import commands, corosync, nats, peers, workloads
+from .servers import Consul, Etcd, Roundelay, Service
 from .trial import Figures, Trial
+
+#: Returns a figure for each row, or one that all rows are compared with.
+Measure: TypeAlias = Callable[[Trial], Figures | float]
 
 
 class Row(NamedTuple):
@@ -19,8 +23,7 @@ class Row(NamedTuple):
 class Benchmark:
     measure: Callable[[Trial], Figures]
     rows: list[Row]
-    #: Each peer returns one figure, which every row is compared with.
-    peers: dict[str, Callable[[Trial], float]] = field(default_factory=dict)
+    peers: dict[str, Measure] = field(default_factory=dict)
     rounds: int = 5
     #: Seconds after which a trial counts as failed.
     limit: int = 120
@@ -50,9 +53,17 @@ def _lock(nodes: int) -> Benchmark:
     )
 
 
-def _pipe(measure: Callable[[Trial], Figures]) -> Benchmark:
-    row = Row("s", f"100,000 lines through `{measure.__name__}`", "s")
-    return Benchmark(measure, [row], {"`redis-cli --pipe`": peers.redis_pipe})
+def _pipe(command: str, measure: Callable[[Trial], Figures], others: dict[str, Measure]) -> Benchmark:
+    return Benchmark(measure, [Row("s", f"100,000 lines through {command}", "s")], others, rounds=3)
+
+
+def _services(measure: Callable[[Trial, type[Service]], Figures], rows: list[Row], rounds: int) -> Benchmark:
+    return Benchmark(
+        lambda trial: measure(trial, Roundelay),
+        rows,
+        {"etcd": lambda trial: measure(trial, Etcd), "Consul": lambda trial: measure(trial, Consul)},
+        rounds,
+    )
 
 
 def _jobs(count: int) -> Benchmark:
@@ -73,9 +84,42 @@ def _values(count: int) -> Benchmark:
     )
 
 
-SHORT = {
+COMPARISON = {
+    "servers": _services(
+        commands.costs,
+        [
+            Row("lock", "run `true` under a lock", "ms"),
+            Row("contended", "the same while three clients compete, per command", "ms"),
+            Row("set", "write a value", "ms"),
+            Row("get", "read a value", "ms"),
+            Row("start_s", "three servers start, until each has granted a lock", "s"),
+            Row("ms_per_s", "processor time of three idle servers", "ms/s"),
+            Row("mb", "memory of the largest one", "MB"),
+        ],
+        rounds=3,
+    ),
+    "failover": _services(commands.failover, [Row("s", "failover after a power loss", "s")], rounds=1),
+    "send": _pipe(
+        "`send`",
+        workloads.send,
+        {"JetStream": partial(nats.jetstream, storage="memory"), "Redis": peers.redis_pipe},
+    ),
+    "send-durable": _pipe(
+        "`send`, to agents with `--durable`",
+        workloads.send_durable,
+        {"JetStream": partial(nats.jetstream, storage="file")},
+    ),
+    "publish": _pipe("`publish`", workloads.publish, {"NATS": nats.publish, "Redis": peers.redis_pipe}),
+    "stored": Benchmark(
+        workloads.stored_lines,
+        [Row("bytes", "memory of an agent per published line of 10 bytes", "bytes")],
+        rounds=1,
+    ),
     "order-3": _order("ordered messages, 3 members send", 3, 256, 200_000, 15_000),
     "order-5": _order("ordered messages, 5 members send", 5, 256, 70_000, 6_000),
+}
+
+SHORT = {
     "order-single": _order("3 members with one message each in flight", 3, 1, 3_000, 2_000),
     "sender-16": _single_sender(16),
     "sender-33": _single_sender(33),
@@ -86,8 +130,6 @@ SHORT = {
         [Row("p50us", "a message reaches 32 nodes", "µs"), Row("rate", "64 messages in flight", "/s")],
         rounds=3,
     ),
-    "send": _pipe(workloads.send),
-    "publish": _pipe(workloads.publish),
     "subscribers-100": _subscribers(100),
     "subscribers-1000": _subscribers(1000),
     "command": Benchmark(
@@ -101,10 +143,6 @@ SHORT = {
         partial(workloads.python, operation="locks"),
         [Row("ms", '`with roundelay.lock("x")` in a loop', "ms")],
         {"two empty calls": peers.empty_calls},
-    ),
-    "idle": Benchmark(
-        workloads.idle,
-        [Row("ms_per_s", "processor time of 3 idle agents", "ms/s"), Row("mb", "memory of one", "MB")],
     ),
     "values-large": _values(64),
     "values-small": _values(2048),
@@ -143,4 +181,5 @@ FLEET = {
     ),
 }
 
-ALL = SHORT | FLEET
+ALL = COMPARISON | SHORT | FLEET
+TABLES = {"comparison": COMPARISON, "other results": SHORT | FLEET}

@@ -46,6 +46,6 @@ def _start_redis(trial: Trial) -> int:
     port = trial.reserve_port()
     flags = ["--bind", "127.0.0.1", "--port", port, "--dir", trial.home, "--save", ""]
 
-    server = trial.start(installed("redis-server"), *flags)
+    server = trial.start(trial.peer("redis-server"), *flags)
     server.wait_until(lambda: "Ready to accept connections" in server.output())
     return port

@@ -1,12 +1,10 @@
 """Runs the systems of a benchmark in turn."""
 
 import sys
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date
-from functools import partial
 
-from .catalog import Benchmark
+from .catalog import Benchmark, Measure
 from .trial import Figures, Missing, Setup, Trial, time_limit
 
 #: The names of the two versions of Roundelay among the systems.
@@ -20,15 +18,17 @@ class Result:
     #: For each system that has completed all rounds, its figures in each of them.
     rounds: dict[str, list[Figures]] = field(default_factory=dict)
     failed: list[str] = field(default_factory=list)
+    #: The versions of the peers that have one.
+    versions: dict[str, str] = field(default_factory=dict)
 
 
 def run(benchmark: Benchmark, rounds: int, current: Setup, earlier: Setup | None) -> Result:
     """Measures all systems. One that fails or is missing drops out, and the others continue."""
-    systems = {CURRENT: (current, benchmark.measure)}
+    systems: dict[str, tuple[Setup, Measure]] = {CURRENT: (current, benchmark.measure)}
     if earlier:
         systems[EARLIER] = (earlier, benchmark.measure)
     for name, peer in benchmark.peers.items():
-        systems[name] = (current, partial(_for_each_row, benchmark, peer))
+        systems[name] = (current, peer)
 
     today = date.today()
     result = Result(f"{today.day} {today:%B %Y}", {name: [] for name in systems})
@@ -36,7 +36,7 @@ def run(benchmark: Benchmark, rounds: int, current: Setup, earlier: Setup | None
         # Every other round is reversed, so that a machine that slows down favours no system.
         for name in list(reversed(result.rounds) if number % 2 else result.rounds):
             try:
-                result.rounds[name].append(_run_once(benchmark, *systems[name]))
+                figures, version = _run_once(benchmark, *systems[name])
             except Missing as reason:
                 print(f"  without {name}: {reason}", file=sys.stderr)
                 del result.rounds[name]
@@ -44,14 +44,17 @@ def run(benchmark: Benchmark, rounds: int, current: Setup, earlier: Setup | None
                 print(f"  {name} has failed: {type(error).__name__}: {error}", file=sys.stderr)
                 del result.rounds[name]
                 result.failed.append(name)
+            else:
+                result.rounds[name].append(figures)
+                if version:
+                    result.versions[name] = version
     return result
 
 
-def _run_once(benchmark: Benchmark, setup: Setup, measure: Callable[[Trial], Figures]) -> Figures:
+def _run_once(benchmark: Benchmark, setup: Setup, measure: Measure) -> tuple[Figures, str | None]:
     with Trial(setup) as trial, time_limit(benchmark.limit):
-        figures = measure(trial)
-    return {row.figure: figures[row.figure] for row in benchmark.rows}
+        measured = measure(trial)
 
-
-def _for_each_row(benchmark: Benchmark, peer: Callable[[Trial], float], trial: Trial) -> Figures:
-    return dict.fromkeys((row.figure for row in benchmark.rows), peer(trial))
+    names = [row.figure for row in benchmark.rows]
+    figures = {name: measured[name] if isinstance(measured, dict) else measured for name in names}
+    return figures, trial.version

@@ -1,11 +1,11 @@
-"""The time of short operations."""
+"""The time of short operations, and the processor time of servers."""
 
 import os
 import statistics
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
-from .trial import Trial, verify
+from .trial import Server, Trial, verify
 
 
 def median_ms(operation: Callable[[], object], count: int) -> float:
@@ -18,7 +18,7 @@ def median_ms(operation: Callable[[], object], count: int) -> float:
     return 1e3 * statistics.median(times[-count:])
 
 
-def command_ms(trial: Trial, *command: object) -> float:
+def command_ms(trial: Trial, *command: object, count: int = 60) -> float:
     """Times a command from its start to its exit. `subprocess` would add too much of its own."""
     words = [str(word) for word in command]
     silence = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
@@ -27,4 +27,14 @@ def command_ms(trial: Trial, *command: object) -> float:
         _, status = os.waitpid(os.posix_spawn(words[0], words, trial.env, file_actions=silence), 0)
         verify(status == 0, "the command has failed")
 
-    return median_ms(run, trial.count(60))
+    return median_ms(run, trial.count(count))
+
+
+def meter(servers: Sequence[Server], work: Callable[[], None]) -> tuple[float, float]:
+    """Returns the processor time of all servers during some work, and its duration, in seconds."""
+    began = time.monotonic()
+    before = sum(server.processor_time() for server in servers)
+    work()
+
+    elapsed = time.monotonic() - began
+    return sum(server.processor_time() for server in servers) - before, elapsed

@@ -3,13 +3,14 @@
 import json
 import math
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -54,6 +55,9 @@ class Process:
     def output(self) -> str:
         return self._stdout.read_text()
 
+    def errors(self) -> str:
+        return self._stderr.read_text()
+
     def finish(self) -> None:
         """Waits until the program has succeeded."""
         if self._child.wait() != 0:
@@ -68,17 +72,48 @@ class Process:
             self.check_running()
             time.sleep(0.02)
 
+    def freeze(self) -> None:
+        self._signal(signal.SIGSTOP)
+
     def kill(self) -> None:
         """Ends the program and its children, without waiting for them."""
-        if self._child.returncode is None:
-            os.killpg(self.pid, signal.SIGKILL)
+        self._signal(signal.SIGKILL)
 
     def reap(self) -> None:
         self._child.wait()
 
+    def _signal(self, number: signal.Signals) -> None:
+        if self._child.returncode is not None:
+            return
+
+        # The command under a lock can have a process group of its own.
+        descendants = _descendants(self.pid)
+        os.killpg(self.pid, number)
+        for pid in descendants:
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+
     def _failure(self) -> Failure:
-        errors = self._stderr.read_text()[-1000:].strip()
+        errors = self.errors()[-1000:].strip()
         return Failure(f"`{self._name}` has ended with code {self._child.returncode}: {errors}")
+
+
+@dataclass(frozen=True)
+class Server:
+    #: The address for clients.
+    address: str
+    process: Process
+
+    def megabytes(self, field: str) -> float:
+        self.process.check_running()
+        words = Path(f"/proc/{self.process.pid}/status").read_text().split()
+        return int(words[words.index(f"{field}:") + 1]) * 1024 / 1e6
+
+    def processor_time(self) -> float:
+        """Returns the seconds that all threads have used, including those that have ended."""
+        self.process.check_running()
+        # This is the result of `clock_getcpuclockid` on Linux. Python lacks that function.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
 
 class Trial(ExitStack):
@@ -90,6 +125,8 @@ class Trial(ExitStack):
         self.home = Path(self.enter_context(TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True)))
         #: The settings of the user must not reach the programs.
         self.env = {"PATH": os.environ["PATH"], "HOME": str(self.home), "TMPDIR": str(self.home)}
+        #: The version of the measured peer, for the table.
+        self.version: str | None = None
 
         self._processes: list[Process] = []
         self.callback(self._end_processes)
@@ -106,12 +143,19 @@ class Trial(ExitStack):
         draft.write_text(text)
         return draft.replace(self.home / name)
 
-    def reserve_port(self) -> int:
+    def reserve_port(self, host: str = "127.0.0.1") -> int:
         """Returns a port on loopback. A program can listen there, but the system does not assign it."""
         reservation = self.enter_context(socket.socket())
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reservation.bind(("127.0.0.1", 0))
+        reservation.bind((host, 0))
         return int(reservation.getsockname()[1])
+
+    def peer(self, tool: str) -> str:
+        """Returns the path of a peer's server, and notes its version."""
+        program = installed(tool)
+        if version := re.search(r"\d+(\.\d+)+", self.run(program, "--version")):
+            self.version = version[0]
+        return program
 
     def start(self, *command: object, stdin: Path = Path(os.devnull), **env: str) -> Process:
         stdout = self.home / f"{len(self._processes)}.out"
@@ -135,6 +179,15 @@ class Trial(ExitStack):
             process.kill()
         for process in self._processes:
             process.reap()
+
+
+def _descendants(pid: int) -> list[int]:
+    children: list[int] = []
+    with suppress(FileNotFoundError, ProcessLookupError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):
+                children += map(int, (thread / "children").read_text().split())
+    return children + [each for child in children for each in _descendants(child)]
 
 
 def verify(condition: bool, problem: str) -> None:

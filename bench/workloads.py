@@ -14,11 +14,13 @@ import grpc
 import roundelay
 
 from .agents import Agent, Group
-from .timing import command_ms
+from .timing import command_ms, meter
 from .trial import Figures, Trial, verify
 
 ROOT = Path(__file__).resolve().parents[1]
 LINES = 100_000
+#: All of them have to fit into the store of an agent.
+STORED_LINES = 300_000
 FLEET = 500
 JOINS = 5
 SUBSCRIBE = "/roundelay.client.v1.Agent/Subscribe"
@@ -80,16 +82,41 @@ def python(trial: Trial, operation: str) -> Figures:
     return trial.figures(sys.executable, "-m", "bench.client", operation, trial.count(400))
 
 
-def send(trial: Trial) -> Figures:
-    numbers, seconds = _pipe(trial, ["send"], ["deliveries", "--from", "1"])
+def send(trial: Trial, *flags: str) -> Figures:
+    numbers, seconds = _pipe(trial, ["send"], ["deliveries", "--from", "1"], *flags)
     verify(numbers == list(range(trial.count(LINES))), "a line is missing, repeated or out of order")
     return {"s": seconds}
+
+
+def send_durable(trial: Trial) -> Figures:
+    return send(trial, "--durable")
 
 
 def publish(trial: Trial) -> Figures:
     numbers, seconds = _pipe(trial, ["publish", "t"], ["subscribe", "t", "--last", "1"])
     verify(sorted(numbers) == list(range(trial.count(LINES))), "a line is missing or repeated")
     return {"s": seconds}
+
+
+def stored_lines(trial: Trial) -> Figures:
+    program = trial.setup.program
+    lines = [f"line{number:06}" for number in range(trial.count(STORED_LINES))]
+    agents = Group(trial, 3).agents
+
+    def stores_all(agent: Agent) -> bool:
+        flags = ["--once", "--last", len(lines), "--agent", agent.address]
+        return sorted(re.findall(r"line\d+", trial.run(program, "subscribe", "t", *flags))) == lines
+
+    before = {agent: agent.megabytes("VmRSS") for agent in agents}
+    trial.run(program, "publish", "t", stdin=trial.write("lines", "\n".join(lines) + "\n"))
+    trial.run(program, "publish", "other", "end", "--wait", len(agents))
+
+    # Reading all lines takes memory, too, so it comes last.
+    trial.pause(1)
+    growth = max(agent.megabytes("VmRSS") - before[agent] for agent in agents)
+
+    verify(all(map(stores_all, agents)), "an agent does not store each line once")
+    return {"bytes": 1e6 * growth / len(lines)}
 
 
 def subscribers(trial: Trial, count: int) -> Figures:
@@ -115,7 +142,7 @@ def subscribers(trial: Trial, count: int) -> Figures:
             roundelay.publish("t", payload, agent=address)
             verify(all(payload in next(stream) for stream in streams), "a subscriber has missed a message")
 
-    used, _ = group.meter(publish_each)
+    used, _ = meter(group.agents, publish_each)
     return {"ms": 1e3 * used / len(payloads)}
 
 
@@ -140,14 +167,6 @@ def values(trial: Trial, count: int, size: int) -> Figures:
     return figures
 
 
-def idle(trial: Trial) -> Figures:
-    group = Group(trial, 3)
-    trial.pause(2)
-
-    used, elapsed = group.meter(lambda: trial.pause(4))
-    return {"ms_per_s": 1e3 * used / elapsed, "mb": group.megabytes()}
-
-
 def join(trial: Trial) -> Figures:
     """Measures like `roundelay bench fleet`, which prints nothing before it has replaced all agents."""
     key = trial.home / "group.key"
@@ -160,7 +179,7 @@ def join(trial: Trial) -> Figures:
     start_s = time.monotonic() - began
 
     trial.pause(25)
-    used, elapsed = group.meter(lambda: trial.pause(16))
+    used, elapsed = meter(group.agents, lambda: trial.pause(16))
     idle_share = used / elapsed
 
     def add_agents() -> None:
@@ -168,7 +187,7 @@ def join(trial: Trial) -> Figures:
             group.add(1)
             trial.pause(3)
 
-    used, elapsed = group.meter(add_agents)
+    used, elapsed = meter(group.agents, add_agents)
     return {
         "join_ms": 1e3 * (used - idle_share * elapsed) / joins,
         "start_s": start_s,
@@ -182,12 +201,12 @@ def _built_in(trial: Trial, arguments: str) -> Figures:
     return trial.figures(trial.setup.program, "bench", *arguments.split(), "--output", "json")
 
 
-def _pipe(trial: Trial, write: list[str], read: list[str]) -> tuple[list[int], float]:
+def _pipe(trial: Trial, write: list[str], read: list[str], *flags: str) -> tuple[list[int], float]:
     """Writes lines at one agent. Returns the numbers of those read at another one, and the seconds."""
     program = trial.setup.program
     count = trial.count(LINES)
     lines = trial.write("lines", "".join(f"line{number}\n" for number in range(count)))
-    last = Group(trial, 3).agents[-1]
+    last = Group(trial, 3, *flags).agents[-1]
 
     trial.run(program, *write, "ready")
     reader = trial.start(program, *read, "--count", count + 1, ROUNDELAY_AGENT=last.address)
