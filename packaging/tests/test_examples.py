@@ -67,7 +67,8 @@ def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
 
 
 def test_examples_of_the_help_work_as_typed(tmp_path: Path) -> None:
-    topics = ["", *re.findall(r"^#+ roundelay (.+)", page("commands").read_text(), re.M)]
+    reference = page("commands").read_text() + page("internals/commands").read_text()
+    topics = ["", *re.findall(r"^#+ roundelay (.+)", reference, re.M)]
     assert "sim story" in topics
 
     def check(topic: str) -> None:

@@ -1,4 +1,4 @@
-//! Generates `docs/commands.md` and `docs/settings.md` from the help, and checks that they are current.
+//! Generates the pages of commands and settings from the help, and checks that they are current.
 
 use crate::{
     args::help::{
@@ -15,10 +15,13 @@ use std::{env, fmt::Write as _, fs, path::Path, sync::LazyLock};
 const UPDATE: &str = "UPDATE_GOLDEN=1 cargo test --workspace --lib reference";
 const WIDTH: usize = 120;
 
+/// These commands test and measure Roundelay itself, so their page is among the internals.
+const TOOLS: [&str; 4] = ["sim", "trace", "bench", "maelstrom"];
+const TOOLS_PAGE: &str = "internals/commands.md";
+
 #[test]
 fn commands_are_current() {
-    let mut root = help::documented().disable_help_subcommand(true);
-    root.build();
+    let root = built_root();
     let find = |name: &str| root.find_subcommand(name).unwrap();
     let groups = || EVERYDAY.into_iter().chain(RARE);
 
@@ -27,7 +30,10 @@ fn commands_are_current() {
             .into(),
     ];
     let index = groups().map(|(title, names)| {
-        let links = names.iter().map(|name| format!("[{name}](#roundelay-{name})"));
+        let links = names.iter().map(|name| {
+            let file = if TOOLS.contains(name) { TOOLS_PAGE } else { "" };
+            format!("[{name}]({file}#roundelay-{name})")
+        });
         [title.into(), links.collect::<Vec<_>>().join(", ")]
     });
     page.push(table(["Purpose", "Commands"], index));
@@ -37,10 +43,21 @@ fn commands_are_current() {
     page.push(flags(find("status").get_arguments().filter(|arg| is_connection(arg))));
 
     for (title, names) in groups() {
+        let for_users = names.iter().filter(|name| !TOOLS.contains(name));
         page.push(format!("## {title}"));
-        page.extend(names.iter().flat_map(|name| section(find(name))));
+        page.extend(for_users.flat_map(|name| section(find(name))));
     }
-    check("Commands", page);
+    check("commands.md", "Commands", page);
+}
+
+#[test]
+fn tools_are_current() {
+    let root = built_root();
+
+    let mut page = vec!["[Commands](../commands.md) has those for users.".into()];
+    page.push("## Simulate, trace and measure".into());
+    page.extend(TOOLS.iter().flat_map(|name| section(root.find_subcommand(name).unwrap())));
+    check(TOOLS_PAGE, "Commands for developers", page);
 }
 
 #[test]
@@ -56,16 +73,22 @@ fn settings_are_current() {
     });
 
     let all = table(["Setting", "Variable", "Value", "Meaning"], rows);
-    check("Settings", vec![notes(show), "## All settings".into(), all]);
+    check("settings.md", "Settings", vec![notes(show), "## All settings".into(), all]);
 }
 
-/// Compares a page of the manual with these paragraphs.
-fn check(title: &str, mut paragraphs: Vec<String>) {
+fn built_root() -> Command {
+    let mut root = help::documented().disable_help_subcommand(true);
+    root.build();
+    root
+}
+
+/// Compares a page below `docs` with these paragraphs.
+fn check(file: &str, title: &str, mut paragraphs: Vec<String>) {
     paragraphs.retain(|paragraph| !paragraph.is_empty());
     let text = paragraphs.join("\n\n");
     let page = format!("# {title}\n\n<!-- Generated from the help by `{UPDATE}`. -->\n\n{text}\n");
 
-    let name = format!("docs/{}.md", title.to_lowercase());
+    let name = format!("docs/{file}");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&name);
     if env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&path, &page).unwrap();
