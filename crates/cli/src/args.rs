@@ -26,7 +26,7 @@ const RATE_MAX: f64 = 100_000.0;
 #[command(name = "roundelay", version, propagate_version = true, max_term_width = 80)]
 #[command(after_help = "\
 Examples:
-  roundelay demo --tour                   watch five processes survive faults
+  roundelay demo --tour                   watch five agents survive faults
   roundelay agent --data-dir data         start a group; in another terminal:
   roundelay lock nightly -- ./backup.sh   run a command on one machine at a time
   roundelay publish deploys 'web 2.1'     publish a message to every machine
@@ -54,7 +54,7 @@ pub(crate) enum Command {
     Chat(tools::Chat),
     /// Watch problems, locks, jobs and machines, updated every second
     Top(tools::Top),
-    /// Run five processes on this machine and check the guarantees
+    /// Run five agents on this machine and check the guarantees
     Demo(Demo),
     /// Test the protocols in a simulator that injects faults
     #[command(subcommand)]

@@ -52,7 +52,7 @@ pub async fn run(
         prepare_recordings(dir)?;
     }
     if args.tour && args.nodes < tour::NODES_MIN {
-        let text = format!("--tour needs at least {} processes; raise --nodes", tour::NODES_MIN);
+        let text = format!("--tour needs at least {} agents; raise --nodes", tour::NODES_MIN);
         return Err(Usage(text).into());
     }
     let scratch = TempDir::new("demo")?;
@@ -76,7 +76,7 @@ pub async fn run(
     let count = children.addresses.len();
     let list: Vec<_> =
         (0..count).map(|at| format!("{} {}", node_name(at), children.addresses[at])).collect();
-    output.note(format!("{count} processes: {}", list.join(", "))).await;
+    output.note(format!("{count} agents: {}", list.join(", "))).await;
     let view = (0..count).map(node_name).collect();
     let mut demo = Supervisor {
         rumors: Rumors::new(count),
@@ -129,7 +129,7 @@ async fn start(
         let Err(reason) = started else { return Ok(Some(children)) };
         children.leave().await;
         if attempt == START_ATTEMPTS {
-            bail!("cannot start the processes: {reason}");
+            bail!("cannot start the agents: {reason}");
         }
         output.stderr_line(format!("starting again with other ports: {reason}")).await;
     }

@@ -105,7 +105,7 @@ fn processes_end_with_the_demo() {
 #[test]
 fn text_output_explains_events() {
     let ended = Dir::new().run("demo --nodes 2 --for 500ms");
-    let output = ended.prints(0, "\n2 processes: n1 127.0.0.1:").stdout;
+    let output = ended.prints(0, "\n2 agents: n1 127.0.0.1:").stdout;
     assert!(output.starts_with("open in a browser: http://127.0.0.1:"), "{output}");
     assert!(output.trim_end().ends_with("ordered messages, 0 violations"), "{output}");
 }

@@ -22,7 +22,7 @@ Press Enter, or Next in the browser, to continue the tour. Without a terminal, o
 
 Exit code 0 means that every guarantee held.")]
 pub struct Demo {
-    /// Number of processes
+    /// Number of agents
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..=33))]
     pub nodes: u16,
 
@@ -34,7 +34,7 @@ pub struct Demo {
     #[arg(long)]
     pub tour: bool,
 
-    /// Record each process to a file in this directory, for `roundelay sim replay`
+    /// Record each agent to a file in this directory, for `roundelay sim replay`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 

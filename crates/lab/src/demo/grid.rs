@@ -22,7 +22,7 @@ pub(super) fn name(index: usize) -> String {
 
 /// Publishes a text, and returns the way on which it has reached each node.
 pub(super) async fn spread(text: &'static str) -> anyhow::Result<Spread> {
-    let nodes = start().await.context("cannot start the nodes for gossip")?;
+    let nodes = start().await.context("cannot start the chapter on gossip")?;
     let subscriptions: Vec<_> = nodes.iter().map(Node::subscribe_all).collect();
     nodes[ORIGIN].publish(Topic::default(), text).await?;
 

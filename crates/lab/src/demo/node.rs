@@ -148,12 +148,12 @@ impl Worker {
                     self.context.output.report(DemoReport::Next { chapter }).await;
                 }
                 rumor = rumors.next() => {
-                    let rumor = rumor.context(STOPPED)?.context("too slow to receive rumors")?;
+                    let rumor = rumor.context(STOPPED)?.context("too slow to receive published messages")?;
                     self.context.output.report(Report::Rumor(rumor.into())).await;
                 }
                 ended = &mut deliveries => return ended,
                 Some(task) = tasks.join_next() => {
-                    task.context("a task of the node failed")??;
+                    task.context("a task of the agent failed")??;
                     if tasks.is_empty() {
                         let grants = self.grants.load(Ordering::Relaxed);
                         let (rumors, messages) = self.state.message_counts();
@@ -270,8 +270,9 @@ impl Worker {
             return Ok(Some(0));
         };
         if last >= fence {
-            let what =
-                format!("the fence {fence} is not above {last}, which wrote the counter before");
+            let what = format!(
+                "fencing token {fence} is not above {last}, which wrote the counter before"
+            );
             self.context.output.report(DemoReport::Violation { what }).await;
         }
 

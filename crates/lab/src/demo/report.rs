@@ -40,22 +40,22 @@ impl Printable for DemoReport {
     fn describe(&self) -> String {
         match self {
             Self::Progress { seconds, grants, rumors, messages, violations } => format!(
-                "{seconds:>4} s: {grants} lock grants, {rumors} rumors delivered to all, {messages} ordered \
+                "{seconds:>4} s: {grants} lock grants, {rumors} published and {messages} ordered \
                  messages, {violations} violations"
             ),
             Self::Violation { what } => format!("VIOLATION: {}", escape(what)),
             Self::Chapter { number, of, title, text } => chapter([*number, *of], title, text),
             Self::Seen { what } => seen(what),
-            Self::Granted { node, fence } => format!("{node} got the lock (fence {fence})"),
+            Self::Granted { node, fence } => format!("{node} got the lock (fencing token {fence})"),
             Self::Heard { node, text, .. } => format!("{node} heard {}", escape(text)),
             Self::Ordered { node, position, .. } => format!("{node} delivered message {position}"),
             Self::Next { chapter } => format!("chapter {chapter} was read"),
             Self::Summary { nodes, grants, rumors, messages, violations } => format!(
-                "{nodes} processes: {grants} lock grants, {rumors} rumors delivered to all, {messages} \
+                "{nodes} agents: {grants} lock grants, {rumors} published and {messages} \
                  ordered messages, {violations} violations"
             ),
             Self::Rested { grants, rumors, messages } => {
-                format!("done: {grants} grants, {rumors} rumors, {messages} messages")
+                format!("done: {grants} grants, {rumors} published and {messages} ordered messages")
             }
         }
     }

@@ -168,11 +168,11 @@ impl Tour<'_> {
         let majority = self.alive();
         self.until("the others form a group without it", |demo| demo.have_view(&majority)).await?;
         self.confirm(format!("{} now form the group, without {name}", list(&majority))).await;
-        self.until("another process gets the lock", |demo| demo.grants.last_fence > fence).await?;
+        self.until("another agent gets the lock", |demo| demo.grants.last_fence > fence).await?;
         let waited = since.elapsed();
         if waited < LEASE {
             let what = format!(
-                "the lock was granted {waited:?} after its holder died, before the lease expired"
+                "the lock was granted {waited:?} after its holder died, before it had expired"
             );
             self.demo.violation(what).await;
         }
@@ -214,7 +214,7 @@ impl Tour<'_> {
         .await;
         self.until("the others form a group", |demo| demo.have_view(&majority)).await?;
         self.until("the others get the lock", |demo| demo.grants.last_fence > fence).await?;
-        self.until("the processes that are cut off notice it", |demo| {
+        self.until("the agents that are cut off notice it", |demo| {
             minority.iter().all(|node| demo.nodes[*node].lost_quorum)
         })
         .await?;
@@ -245,16 +245,16 @@ impl Tour<'_> {
         let text = format!("Packets get through again, and {names} can fetch what was missed.");
         self.chapter("The network is whole again", "ring", text).await;
         let alive = self.alive();
-        self.until("all processes are one group again", |demo| demo.have_view(&alive)).await?;
+        self.until("all agents are one group again", |demo| demo.have_view(&alive)).await?;
         self.confirm(format!("{} are one group again", list(&alive))).await;
         let caught_up = |demo: &Supervisor| demo.have_delivered(minority, end);
-        self.until("the processes that were cut off deliver what they missed", caught_up).await?;
+        self.until("the agents that were cut off deliver what they missed", caught_up).await?;
         self.confirm(format!("all messages from the time of the cut have reached {names}")).await;
 
         let has_question = |demo: &Supervisor| {
             demo.notes.question.is_some_and(|at| demo.have_delivered(&alive, at))
         };
-        self.until("every process delivers the question", has_question).await?;
+        self.until("every agent delivers the question", has_question).await?;
         self.confirm(format!("“{QUESTION}” was not lost: every agent has delivered it")).await;
         Ok(())
     }
@@ -262,19 +262,19 @@ impl Tour<'_> {
     async fn spread_rumor(&mut self) -> Result<(), Stop> {
         let spread = tokio::select! {
             spread = timeout(STEP_TIMEOUT, Box::pin(grid::spread(NEWS))) => {
-                spread.context("the rumor has not reached every node in time")??
+                spread.context("the message has not reached every machine in time")??
             }
             () = self.shutdown.requested() => return Err(Stop::Early),
         };
 
         let text = format!(
-            "In a small group, all agents are neighbors. So this chapter starts {} other nodes with few links. \
-             {} publishes “{NEWS}” A node passes a new rumor on to its neighbors, and drops further copies. Rumors \
-             need no majority, and have no common order.",
+            "In a small group, all agents are neighbors. So this chapter plays {} other machines with few links. \
+             {} publishes “{NEWS}” Each passes a new message on to its neighbors, and drops further copies. \
+             Published messages need no majority, and have no common order.",
             grid::NODES,
             grid::name(grid::ORIGIN)
         );
-        self.turn_page("A rumor spreads", "gossip", text).await;
+        self.turn_page("A published message spreads", "gossip", text).await;
         self.story.spread = Some(spread.clone());
         self.confirm_hops(spread).await;
 
@@ -308,7 +308,7 @@ impl Tour<'_> {
 
         self.demo.notes.claims.clear();
         self.demo.children.command_all(&format!("send {CLAIM}")).await;
-        self.until("every process delivers these messages", |demo| {
+        self.until("every agent delivers these messages", |demo| {
             let claims = &demo.notes.claims;
             claims.len() >= alive.len()
                 && claims.values().all(|at| demo.have_delivered(&alive, *at))

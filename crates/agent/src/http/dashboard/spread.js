@@ -38,7 +38,7 @@ function drawing(nodes) {
   const arrows = pairs.filter(({ from, to }) => to.from === from.name).map(({ from, to }) => arrow(from, to));
 
   const viewBox = `0 0 ${Math.max(...nodes.map(x)) + COLUMN / 2} ${Math.max(...nodes.map(y)) + ROW / 2}`;
-  const label = "The nodes, their links, and the way of the message; the chapter lists its hops";
+  const label = "The machines, their links, and the way of the message; the chapter lists its hops";
   return s("svg", { viewBox, role: "img", "aria-label": label }, s("g", { class: "links" }, ...links), ...arrows, ...nodes.map(disc));
 }
 
@@ -54,7 +54,7 @@ function open(root, group) {
   function play(hop) {
     for (const part of picture.querySelectorAll("[data-hops]")) part.classList.toggle("reached", Number(part.dataset.hops) <= hop);
     const count = nodes.filter(({ hops }) => hops <= hop).length;
-    setText(caption, hop ? `After hop ${hop}, ${count} of ${nodes.length} nodes have it.` : "Only its origin has it.");
+    setText(caption, hop ? `After hop ${hop}, ${count} of ${nodes.length} machines have it.` : "Only its origin has it.");
 
     clearTimeout(timer);
     if (hop < last && picture.isConnected) timer = setTimeout(play, HOP_MS, hop + 1);

@@ -44,7 +44,7 @@ fn pictures_agree_with_the_checker() {
     tour.browser.show("ring");
     tour.next();
 
-    tour.begin("A rumor spreads", "gossip");
+    tour.begin("A published message spreads", "gossip");
     tour.shows_the_rumor();
     tour.next();
 

@@ -34,9 +34,11 @@ impl Grants {
         let last = self.last_fence;
         self.last_fence = fence.max(last);
         if let Some((holder, held)) = held {
-            bail!("{node} got the lock (fence {fence}) while {holder} had it (fence {held})");
+            bail!(
+                "{node} got the lock (fencing token {fence}) while {holder} had it (fencing token {held})"
+            );
         }
-        ensure!(fence > last, "{node} got the fence {fence} after {last} had been granted");
+        ensure!(fence > last, "{node} got fencing token {fence} after {last} had been granted");
         Ok(())
     }
 
@@ -46,10 +48,10 @@ impl Grants {
         let held = self.held.take().or_else(|| self.stale.take_if(|_| fence == self.last_fence));
         let before = std::mem::replace(&mut self.counter, value);
         let was_held = held == Some((node.to_owned(), fence));
-        ensure!(was_held, "{node} released the fence {fence}, which it did not hold");
+        ensure!(was_held, "{node} released fencing token {fence}, which it did not hold");
         let most = before + 1 + std::mem::take(&mut self.doubtful);
         let is_possible = before < value && value <= most;
-        ensure!(is_possible, "{node} counted to {value} (fence {fence}) after {before}");
+        ensure!(is_possible, "{node} counted to {value} (fencing token {fence}) after {before}");
         self.uncounted += most - value;
         Ok(())
     }
@@ -57,7 +59,7 @@ impl Grants {
     /// Records that `node` holds the lock and will not release it by itself.
     pub(crate) fn keeps(&mut self, node: &str, fence: u64) -> Result<()> {
         self.kept = self.held.as_ref().is_some_and(|held| held.0 == node && held.1 == fence);
-        ensure!(self.kept, "{node} keeps the fence {fence}, which it does not hold");
+        ensure!(self.kept, "{node} keeps fencing token {fence}, which it does not hold");
         Ok(())
     }
 
@@ -70,7 +72,7 @@ impl Grants {
     pub(crate) fn lost(&mut self, node: &str, fence: u64) -> Result<()> {
         let same = |held: &mut (String, u64)| held.0 == node && held.1 == fence;
         let grant = self.held.take_if(same).or_else(|| self.stale.take_if(same));
-        ensure!(grant.is_some(), "{node} lost the fence {fence}, which it did not hold");
+        ensure!(grant.is_some(), "{node} lost fencing token {fence}, which it did not hold");
         self.uncounted += 1;
         Ok(())
     }
@@ -95,7 +97,7 @@ impl Grants {
     /// Compares the final value of the counter with the grants.
     pub(crate) fn finish(&self, value: u64) -> Result<()> {
         if let Some((holder, fence)) = self.held.as_ref().or(self.stale.as_ref()) {
-            bail!("{holder} never released the lock (fence {fence})");
+            bail!("{holder} never released the lock (fencing token {fence})");
         }
         let counted = self.count - self.uncounted;
         let is_possible = value <= counted && value + self.doubtful >= counted;

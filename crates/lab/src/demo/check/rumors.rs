@@ -49,7 +49,7 @@ impl Rumors {
         text: &str,
     ) -> Result<()> {
         let name = node_name(node);
-        let id = format!("rumor {sequence} of {origin}");
+        let id = format!("published message {sequence} of {origin}");
         let stream = self.streams.entry(origin.to_owned()).or_default();
         ensure!(sequence > stream.up_to, "{name} received {id} twice");
         let new = || Rumor { text: text.to_owned(), receivers: BTreeSet::new() };
@@ -94,11 +94,15 @@ impl Rumors {
                 let missing = &self.alive - &receivers.unwrap_or_default();
                 let names = missing.into_iter().map(node_name).collect::<Vec<_>>().join(", ");
                 if !names.is_empty() {
-                    found.push(format!("rumor {sequence} of {origin} never reached {names}"));
+                    found.push(format!(
+                        "published message {sequence} of {origin} never reached {names}"
+                    ));
                 }
             }
             if last > published {
-                found.push(format!("rumor {last} of {origin} was received, but never sent"));
+                found.push(format!(
+                    "published message {last} of {origin} was received, but never sent"
+                ));
             }
         }
         found
@@ -123,14 +127,14 @@ mod tests {
     fn duplicate_rumors_are_found() {
         let mut rumors = Rumors::new(2);
         rumors.received(0, "n1", 1, 0, "x").unwrap();
-        rejects(rumors.received(0, "n1", 1, 0, "x"), "n1 received rumor 1 of n1 twice");
+        rejects(rumors.received(0, "n1", 1, 0, "x"), "n1 received published message 1 of n1 twice");
         rumors.received(1, "n1", 1, 1, "x").unwrap();
-        rejects(rumors.received(1, "n1", 1, 2, "x"), "n2 received rumor 1 of n1 twice");
+        rejects(rumors.received(1, "n1", 1, 2, "x"), "n2 received published message 1 of n1 twice");
         // The same while an earlier rumor is still incomplete.
         for node in [0, 1] {
             rumors.received(node, "n1", 3, u32::try_from(node).unwrap(), "x").unwrap();
         }
-        rejects(rumors.received(1, "n1", 3, 1, "x"), "n2 received rumor 3 of n1 twice");
+        rejects(rumors.received(1, "n1", 3, 1, "x"), "n2 received published message 3 of n1 twice");
     }
 
     #[test]
@@ -146,10 +150,16 @@ mod tests {
     fn lost_and_invented_are_found() {
         let mut rumors = Rumors::new(2);
         rumors.received(0, "n1", 1, 0, "x").unwrap();
-        assert_eq!(rumors.finish(&[Some(1), Some(0)]), ["rumor 1 of n1 never reached n2"]);
-        let all = ["rumor 1 of n1 never reached n2", "rumor 2 of n1 never reached n1, n2"];
+        assert_eq!(
+            rumors.finish(&[Some(1), Some(0)]),
+            ["published message 1 of n1 never reached n2"]
+        );
+        let all = [
+            "published message 1 of n1 never reached n2",
+            "published message 2 of n1 never reached n1, n2",
+        ];
         assert_eq!(rumors.finish(&[Some(2), Some(0)]), all);
-        let invented = ["rumor 1 of n1 was received, but never sent"];
+        let invented = ["published message 1 of n1 was received, but never sent"];
         assert_eq!(rumors.finish(&[Some(0), Some(0)]), invented);
         rumors.received(1, "n1", 1, 1, "x").unwrap();
         assert_eq!(rumors.finish(&[Some(0), Some(0)]), invented);
@@ -166,7 +176,7 @@ mod tests {
         rumors.killed(2);
         assert_eq!(rumors.count(), 1);
         let published = [Some(0), Some(0), None];
-        assert_eq!(rumors.finish(&published), ["rumor 2 of n3 never reached n1"]);
+        assert_eq!(rumors.finish(&published), ["published message 2 of n3 never reached n1"]);
         rumors.received(0, "n3", 2, 2, "x").unwrap();
         assert_eq!(rumors.finish(&published), Vec::<String>::new());
     }
