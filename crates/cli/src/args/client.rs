@@ -262,8 +262,8 @@ Examples:
   roundelay subscribe deploys --as deployer --exec ./deploy.sh
   roundelay subscribe reports --save inbox         one file per message
 
-The command begins with the values of its topics. It survives a restart of its agent of up to 30 seconds, with \
---as of any length. A restarted agent gets the messages that the others still store. The command reports \
+The command begins with the values of its topics. It survives a short restart of its agent, and with --as \
+a long one; see docs/outages.md. A restarted agent gets the messages that the others still store. The command reports \
 messages that are no longer stored.
 
 The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \

@@ -54,7 +54,7 @@ Detached locks: --detach prints only the id on stdout. With --output json, it an
   {\"event\":\"detached\",\"lock\":\"deploy\",\"hold\":\"…\",\"fence\":4,\"slot\":null,…}
 Nothing stops your work when such a lock expires, so renew it in time, and stop if --renew exits with 76.
 
-Restarts: a waiting command survives a restart of its agent of up to 30 seconds. When the members of the group have just \
+Restarts: a waiting command survives a restart of its agent; see docs/outages.md. When the members of the group have just \
 changed, --try can take several seconds to answer. --timeout 0 waits at most three, and then exits with 3.
 
 Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr also has these events, one per line:
