@@ -108,7 +108,7 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
             assert (name, block.language) in tested, block.text
 
 
-@pytest.mark.parametrize("name", GUIDES)
+@pytest.mark.parametrize("name", [*GUIDES, "setup", "fleets", "monitoring", "troubleshooting", "delivery"])
 def test_guides_avoid_internal_terms(name: str) -> None:
     prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "…", BLOCK.sub("", page(name).read_text()))
     prose = " ".join(prose.replace("*", "").split())

@@ -27,3 +27,11 @@ def test_links_lead_somewhere(page: Path) -> None:
 
         assert target.exists(), link
         assert not anchor or anchor in anchors(target), link
+
+
+def test_each_guarantee_links_to_its_check() -> None:
+    first_screen = prose(ROOT / "docs/guarantees.md").split("\n## ")[0]
+    _header, _rule, *guarantees = re.findall(r"^\|.*", first_screen, flags=re.MULTILINE)
+
+    assert guarantees
+    assert [row for row in guarantees if not row.endswith(".rs) |")] == []
