@@ -138,7 +138,7 @@ def play(block: Block, terminals: Terminals) -> None:
     steps = block.steps()
     for step, following in zip_longest(steps, steps[1:]):
         terminal = terminals[step.terminal]
-        if step.prompt == "$" and block.mark != "keeps running":
+        if step.prompt == "$" and block.mark not in ("keeps running", "runs in"):
             may_fail = following is not None and following.line == "echo $?"
             check_command(terminal, step, may_fail, repeats=block.mark == "eventually")
             continue
@@ -162,7 +162,7 @@ def main(page: str) -> None:
         for block in blocks(section):
             if block.mark == "file":
                 install(block.argument, block.text)
-            elif block.language == "console" and block.mark not in ("not run", "tested by"):
+            elif block.has_steps() and block.mark not in ("not run", "tested by"):
                 play(block, terminals)
 
         for terminal in terminals.values():

@@ -99,9 +99,9 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
             assert block.argument, block.text
         elif block.mark == "tested by":
             assert (ROOT / block.argument).is_file()
-        elif block.language == "console":
+        elif block.has_steps():
             assert name in WITH_TRANSCRIPTS
-            assert block.mark in ("", "keeps running", "output of", "eventually")
+            assert block.mark in ("", "keeps running", "runs in", "output of", "eventually")
         elif block.mark != "file":
             # test_samples.py and the documentation tests cover these.
             tested = [("python", "python"), ("library", "rust"), ("rust", "rust")]

@@ -7,6 +7,7 @@ succeed, unless the next one is `echo $?`.
 A comment in the line before a block changes how it runs:
 
     <!-- keeps running -->    its programs run until the next `##` heading, and may print further lines
+    <!-- runs in: p1 p2 -->   the same for an `sh` block without prompts: one line for each of these terminals
     <!-- output of: web1 -->  it shows later output of such a program
     <!-- eventually -->       its commands change nothing, and are repeated until their output matches
     <!-- file: NAME -->       it is an executable file on every machine
@@ -52,7 +53,14 @@ class Block:
     language: str
     text: str
 
+    def has_steps(self) -> bool:
+        return self.language == "console" or self.mark == "runs in"
+
     def steps(self) -> list[Step]:
+        if self.mark == "runs in":
+            commands = zip(self.argument.split(), lines(self.text), strict=True)
+            return [Step(terminal, "$", line) for terminal, line in commands]
+
         steps = [Step(self.argument)] if self.mark == "output of" else []
         for line in lines(self.text):
             if prompt := PROMPT.fullmatch(line):
