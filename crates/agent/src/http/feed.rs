@@ -29,6 +29,8 @@ const WATCHERS_MAX: usize = 64;
 const POLL: Duration = Duration::from_millis(100);
 /// The pause after a slow poll is this many times as long as the poll.
 const PAUSE_FACTOR: u32 = 20;
+/// A poll also seems slow if the process was suspended during it, as with Ctrl-Z.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The number of earlier messages that a new watcher receives.
 const HISTORY: u64 = 200;
 /// The most messages, and the most rumors, in one update.
@@ -113,13 +115,17 @@ pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
             sleep(feed.pause).await;
             let since = Instant::now();
             let update = feed.poll().await;
-            feed.pause = POLL.max(since.elapsed() * PAUSE_FACTOR);
+            feed.pause = pause_after(since.elapsed());
 
             if let Some(update) = update {
                 return Some((serde_json::to_string(&update).expect("all keys are strings"), feed));
             }
         }
     })
+}
+
+fn pause_after(poll: Duration) -> Duration {
+    (poll * PAUSE_FACTOR).clamp(POLL, PAUSE_MAX)
 }
 
 impl Feed {
@@ -243,4 +249,10 @@ fn happened(event: Event, needed: &BTreeSet<NodeId>) -> Option<Happened> {
         Event::Lock(event) => return Happened::to_lock(&event),
         _ => return None,
     })
+}
+
+#[test]
+fn feed_continues_soon_after_a_suspension() {
+    let pauses = [1, 20, 60_000].map(|ms| pause_after(Duration::from_millis(ms)).as_millis());
+    assert_eq!(pauses, [100, 400, 2000]);
 }
