@@ -21,7 +21,6 @@ use parts::{Name, Parts, Reading};
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::{self, agent_server::Agent};
 use roundelay_client::api::{readiness::Subject, versions};
-use roundelay_program::files::Peer;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, watch},
@@ -46,8 +45,8 @@ pub(crate) struct Picture<A> {
     pub(crate) parts: Arc<Parts>,
     pub(crate) labels: watch::Sender<Labels>,
     pub(crate) history: Mutex<History>,
-    /// The peers in the file of a classic program. None for an agent.
-    pub(crate) peers: Option<Vec<Peer>>,
+    /// Whether a peer of a classic program serves the page.
+    pub(crate) is_classic: bool,
 }
 
 impl<A: Agent> Picture<A> {
@@ -104,7 +103,7 @@ impl<A: Agent> Picture<A> {
     }
 
     async fn diagnose(&self) -> Result<v1::Diagnosis, Status> {
-        if self.peers.is_none() {
+        if !self.is_classic {
             let request = v1::DiagnoseRequest { brief: true, recent: true };
             return Ok(self.agent.diagnose(Request::new(request)).await?.into_inner());
         }
@@ -116,8 +115,7 @@ impl<A: Agent> Picture<A> {
 
     /// Reads the machines, and gives the new ones their labels.
     async fn members(&self) -> Result<v1::MembersResponse, Status> {
-        let mut list = self.agent.members(Request::new(v1::MembersRequest {})).await?.into_inner();
-        machines::add_absent(&mut list.members, self.peers.as_deref().unwrap_or_default());
+        let list = self.agent.members(Request::new(v1::MembersRequest {})).await?.into_inner();
 
         self.labels.send_modify(|labels| {
             labels.update(list.members.iter().map(|node| node.name.as_str()));

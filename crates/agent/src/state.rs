@@ -99,6 +99,7 @@ impl AgentState {
             log: log.clone(),
             shutdown: shutdown.clone(),
             joins: options.joins.clone(),
+            peers: if options.is_classic { options.listed.clone() } else { Vec::new() },
         });
         let feed = Arc::new(Source::new(node.clone(), log.clone(), status.clone(), &options));
         let examiner = Examiner {
@@ -183,7 +184,7 @@ impl AgentState {
             parts: Arc::default(),
             labels: <_>::default(),
             history: <_>::default(),
-            peers: self.options.is_classic.then(|| self.options.listed.clone()),
+            is_classic: self.options.is_classic,
         }
     }
 

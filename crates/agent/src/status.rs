@@ -19,8 +19,8 @@ use roundelay_client::{
     api::{v1, versions::holds_status},
     boot,
 };
-use roundelay_program::Shutdown;
 use roundelay_program::output::OtherGroup;
+use roundelay_program::{Shutdown, files::Peer};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -38,12 +38,28 @@ pub(crate) struct StatusSource {
     pub(crate) shutdown: Shutdown,
     /// The addresses of `--join`.
     pub(crate) joins: Vec<String>,
+    /// The peers in the file of a classic program. Empty for an agent.
+    pub(crate) peers: Vec<Peer>,
+}
+
+/// Completes a list that is sorted by name. A group does not know the peers that it has started without.
+fn add_absent(known: &mut Vec<v1::Member>, peers: &[Peer]) {
+    for peer in peers {
+        let name = peer.name.to_string();
+        if let Err(index) = known.binary_search_by(|node| node.name.cmp(&name)) {
+            let address = peer.address.to_string();
+            let state = v1::member::State::Down.into();
+            known.insert(index, v1::Member { name, state, address, ..<_>::default() });
+        }
+    }
 }
 
 impl StatusSource {
     /// All nodes that this agent knows.
     pub(crate) async fn members(&self) -> v1::MembersResponse {
-        self.roster.list().await
+        let mut list = self.roster.list().await;
+        add_absent(&mut list.members, &self.peers);
+        list
     }
 
     /// The state of this agent.

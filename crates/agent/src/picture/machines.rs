@@ -3,7 +3,7 @@
 use super::labels::Labels;
 use crate::event_log::Level;
 use roundelay_client::api::v1::{self, Promotion, member::State};
-use roundelay_program::{files::Peer, output::counted};
+use roundelay_program::output::counted;
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -57,18 +57,6 @@ pub(super) fn describe(
     }
 }
 
-/// Completes a list that is sorted by name. A group does not know the peers that it has started without.
-pub(super) fn add_absent(known: &mut Vec<v1::Member>, peers: &[Peer]) {
-    for peer in peers {
-        let name = peer.name.to_string();
-        if let Err(index) = known.binary_search_by(|node| node.name.cmp(&name)) {
-            let address = peer.address.to_string();
-            let state = State::Down.into();
-            known.insert(index, v1::Member { name, state, address, ..<_>::default() });
-        }
-    }
-}
-
 fn needs_attention(node: &v1::Member) -> bool {
     match node.state() {
         State::Up => !node.member && !node.observer,
@@ -109,22 +97,5 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
         address: node.address,
         zone: node.zone,
         remark,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use roundelay_program::files::Peers;
-
-    #[test]
-    fn peer_that_never_came_is_offline() {
-        let peers = Peers::parse("p2 127.0.0.1 8002\np1 127.0.0.1 8001").unwrap();
-        let mut known =
-            vec![v1::Member { name: "p2".into(), state: State::Up.into(), ..<_>::default() }];
-        add_absent(&mut known, &peers.list);
-
-        let states: Vec<_> = known.iter().map(|node| (&*node.name, node.state())).collect();
-        assert_eq!(states, [("p1", State::Down), ("p2", State::Up)]);
     }
 }

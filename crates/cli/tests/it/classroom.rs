@@ -236,7 +236,8 @@ fn terminals_show_for_whom_they_wait() {
     terminal.press("/start without eve\r");
     terminal.wait_text("started without eve; view B1: ann bob\n>");
     let mut chat = Terminal::open(&dir, &format!("chat --agent 127.0.0.1:{}", ports[0]));
-    chat.wait_text("2 online");
+    chat.wait_text("1 offline · 2 online");
+    chat.wait_text("○ eve");
 
     // One of two peers is no majority, so the message waits until the other continues.
     bob.first("view");
