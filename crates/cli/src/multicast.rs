@@ -282,7 +282,8 @@ impl Order {
         }
         if self.monitor.view.is_none() {
             let first = self.peers.list[0].name.to_string();
-            return Wait::for_peers(vec![first], " to reach all peers and start the group");
+            let for_first = Wait::for_peers(vec![first], " to reach all peers and start the group");
+            return self.waiting.for_older(&self.monitor).or(for_first);
         }
 
         let wait = order_wait(&self.node, &status.order?)?;
@@ -335,7 +336,8 @@ impl Order {
                     .await;
             }
             ("/start", words) => {
-                let answer = self.starter.on_command(words, &self.console).await;
+                let older = self.waiting.older(&self.monitor);
+                let answer = self.starter.on_command(words, &older, &self.console).await;
                 self.console.output.answer(answer).await;
             }
             ("/help", "") => {

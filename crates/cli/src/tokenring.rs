@@ -230,13 +230,11 @@ impl Ring {
             return Some(wait);
         }
         if self.monitor.view.is_none() {
-            let is_starting = self.starting.is_some();
-            let event = if is_starting {
-                "all peers to agree to the start"
-            } else {
-                "any one peer to type start"
-            };
-            return Some(Wait::for_event(event));
+            if self.starting.is_none() {
+                return Some(Wait::for_event("any one peer to type start"));
+            }
+            let for_all = Wait::for_event("all peers to agree to the start");
+            return self.waiting.for_older(&self.monitor).or(Some(for_all));
         }
         if let Some(silent) = status.lock.and_then(|lock| lock.waiting_for) {
             return Wait::for_ids(&[silent], &self.monitor, " to respond");

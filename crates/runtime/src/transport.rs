@@ -68,7 +68,7 @@ impl Identity {
 
     /// Returns whether the application accepts a peer with this profile.
     fn accepts_profile(&self, peer: &Name, text: &str) -> bool {
-        text.is_empty() || self.profile.as_ref().is_none_or(|own| own.accepts(peer, text))
+        self.profile.as_ref().is_none_or(|own| own.accepts(peer, text))
     }
 }
 

@@ -7,6 +7,7 @@ use crate::harness::{
     wait_until,
 };
 use regex::Regex;
+use roundelay::{Gossip, Node};
 use std::collections::BTreeMap;
 
 const SIZE: usize = 20;
@@ -194,6 +195,29 @@ fn chat_starts_without_its_first_peer() {
     assert_eq!(first.find_message("hello")["position"], 1);
     first.say("/start without p2");
     first.wait_error("already started");
+}
+
+#[test]
+fn older_peer_is_named_if_the_start_stalls() {
+    for (program, start) in [("tokenring", "start"), ("multicast", "/start without p2")] {
+        let (dir, ports) = Dir::listing(["p1", "p2"]);
+        let [first, second] = ports.map(|port| format!("127.0.0.1:{port}"));
+
+        // Like `gossip` of 0.1.3, this node has no profile.
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let older =
+            Node::builder("p2").listen(second).peer("p1", first).gossip(Gossip::all_links());
+        let _older = runtime.block_on(older.start()).unwrap();
+
+        let mut student = Student { process: dir.start(&command(program, 1)), lines: Vec::new() };
+        student.reads("p2 is up");
+        student.process.say(start);
+        student
+            .reads(&format!("waiting for p2 (older version), which may not be running {program}"));
+        if program == "multicast" {
+            student.process.wait_stderr("upgrade or stop p2");
+        }
+    }
 }
 
 #[test]
