@@ -526,7 +526,8 @@ fn refusal(error: &StartError) -> String {
             format!("the ring was already started, by {by}; nothing to do")
         }
         StartError::GaveWay(to) => format!(
-            "{to} started the ring at the same time; its start counts, and there is nothing to do"
+            "{to} started the ring at the same time; its start counts, and there is nothing to do here. \
+             If it waits for absent peers, type start without at {to}"
         ),
         StartError::OtherList => {
             "cannot start the ring: the peers have different machines.txt files; \

@@ -52,6 +52,14 @@ impl Starter {
             return Err("the peers that you named are here; name the absent ones".into());
         }
 
+        // A start that waits would refuse the starts of all later peers in the file.
+        if !awaited.is_empty() {
+            let awaited = join_with_and(awaited);
+            return Err(format!(
+                "the start also lacks {awaited}; name all absent peers, or wait for them"
+            ));
+        }
+
         let names = join_with_and(&left_out);
         if self.is_first() || left_out.contains(&self.first) {
             self.start(left_out);
@@ -63,10 +71,7 @@ impl Starter {
             );
         }
 
-        if awaited.is_empty() {
-            return Ok(format!("starting without {names}…"));
-        }
-        Ok(format!("the start without {names} still needs {}", join_with_and(awaited)))
+        Ok(format!("starting without {names}…"))
     }
 
     /// Executes the command of another peer. The node itself checks that a majority remains.

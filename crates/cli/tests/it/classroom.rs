@@ -198,13 +198,31 @@ fn chat_starts_without_its_first_peer() {
 }
 
 #[test]
+fn incomplete_start_does_not_block_two_complete_ones() {
+    let (dir, _) = Dir::listing(["p1", "p2", "p3", "p4", "p5"]);
+    let mut students = [2, 3, 4]
+        .map(|n| Student { process: dir.start(&command("multicast", n)), lines: Vec::new() });
+    for student in &mut students {
+        student.reads("waiting for p1 and p5;");
+    }
+
+    students[0].process.say("/start without p1");
+    students[0].process.wait_stderr("the start also lacks p5");
+    students[1].process.say("/start without p1,p5");
+    students[2].process.say("/start without p1,p5");
+    for student in &mut students {
+        student.reads("view B1: p2 p3 p4");
+    }
+}
+
+#[test]
 fn older_peer_is_named_if_the_start_stalls() {
     for (program, start) in [("tokenring", "start"), ("multicast", "/start without p2")] {
         let (dir, ports) = Dir::listing(["p1", "p2"]);
         let [first, second] = ports.map(|port| format!("127.0.0.1:{port}"));
 
         // Like `gossip` of 0.1.3, this node has no profile.
-        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let older =
             Node::builder("p2").listen(second).peer("p1", first).gossip(Gossip::all_links());
         let _older = runtime.block_on(older.start()).unwrap();
