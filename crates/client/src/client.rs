@@ -18,19 +18,14 @@ use crate::{
     LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
     address::DEFAULT_PORT,
     calls::{set_paused, within},
-    connection::Agent,
+    connector::Connector,
     link::{Link, Patience, Target, runs_under_lock},
-    locking::Connector,
     writer::Retention,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use guards::Guards;
-use std::{
-    env,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{env, time::Duration};
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -38,9 +33,8 @@ use std::{
 /// Calls with options return a builder, which starts when it is awaited.
 #[derive(Clone, Debug)]
 pub struct Client {
-    target: Target,
     timeout: Option<Duration>,
-    agent: Arc<Mutex<Agent>>,
+    calls: Connector,
     /// Locks have their own connection, so that no large message delays a renewal.
     locks: Connector,
     guards: Guards,
@@ -56,16 +50,12 @@ impl Client {
     /// Connects to the agent at a loopback address, or at the path of its socket. Fails if it is not running.
     pub async fn connect_to(address: &str) -> Result<Self, Error> {
         let target = Target { address: address.into(), credentials: None };
-        let mut link = Link::open(target.clone(), Patience::Brief, log).await.map_err(Error::of)?;
+        let calls = Connector::shared(target.clone());
+        let mut link = Link::open(calls.clone(), Patience::Brief, log).await.map_err(Error::of)?;
         link.local_status().await.map_err(Error::of)?;
 
-        Ok(Self {
-            locks: Connector::shared(target.clone()),
-            target,
-            timeout: None,
-            agent: Arc::new(Mutex::new(link.agent)),
-            guards: Guards::default(),
-        })
+        let locks = Connector::shared(target);
+        Ok(Self { timeout: None, calls, locks, guards: Guards::default() })
     }
 
     /// Returns a clone whose calls each have this time limit. For a lock or a stream, it limits the wait until that begins.
@@ -246,31 +236,24 @@ impl Client {
         &self,
         work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
     ) -> Result<T, Error> {
-        let mut link = self.link();
-        let answer = within(self.timeout, work(&mut link)).await;
-
-        self.keep(link);
-        answer.map_err(Error::of)
+        let link = self.link();
+        within(self.timeout, async { work(&mut link.await?).await }).await.map_err(Error::of)
     }
 
-    fn link(&self) -> Link {
+    /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.
+    fn link(&self) -> BoxFuture<'_, anyhow::Result<Link>> {
         let patience = Patience::within(self.timeout);
-        let mut link = Link::over(self.agent().clone(), self.target.clone(), patience, log);
-        link.is_under_lock = self.is_under_lock();
-        link
+        let is_under_lock = self.is_under_lock();
+
+        Box::pin(async move {
+            let mut link = Link::when_running(self.calls.clone(), patience, log).await?;
+            link.is_under_lock = is_under_lock;
+            Ok(link)
+        })
     }
 
     fn is_under_lock(&self) -> bool {
         !self.guards.is_empty() || runs_under_lock()
-    }
-
-    /// Lets later calls use the connection of a link, which is a new one after a restart.
-    fn keep(&self, link: Link) {
-        *self.agent() = link.agent;
-    }
-
-    fn agent(&self) -> MutexGuard<'_, Agent> {
-        self.agent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

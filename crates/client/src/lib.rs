@@ -55,6 +55,8 @@ pub mod calls;
 #[doc(hidden)]
 pub mod connection;
 #[doc(hidden)]
+pub mod connector;
+#[doc(hidden)]
 pub mod doubt;
 #[doc(hidden)]
 pub mod explanation;

@@ -4,6 +4,7 @@ use crate::{
     Credentials,
     api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
+    connector::Connector,
     explanation::Explanation,
     waits::LOCK,
 };
@@ -49,7 +50,7 @@ pub struct Link {
     pub is_final: bool,
     /// Whether the caller holds a lock, which then carries the values that it reads and changes.
     pub is_under_lock: bool,
-    target: Target,
+    connector: Connector,
     patience: Patience,
     /// Whether the agent has ever answered, so that even a brief patience waits for it.
     has_answered: bool,
@@ -94,32 +95,48 @@ impl Patience {
 impl Link {
     /// Connects to the agent. Unless the patience is brief, the client may start before the agent does.
     pub async fn open(
-        target: Target,
+        connector: impl Into<Connector>,
+        patience: Patience,
+        notify: impl Fn(&str) + Send + Sync + 'static,
+    ) -> anyhow::Result<Self> {
+        let connector = connector.into();
+        let link = if patience == Patience::Brief {
+            Self::over(connector.reach(patience).await?, connector, patience, notify)
+        } else {
+            Self::when_running(connector, patience, notify).await?
+        };
+
+        Ok(Self { has_answered: false, is_reused: false, ..link })
+    }
+
+    /// Connects to an agent whose absence counts as a restart.
+    pub(crate) async fn when_running(
+        connector: Connector,
         patience: Patience,
         notify: impl Fn(&str) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
-        let agent = match target.reach(patience).await {
-            Err(error) if patience != Patience::Brief && error.is::<NoAgent>() => {
-                notify(&format!("waiting: {error}"));
-                lost_at = Some(Instant::now());
-                wait_for(&target, patience, patience.deadline(), error).await?
+        let agent = match connector.reach(patience).await {
+            Err(error) if error.is::<NoAgent>() => {
+                // Only programs share connections.
+                let reason = Explanation::of(&error);
+                let reason =
+                    if connector.is_shared() { reason.for_program } else { error.to_string() };
+                notify(&format!("waiting: {reason}"));
+
+                let deadline = patience.after_loss(*lost_at.insert(Instant::now()));
+                wait_for(&connector, patience, deadline, error).await?
             }
             reached => reached?,
         };
 
-        Ok(Self {
-            lost_at,
-            has_answered: false,
-            is_reused: false,
-            ..Self::over(agent, target, patience, notify)
-        })
+        Ok(Self { lost_at, ..Self::over(agent, connector, patience, notify) })
     }
 
     /// Continues with an agent that has answered before.
     pub fn over(
         mut agent: Agent,
-        target: Target,
+        connector: impl Into<Connector>,
         patience: Patience,
         notify: impl Fn(&str) + Send + Sync + 'static,
     ) -> Self {
@@ -129,7 +146,7 @@ impl Link {
             agent,
             is_final: false,
             is_under_lock: runs_under_lock(),
-            target,
+            connector: connector.into(),
             patience,
             has_answered: true,
             is_reused: true,
@@ -223,9 +240,11 @@ impl Link {
 
     /// Waits until the agent accepts a new connection. Fails with `cause` if it stays away.
     pub async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
+        self.connector.retire(&self.agent);
+
         // The pause before an attempt could use up the time limit of every call.
         if std::mem::take(&mut self.is_reused)
-            && let Ok(agent) = Box::pin(self.target.reach(self.patience)).await
+            && let Ok(agent) = Box::pin(self.connector.reach(self.patience)).await
         {
             self.agent = agent;
             return Ok(());
@@ -241,7 +260,7 @@ impl Link {
                 format!("lost the agent at {}; waiting for it", self.agent.address)
             });
         }
-        self.agent = wait_for(&self.target, self.patience, deadline, cause).await?;
+        self.agent = wait_for(&self.connector, self.patience, deadline, cause).await?;
         Ok(())
     }
 }
@@ -259,7 +278,7 @@ pub fn runs_under_lock() -> bool {
 
 /// Tries to connect until the deadline, and then fails with `cause`.
 async fn wait_for(
-    target: &Target,
+    connector: &Connector,
     patience: Patience,
     deadline: Option<Instant>,
     cause: anyhow::Error,
@@ -267,7 +286,7 @@ async fn wait_for(
     let attempts = async {
         loop {
             sleep(RETRY_DELAY).await;
-            match target.reach(patience).await {
+            match connector.reach(patience).await {
                 Err(error) if error.is::<NoAgent>() => {}
                 reached => return reached,
             }

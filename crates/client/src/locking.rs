@@ -1,13 +1,13 @@
 //! The client's half of the lock protocol.
 
 mod call;
-mod connector;
 mod deadline;
+mod greeting;
 mod holder;
 mod request;
 
 pub use call::LockCall;
-pub use connector::Connector;
 pub use deadline::Deadline;
+pub(crate) use greeting::greet;
 pub use holder::Holder;
 pub use request::{NotRun, Options, Refused, Request, Waiter};

@@ -8,6 +8,7 @@ use crate::{
     connection::{self, NoAgent},
     explanation::Explanation,
     link::{Patience, Postponed, RETRY_DELAY},
+    locking::greet,
 };
 use futures_util::{TryFutureExt as _, future::BoxFuture};
 use std::time::Duration;
@@ -199,7 +200,7 @@ impl<'a> Change<'a> {
         &mut self,
         call: &impl Fn(connection::Client) -> F,
     ) -> anyhow::Result<T> {
-        let (agent, _) = self.client.locks.connect(self.patience, true).await?;
+        let (agent, _) = greet(&self.client.locks, self.patience, true).await?;
 
         self.is_uncertain = true;
         let status = match long_call(&agent, call(agent.calls.clone())).await? {

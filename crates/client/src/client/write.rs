@@ -135,9 +135,9 @@ impl SendBuilder {
         let limit = channel.limit(client.timeout);
         let delay = MessageDelay(channel.clone());
         let writer = Writer::new(channel, id);
-        let mut link = client.link();
-        let sent = within(limit, Box::pin(writer.send_one(&mut link, &delay, payload))).await;
-        client.keep(link);
+        let link = client.link();
+        let sending = async { writer.send_one(&mut link.await?, &delay, payload).await };
+        let sent = within(limit, Box::pin(sending)).await;
 
         match sent.map_err(|error| writer.explain(error)) {
             Err(error) if writer.may_have_sent() => {

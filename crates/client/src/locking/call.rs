@@ -3,7 +3,7 @@
 //! The agent releases a lock as soon as it sees its call or its connection end. So this module ends
 //! neither while the work may run: a call has no time limit, even after the lock is lost.
 
-use super::Connector;
+use super::greet;
 use crate::{
     api::{
         Failure, Reply,
@@ -11,6 +11,7 @@ use crate::{
         versions,
     },
     connection::{Agent, NoAgent},
+    connector::Connector,
     link::Patience,
     presence::Presence,
 };
@@ -246,7 +247,7 @@ impl LockCall {
         let connector = self.connector.clone();
         let connecting = async move {
             sleep(RESUME_DELAY).await;
-            let (agent, status) = connector.connect(Patience::Brief, false).await?;
+            let (agent, status) = greet(&connector, Patience::Brief, false).await?;
             // An earlier version would take the request for a new one.
             anyhow::ensure!(
                 !versions::lacks_holds(&status),

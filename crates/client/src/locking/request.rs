@@ -1,6 +1,6 @@
 //! Requests a lock until the agent grants or refuses it.
 
-use super::{Connector, Deadline, Holder, LockCall};
+use super::{Deadline, Holder, LockCall, greet};
 use crate::{
     ErrorKind,
     api::{
@@ -13,6 +13,7 @@ use crate::{
     boot,
     calls::{CHECK_DELAY, long_call, status},
     connection::{Agent, Misconfigured, NoAgent},
+    connector::Connector,
     explanation::Explanation,
     link::{ANSWER_MARGIN, Patience, RETRY_DELAY},
 };
@@ -251,7 +252,7 @@ impl<W: Waiter> Request<W> {
     /// leave a job with a run that never happened.
     async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
         let Options { message, is_detached, .. } = &self.options;
-        let (agent, status) = self.connector.connect(self.patience, *is_detached).await?;
+        let (agent, status) = greet(&self.connector, self.patience, *is_detached).await?;
 
         if message.grace_ms > 0 && versions::lacks_grace(&status) {
             return Err(self.too_old(&agent, unknown(Explanation::option("grace"))).await);

@@ -99,7 +99,7 @@ impl SubscribeBuilder {
         let (link, place) = setup.open(options.subject()).await?;
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let report =
-            place.as_ref().map(|place| place.report(setup.client.target, options.filter()));
+            place.as_ref().map(|place| place.report(setup.client.calls.target, options.filter()));
 
         let options =
             rumors::Options { is_named: place.is_some(), batch_max: BATCH_MAX, ..options };
@@ -154,7 +154,7 @@ impl DeliveriesBuilder {
         let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(order::SUBJECT.into()).await?;
         let saved = place.as_ref().and_then(|place| place.saved.clone());
-        let report = place.as_ref().map(|place| place.report(setup.client.target, None));
+        let report = place.as_ref().map(|place| place.report(setup.client.calls.target, None));
 
         let path = place.as_ref().map(|place| place.path.clone());
         let options =
@@ -185,17 +185,16 @@ impl Setup {
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
-        let mut shared = self.client.link();
+        let mut shared = self.client.link().await?;
         let agent = loop {
             match shared.local_status().await {
                 Ok(status) => break status.node,
                 Err(error) => shared.recover(error).await?,
             }
         };
-        self.client.keep(shared);
 
         let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
-        let link = Link::open(self.client.target.clone(), patience, log).await?;
+        let link = Link::open(self.client.calls.target.clone(), patience, log).await?;
         let Some(name) = &self.name else { return Ok((link, None)) };
 
         let checked = subscription_name(name).map_err(Misconfigured::new)?;
