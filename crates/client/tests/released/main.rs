@@ -4,3 +4,4 @@
 
 #[rustfmt::skip]
 mod api;
+mod streams;
