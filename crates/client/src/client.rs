@@ -11,6 +11,7 @@ pub(crate) mod lock;
 pub(crate) mod members;
 pub(crate) mod read;
 pub(crate) mod stream;
+mod wording;
 pub(crate) mod write;
 
 use crate::{
@@ -82,7 +83,8 @@ impl Client {
 
     /// Acquires a detached lock, which outlives this process and expires after `ttl`.
     ///
-    /// Nothing renews or watches it: the work has to end or call [`Client::renew`] in time.
+    /// Nothing renews or watches it: the work has to end or call [`Client::renew`] in time. If this call is
+    /// cancelled, the group may still keep the lock for `ttl`.
     ///
     /// ```no_run
     /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {

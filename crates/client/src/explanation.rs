@@ -5,7 +5,7 @@ use crate::{
     api::Failure,
     connection::{Misconfigured, NoAgent, Unsupported},
     link::Postponed,
-    locking::Refused,
+    locking::{Refused, Unavailable},
 };
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status};
@@ -88,6 +88,7 @@ impl Explanation {
             _ if let Some(Misconfigured(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Unsupported(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Postponed(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Unavailable(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Refused { reason, .. }) = error.downcast_ref() => Some(reason),
             _ => error.downcast_ref(),
         }

@@ -1,5 +1,6 @@
 //! The error of all calls.
 
+use super::wording::for_program;
 use crate::{
     api::v1::Reason,
     calls::TimedOut,
@@ -77,7 +78,7 @@ impl Error {
         };
 
         let source = cause.or_else(|| Some(Arc::new(error.downcast::<std::io::Error>().ok()?)));
-        Self { kind, text, source }
+        Self { kind, text: for_program(text), source }
     }
 
     pub(super) fn with_kind(self, kind: ErrorKind) -> Self {

@@ -5,6 +5,7 @@ mod reader;
 
 pub use builders::{DeliveriesBuilder, SubscribeBuilder};
 
+use super::wording::for_program;
 use crate::{
     Error,
     streams::{Item, Notice},
@@ -63,6 +64,8 @@ impl<T> Stream<T> {
     }
 
     /// Waits for the next event. Returns None at the end of a stream with `once`. This is cancel safe.
+    ///
+    /// If `StreamExt` is imported, its `next` hides this one behind a `Box` or a `Pin`. Call `try_next` there.
     pub async fn next(&mut self) -> Result<Option<Event<T>>, Error> {
         poll_fn(|cx| self.poll_event(cx)).await
     }
@@ -118,7 +121,7 @@ impl<T> fmt::Debug for Stream<T> {
 fn to_event<T>(notice: Notice) -> Event<T> {
     match notice {
         Notice::Gap(gap) => Event::Gap(gap.positions().0..=gap.positions().1),
-        Notice::MissedRumors(text) => Event::Missed(text),
+        Notice::MissedRumors(text) => Event::Missed(for_program(text)),
         Notice::Reset => Event::Reset,
         Notice::Warning(line) => Event::Warning(line),
     }

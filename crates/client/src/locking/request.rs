@@ -25,7 +25,7 @@ use roundelay::{
 use std::{
     future::pending,
     mem,
-    sync::atomic::{AtomicU32, Ordering},
+    sync::atomic::{AtomicBool, AtomicU32, Ordering},
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -52,7 +52,7 @@ pub enum NotRun {
 /// A temporary failure: the agent does not know who holds the lock, or has exited.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Unavailable(String);
+pub(crate) struct Unavailable(pub(crate) Explanation);
 
 /// The lock that a client wants.
 #[derive(Clone, Debug, Default)]
@@ -97,6 +97,8 @@ pub struct Request<W> {
     patience: Patience,
     /// With this and the id of the request, the agent finds what an earlier attempt has left in the group.
     attempts: AtomicU32,
+    /// Whether an attempt has ended without an outcome, and so may have left a detached hold.
+    was_interrupted: AtomicBool,
 }
 
 impl<W: Waiter> Request<W> {
@@ -126,6 +128,7 @@ impl<W: Waiter> Request<W> {
             limit,
             patience,
             attempts: AtomicU32::new(0),
+            was_interrupted: AtomicBool::new(false),
         })
     }
 
@@ -228,11 +231,12 @@ impl<W: Waiter> Request<W> {
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
     fn give_up(&self, error: &anyhow::Error) -> anyhow::Error {
         let was_sent = self.attempts.load(Ordering::Relaxed) > 0;
+        let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
         let reason = self.failure(Explanation::of(error));
 
         let reason = if !self.options.is_detached {
             reason.then_for_command("; the command was not run")
-        } else if was_sent && error.is::<NoAgent>() {
+        } else if was_interrupted || (was_sent && error.is::<NoAgent>()) {
             let hint =
                 "if the group has stored the lock before that, `roundelay locks` shows its id";
             reason.map(|it| format!("{it}; {hint}")).with_kind(ErrorKind::UnknownOutcome)
@@ -244,6 +248,10 @@ impl<W: Waiter> Request<W> {
 
     async fn detach(&self, mut agent: Agent) -> anyhow::Result<(Agent, v1::Hold)> {
         let reply = agent.calls.detach(self.next_attempt()).await;
+        if reply.as_ref().is_err_and(|status| Failure::of(status).is_uncertain()) {
+            self.was_interrupted.store(true, Ordering::Relaxed);
+        }
+
         let hold = reply.map_err(|status| self.explain(&agent, &status))?;
         Ok((agent, hold.into_inner()))
     }
@@ -293,7 +301,7 @@ impl<W: Waiter> Request<W> {
                 Some(Kind::Due(job)) => due = Some(self.complete_due(job)),
                 Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
                 // The command has not started, so the request can be repeated.
-                Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
+                Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason.into()).into()),
                 Some(Kind::Waiting(_)) | None => {}
             }
 
@@ -377,7 +385,7 @@ impl<W: Waiter> Request<W> {
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
-            Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(reason.into()).into(),
+            Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(status.into()).into(),
             // Waiting would not help.
             Failure::Refused(Code::FailedPrecondition) => {
                 Misconfigured(self.failure(status.into())).into()
@@ -432,5 +440,5 @@ fn unknown(option: Explanation) -> Explanation {
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(agent.stopped().to_string()).into()
+    Unavailable(agent.stopped().0).into()
 }

@@ -2,7 +2,7 @@
 
 use super::connect;
 use crate::harness::{Group, ms, secs};
-use roundelay_client::{Client, Error, ErrorKind, Schedule};
+use roundelay_client::{Client, Error, ErrorKind, Schedule, Turn};
 use std::{error::Error as _, fmt::Debug, io};
 
 #[tokio::test]
@@ -47,6 +47,43 @@ async fn absent_agent_is_unavailable() {
     ] {
         assert_eq!(system_error(&error), Some(io::ErrorKind::ConnectionRefused));
     }
+}
+
+#[tokio::test]
+async fn agent_without_a_disk_names_no_flags() {
+    let mut group = Group::new(1);
+    group.join(0, "");
+    let client = connect(&group, 0).await;
+
+    let error = fails(client.acquire("a", secs(600)), ErrorKind::Invalid).await;
+    assert!(error.to_string().ends_with("give every member a data directory"), "{error}");
+}
+
+#[tokio::test]
+async fn refusal_without_a_group_has_a_source() {
+    let mut group = Group::new(1);
+    group.start(0, &format!("--join {} --data-dir $NAME", group.address(1))).wait_for("ready");
+    let client = connect(&group, 0).await.with_timeout(secs(1));
+
+    assert!(fails(client.lock("a"), ErrorKind::Unavailable).await.source().is_some());
+}
+
+#[tokio::test]
+async fn withheld_job_names_the_calls_that_run_it() {
+    let group = Group::joined(1, "");
+    let client = connect(&group, 0).await;
+    let job = || client.job("a", Schedule::Every(secs(3600))).attempts(1);
+    let names = async |remedy| {
+        let Ok(Turn::Withheld(reason)) = job().await else { panic!("the job must not run") };
+        assert!(reason.contains(remedy) && !reason.contains("--"), "{reason}");
+    };
+
+    let Ok(Turn::Due(guard)) = job().await else { panic!("a new job is due") };
+    guard.finish(1).await.unwrap();
+    names("`Schedule::Now`").await;
+
+    client.pause("a").await.unwrap();
+    names("`Client::resume`").await;
 }
 
 pub(super) async fn fails<T: Debug>(

@@ -1,4 +1,4 @@
-//! Detached locks, and the connection that all locks share.
+//! Detached locks, and the connections that locks and other calls share.
 
 use super::{connect, errors::fails};
 use crate::harness::{Group, ms, secs};
@@ -91,6 +91,67 @@ fn each_runtime_keeps_only_its_own_locks() {
 
     drop(second.block_on(client.lock("a").into_future()).unwrap());
     second.block_on(kept.release()).unwrap();
+}
+
+#[test]
+fn calls_do_not_depend_on_another_runtime() {
+    let group = Group::joined(1, "");
+    let [first, second] =
+        [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
+    let client = first.block_on(connect(&group, 0)).with_timeout(secs(30));
+
+    second.block_on(client.set("key", "1").into_future()).unwrap();
+    assert_eq!(first.block_on(client.get("key")).unwrap().unwrap().payload, "1");
+
+    drop(first);
+    assert_eq!(second.block_on(client.members()).unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn locks_share_a_connection_to_a_slow_agent() {
+    let group = Group::joined(1, "");
+    let (address, connections) = proxy(group.address(0)).await.unwrap();
+    let client = Client::connect_to(&address).await.unwrap().with_timeout(secs(60));
+
+    group[0].signal("STOP");
+    let locks = (0..50).map(|number| client.lock(&number.to_string()).into_future());
+    let mut locks = try_join_all(locks);
+    timeout(secs(2), &mut locks).await.unwrap_err();
+    group[0].signal("CONT");
+
+    locks.await.unwrap();
+    assert_eq!(connections.len(), 2);
+}
+
+#[tokio::test]
+async fn calls_share_a_connection_after_a_restart() {
+    let mut group = Group::joined(1, "");
+    let (address, mut connections) = proxy(group.address(0)).await.unwrap();
+    let client = Client::connect_to(&address).await.unwrap().with_timeout(secs(60));
+
+    connections.recv().await.unwrap();
+    group.kill(&[0]);
+    group.join(0, "--data-dir $NAME");
+
+    try_join_all((0..50).map(|_| client.members())).await.unwrap();
+    assert_eq!(connections.len(), 1);
+}
+
+#[tokio::test]
+async fn interrupted_acquire_has_an_unknown_outcome() {
+    let mut group = Group::joined(3, "");
+    let client = connect(&group, 0).await;
+    client.acquire("a", secs(600)).await.unwrap();
+
+    let mut waiter = client.with_timeout(secs(10)).acquire("a", secs(600)).into_future();
+    while !group.ok(0, "locks").contains("1 waiting") {
+        timeout(ms(100), &mut waiter).await.unwrap_err();
+    }
+
+    // Without a majority, the agent cannot tell what has become of the first attempt.
+    group.kill(&[0, 1, 2]);
+    group.start(0, "--data-dir $NAME");
+    fails(waiter, ErrorKind::UnknownOutcome).await;
 }
 
 /// Forwards connections to an agent. The task of each one returns the number of bytes that its client has sent.
