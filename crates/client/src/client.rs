@@ -239,7 +239,20 @@ impl Client {
         work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
     ) -> Result<T, Error> {
         let link = self.link();
-        within(self.timeout, async { work(&mut link.await?).await }).await.map_err(Error::of)
+        self.wait_for(&self.calls, async { work(&mut link.await?).await }).await
+    }
+
+    /// Waits for a call within the time limit, and warns if its agent has no group or no majority.
+    async fn wait_for<T>(
+        &self,
+        connector: &Connector,
+        call: impl Future<Output = anyhow::Result<T>>,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            answer = within(self.timeout, call) => answer.map_err(Error::of),
+            never = Box::pin(delay::explain_call(connector)) => match never {},
+        }
     }
 
     /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.

@@ -6,7 +6,9 @@ use crate::{
     api::{readiness::Subject, v1::Reason},
     calls::{CHECK_BACKOFF, CHECK_DELAY, status},
     connection::Agent,
+    connector::Connector,
     doubt::doubt_of,
+    link::Patience,
     locking::Waiter,
     waits::{excess_audience, is_enclosing_lock},
     writer::{Channel, Listener},
@@ -50,6 +52,16 @@ impl Listener for MessageDelay {
         tracing::warn!(target: LOG_TARGET, "the message is waiting: {reason}");
         pending().await
     }
+}
+
+/// Explains the wait of any other call.
+pub(super) async fn explain_call(connector: &Connector) -> Infallible {
+    sleep(CHECK_DELAY).await;
+    let check = || async { doubt(&connector.reach(Patience::Brief).await.ok()?).await };
+    let reason = first_reason(check).await;
+
+    tracing::warn!(target: LOG_TARGET, "the call is waiting: {reason}");
+    pending().await
 }
 
 /// Repeats a check until it finds a reason.

@@ -4,7 +4,7 @@ use super::non_empty;
 use crate::{
     Client, Error, ErrorKind, LockBuilder,
     api::{Failure, Reply, user_name, v1},
-    calls::{long_call, within},
+    calls::long_call,
     connection::{self, NoAgent},
     explanation::Explanation,
     link::{Patience, Postponed, RETRY_DELAY},
@@ -170,8 +170,8 @@ impl<'a> Change<'a> {
         mut self,
         call: impl Fn(connection::Client) -> F,
     ) -> Result<T, Error> {
-        let answer = within(self.client.timeout, Box::pin(self.repeat(call))).await;
-        match answer.map_err(Error::of) {
+        let client = self.client;
+        match client.wait_for(&client.locks, Box::pin(self.repeat(call))).await {
             Err(error) if self.is_uncertain => Err(error.with_kind(ErrorKind::UnknownOutcome)),
             answer => answer,
         }

@@ -44,12 +44,14 @@ async fn client_warns() {
     let outside = connect(&group, 1).await;
     tokio::spawn(outside.lock("a").into_future());
     tokio::spawn(outside.send("text").into_future());
+    tokio::spawn(outside.break_lock("a").into_future());
 
     let expected = [
         TOO_MANY,
         "the caller already holds the lock own",
         "waiting for the lock a: the agent is not in a group",
         "the message is waiting: the agent is not in a group",
+        "the call is waiting: the agent is not in a group",
     ];
     let warnings = async {
         while !expected.into_iter().all(is_logged) {
