@@ -25,6 +25,9 @@ USE = """
 import os, signal, sys, threading, time, roundelay
 topic = sys.argv[1]
 
+def is_in_client(frame):
+    return any(f"/{name}/" in frame.f_code.co_filename for name in ("src/roundelay", "h2", "hpack"))
+
 def use(name):
     name = f"{topic}/{name}"
     with roundelay.lock(name), roundelay.subscribe(name) as rumors:
@@ -49,7 +52,7 @@ seen = set()
 
 def handler(frame, event, _):
     point = (frame.f_code, frame.f_lasti)
-    if event in ("call", "c_return") and "src/roundelay" in frame.f_code.co_filename and point not in seen:
+    if event in ("call", "c_return") and is_in_client(frame) and point not in seen:
         seen.add(point)
         use("handler")
 
@@ -64,7 +67,7 @@ import gc
 seen = set()
 
 def handler(frame, event, _):
-    if event == "call" and "/src/roundelay/" in frame.f_code.co_filename and frame.f_code not in seen:
+    if event == "call" and is_in_client(frame) and frame.f_code not in seen:
         seen.add(frame.f_code)
         sys.exit()
 
@@ -172,6 +175,15 @@ logging.debug(use("work"))
 print(*(rumor.text for rumor in roundelay.subscribe(topic, once=True)))
 """
 
+#: A signal handler may interrupt `logging.getLogger`, which holds this mutex.
+INSIDE_LOGGING = """
+import logging
+with logging._lock:
+    logging.root.setLevel(logging.DEBUG)
+    with roundelay.lock(topic) as lock:
+        print(lock.held)
+"""
+
 
 def start(script: str, *arguments: str) -> Process:
     return Process(sys.executable, "-uc", script, *arguments, PYTHONPATH=str(ROOT / "python/src"))
@@ -232,3 +244,7 @@ def test_thousand_streams_share_threads_and_sockets(topic: str) -> None:
 
 def test_log_handler_may_publish(topic: str) -> None:
     assert run_script(USE + LOGS_BY_PUBLISHING, topic) == "used\n"
+
+
+def test_lock_needs_no_mutex_of_logging(topic: str) -> None:
+    assert run_script(USE + INSIDE_LOGGING, topic) == "True\n"

@@ -11,23 +11,26 @@ from contextlib import ExitStack, contextmanager, suppress
 import grpc
 import hpack
 import pytest
+from h2.errors import ErrorCodes
+from hyperframe import frame
 
 import roundelay
 from fakes import FakeAgent
 from processes import Machine, wait_until
 from roundelay import _calls, aio
-from roundelay._io import connection, frames, runners, sockets
-from roundelay._io.frames import END_HEADERS, END_STREAM, PADDED, Kind, encode
+from roundelay._io import connection, http2, runners, sockets
 from roundelay._streams import inbox
 
-OK = frames.encode_header("grpc-status", "0")
-#: An empty answer to the first call, with padding and with its trailers in two frames.
+#: An empty answer to the first call.
 ANSWER = (
-    encode(Kind.HEADERS, END_HEADERS, 1, b"\x88")
-    + encode(Kind.DATA, PADDED, 1, b"\2" + bytes(5) + b"..")
-    + encode(Kind.HEADERS, END_STREAM, 1, OK[:4])
-    + encode(Kind.CONTINUATION, END_HEADERS, 1, OK[4:])
+    frame.HeadersFrame(1, hpack.Encoder().encode({":status": "200"}), flags=["END_HEADERS"]).serialize()
+    + frame.DataFrame(1, bytes(5)).serialize()
+    + frame.HeadersFrame(
+        1, hpack.Encoder().encode({"grpc-status": "0"}), flags=["END_HEADERS", "END_STREAM"]
+    ).serialize()
 )
+#: The end of that call's request.
+REQUEST = frame.DataFrame(1, bytes(5), flags=["END_STREAM"]).serialize()
 
 
 @contextmanager
@@ -36,8 +39,8 @@ def replying(reply: bytes) -> Iterator[str]:
 
     def serve() -> None:
         with listener.accept()[0] as client, suppress(ConnectionError):
-            client.sendall(frames.encode_settings({}))
-            while (received := client.recv(4096)) and b"Status" not in received:
+            client.sendall(frame.SettingsFrame().serialize())
+            while (received := client.recv(4096)) and REQUEST not in received:
                 pass
             client.sendall(reply)
 
@@ -56,20 +59,27 @@ def outcome_of(reply: bytes) -> type[roundelay.Error] | None:
 
 
 def go_away(last: int) -> bytes:
-    return encode(Kind.GOAWAY, 0, 0, last.to_bytes(4) + bytes(4))
+    return frame.GoAwayFrame(last_stream_id=last).serialize()
+
+
+def reset(code: ErrorCodes) -> bytes:
+    return frame.RstStreamFrame(1, code).serialize()
 
 
 def test_only_a_call_that_has_not_begun_counts_as_not_sent() -> None:
     assert outcome_of(go_away(1) + ANSWER) is None
 
-    for reply in (go_away(0), encode(Kind.RST_STREAM, 0, 1, frames.REFUSED_STREAM)):
+    for reply in (go_away(0), reset(ErrorCodes.REFUSED_STREAM)):
         assert outcome_of(reply) is roundelay.NotSent
-    for reply in (b"", go_away(1), ANSWER[:-1], encode(Kind.RST_STREAM, 0, 1, frames.CANCEL)):
+    for reply in (b"", go_away(1), ANSWER[:-1], reset(ErrorCodes.CANCEL)):
         assert outcome_of(reply) is roundelay.NoAgent
 
 
 def test_damaged_answers_raise_only_errors_of_the_client() -> None:
     assert outcome_of(b"HTTP/1.1 400 Bad Request\r\n\r\n") is roundelay.NoAgent
+
+    for kind in range(20):
+        assert outcome_of(bytes([0, 0, 0, kind]) + bytes(5)) is roundelay.NoAgent
 
     choices = random.Random(1)
     for _ in range(300):
@@ -78,14 +88,13 @@ def test_damaged_answers_raise_only_errors_of_the_client() -> None:
         assert outcome_of(bytes(reply)) in (None, roundelay.NoAgent)
 
 
-@pytest.mark.parametrize("huffman", [True, False])
-def test_headers_of_another_encoder_are_read(huffman: bool) -> None:
-    encoder = hpack.Encoder()
-    encoder.header_table_size = 0
+def test_only_the_headers_of_the_application_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("DEBUG", "hpack")
+    assert outcome_of(ANSWER) is None
+    assert caplog.text == ""
 
-    for length in (0, 126, 127, 128, 255, 20_000):
-        headers = {":status": "200", "date": "today", "grpc-message": "x" * length}
-        assert frames.decode_headers(encoder.encode(headers, huffman)) == headers
+    hpack.Encoder().encode({"own": "header"})
+    assert "own" in caplog.text
 
 
 def test_error_keeps_its_text(fake: FakeAgent) -> None:
@@ -101,7 +110,7 @@ def test_error_keeps_its_text(fake: FakeAgent) -> None:
 @pytest.mark.usefixtures("other")
 def test_unread_stream_does_not_stall_the_others(topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inbox, "ENTRIES_MAX", 1)
-    payloads = [random.randbytes(connection.WINDOW + 1) for _ in range(4)]
+    payloads = [random.randbytes(http2.WINDOW + 1) for _ in range(4)]
 
     with roundelay.subscribe(topic) as unread, roundelay.subscribe(topic) as read:
         for payload in payloads:

@@ -4,16 +4,15 @@ import math
 import struct
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
-from functools import cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote
 
 from google.protobuf.message import DecodeError
+from h2.exceptions import ProtocolError
 
-from .frames import ProtocolError, encode_header
 from .steps import Notifier, Steps, end_of
 
 if TYPE_CHECKING:
@@ -24,6 +23,13 @@ ANSWER_MAX = 65 << 20
 
 #: A message begins with a flag for compression, and its length.
 _PREFIX = struct.Struct(">?I")
+_HEADERS = {
+    ":method": "POST",
+    ":scheme": "http",
+    ":authority": "localhost",
+    "content-type": "application/grpc",
+    "te": "trailers",
+}
 
 
 class Code(IntEnum):
@@ -68,10 +74,10 @@ class Call(Notifier):
         #: The id of its stream. It is 0 until the request begins.
         self.stream = 0
         self.unsent = memoryview(_PREFIX.pack(False, len(request)) + request)
-        #: The bytes that the agent accepts now, and those that it has sent since its window has last grown.
-        self.window = 0
+        #: The bytes that have arrived, and still count against the window of the stream.
         self.unacknowledged = 0
 
+        #: The latest headers of the answer. The last ones have its status.
         self.headers: Mapping[str, str] | None = None
         self.answers: deque[bytes] = deque()
         self.error: CallError | None = None
@@ -119,20 +125,27 @@ class Call(Notifier):
     def cancel(self) -> None:
         if not self._is_done:
             self.answers.clear()
-            self.connection.reset(self, CallError(Code.CANCELLED, "the call was cancelled"))
+            self.connection.end(self, CallError(Code.CANCELLED, "the call was cancelled"))
 
     # The connection calls these methods.
 
-    def request_headers(self) -> bytes:
+    def request_headers(self) -> list[tuple[str, str]]:
+        headers = [(":path", self._path), *_HEADERS.items()]
         if self._end == math.inf:
-            return _headers_of(self._path)
+            return headers
 
         # The value has at most eight digits.
         left = max(self._end - time.monotonic(), 0)
         timeout = f"{math.ceil(left * 1e3)}m" if left < 3600 else f"{math.ceil(left / 60)}M"
-        return _headers_of(self._path) + encode_header("grpc-timeout", timeout)
+        return [*headers, ("grpc-timeout", timeout)]
 
-    def on_data(self, data: bytearray) -> None:
+    def on_headers(self, headers: Iterable[tuple[bytes, bytes]]) -> None:
+        self.headers = {
+            name.decode(errors="replace"): text.decode(errors="replace") for name, text in headers
+        }
+        self.notify()
+
+    def on_data(self, data: bytes) -> None:
         self._partial += data
         while len(self._partial) >= _PREFIX.size:
             is_compressed, length = _PREFIX.unpack_from(self._partial)
@@ -158,7 +171,7 @@ class Call(Notifier):
     def _expire(self) -> None:
         # The other machine may be gone, which TCP would notice only after minutes.
         self.connection.is_retired = True
-        self.connection.reset(self, CallError(Code.DEADLINE_EXCEEDED, "no answer in time"))
+        self.connection.end(self, CallError(Code.DEADLINE_EXCEEDED, "no answer in time"))
 
 
 def error_in(trailers: Mapping[str, str]) -> CallError | None:
@@ -168,16 +181,3 @@ def error_in(trailers: Mapping[str, str]) -> CallError | None:
     if not status.isdecimal():
         return CallError(Code.UNKNOWN, "the answer has no gRPC status")
     return CallError(int(status), unquote(trailers.get("grpc-message", "")), trailers)
-
-
-@cache
-def _headers_of(path: str) -> bytes:
-    headers = {
-        ":method": "POST",
-        ":scheme": "http",
-        ":authority": "localhost",
-        ":path": path,
-        "content-type": "application/grpc",
-        "te": "trailers",
-    }
-    return b"".join(encode_header(*header) for header in headers.items())
