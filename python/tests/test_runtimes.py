@@ -1,4 +1,4 @@
-"""The client in a forked process and under gevent. Each test runs a program of its own."""
+"""The client in a forked process and under gevent or eventlet. Each test runs a program of its own."""
 
 import pytest
 
@@ -90,6 +90,20 @@ lose()
 gevent.spawn(lose).get()
 """
 
+EVENTLET = """
+import eventlet
+eventlet.monkey_patch()
+import sys, roundelay
+
+roundelay.set(sys.argv[1], "value")
+print(roundelay.get(sys.argv[1]).text)
+try:
+    with roundelay.lock(sys.argv[1]):
+        pass
+except RuntimeError as error:
+    print(error)
+"""
+
 
 def test_child_does_not_release_the_lock_of_its_parent(topic: str) -> None:
     assert run_script(FORK, topic).split() == ["busy", "busy", "free"]
@@ -103,3 +117,9 @@ def test_child_leaves_the_stream_to_its_parent(topic: str) -> None:
 
 def test_greenlets_use_locks_and_streams(topic: str) -> None:
     assert run_script(GEVENT, topic).split() == ["105", "lost", "lost"]
+
+
+def test_eventlet_makes_calls_and_is_refused_a_lock(topic: str) -> None:
+    value, refusal = run_script(EVENTLET, topic).splitlines()
+    assert value == "value"
+    assert "under eventlet" in refusal

@@ -25,6 +25,8 @@ def start(name: str, work: Callable[[], object]) -> None:
     """Starts a thread that does not keep the process from exiting. Raises `RuntimeError` if that fails."""
     if sys.is_finalizing():
         raise RuntimeError("the interpreter is shutting down")
+    if (patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("thread"):
+        raise RuntimeError("locks, streams and aio do not work under eventlet; use gevent or threads")
 
     if gevent():
         _start_new_thread(work, ())
@@ -108,9 +110,12 @@ def _can_switch() -> bool:
 
 
 def _original(module: ModuleType, name: str) -> Any:  # noqa: ANN401
-    """Returns a function as it was before gevent has replaced it."""
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey.get_original(module.__name__, name) if monkey else getattr(module, name)
+    """Returns a function as it was before gevent or eventlet has replaced it."""
+    if (monkey := sys.modules.get("gevent.monkey")) and monkey.is_module_patched(module.__name__):
+        return monkey.get_original(module.__name__, name)
+    if patcher := sys.modules.get("eventlet.patcher"):
+        module = patcher.original(module.__name__)
+    return getattr(module, name)
 
 
 allocate_lock = _original(_thread, "allocate_lock")
