@@ -55,6 +55,7 @@ def test_scheduled_jobs_share_a_lock(remote: str, topic: str) -> None:
     assert (listed.schedule, listed.timezone) == ("@yearly", "Asia/Tokyo")
     assert listed.success.scheduled.strftime("%m-%d %H") == "12-31 15"
     assert listed.success.scheduled == held.scheduled
+    assert (listed.lock, listed.next) == (topic, held.scheduled.replace(year=held.scheduled.year + 1))
 
     late = roundelay.lock(topic, schedule="0 0 29 2 *", max_delay=1)
     with pytest.raises(roundelay.JobWithheld) as withheld, late:

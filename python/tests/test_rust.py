@@ -135,10 +135,9 @@ def test_both_have_the_same_options(call: str) -> None:
 @pytest.mark.parametrize("result", ["Hold", "Holder", "Member", "Job", "Run"])
 def test_both_have_the_same_results(result: str) -> None:
     rust = set(re.findall(r"^    pub (\w+):", rust_block(f"pub struct {result}"), re.M))
-    only_rust = {"lock", "next"} if result == "Job" else set()
 
     # Rust fails instead of returning jobs that may be old.
-    assert rust - only_rust == public_fields(getattr(roundelay, result)) - {"may_be_old", *only_rust}
+    assert rust == public_fields(getattr(roundelay, result)) - {"may_be_old"}
 
 
 def test_both_describe_a_grant_alike() -> None:

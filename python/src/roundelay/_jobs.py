@@ -51,6 +51,10 @@ class Job:
     """When the job counts as overdue, unless it succeeds before."""
     may_be_old: bool = False
     """Whether the agent is in the wrong group, whose jobs are not those of the right one."""
+    lock: str = ""
+    """The name of its lock."""
+    next: datetime | None = None
+    """The next scheduled time, or the end of the period."""
 
 
 class NotDue(Refused):
@@ -78,6 +82,8 @@ def to_job(job: Proto, may_be_old: bool) -> Job:
         paused=job.HasField("paused_ms"),
         overdue=time_in(job, "overdue_ms"),
         may_be_old=may_be_old,
+        lock=job.lock,
+        next=time_in(job, "next_ms"),
     )
 
 
