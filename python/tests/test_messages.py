@@ -96,3 +96,9 @@ def test_copy_of_a_receipt_is_a_plain_number() -> None:
 
     for number in (pickle.loads(pickled), copy.copy(receipt), copy.deepcopy(receipt)):
         assert yaml.safe_load(yaml.safe_dump(number)) == receipt
+
+
+@pytest.mark.usefixtures("other")
+def test_message_beyond_all_limits_is_explained(topic: str) -> None:
+    with pytest.raises(roundelay.Refused, match=r"too large .* up to 64 MiB"):
+        roundelay.publish(topic, bytes(70 << 20))

@@ -4,6 +4,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from ._api import Proto
+from ._errors import Refused
+
+#: The largest payload, in bytes. The agent does not read a larger request, so it cannot explain the limit.
+PAYLOAD_MAX = 64 << 20
 
 
 @dataclass(frozen=True)
@@ -82,7 +86,14 @@ def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
 
 def encode(payload: bytes | str) -> bytes:
     if isinstance(payload, str):
-        return payload.encode()
+        payload = payload.encode()
     if not isinstance(payload, bytes | bytearray | memoryview):
         raise TypeError(f"a payload must be str or bytes, not {type(payload).__name__}; try json.dumps")
-    return bytes(payload)
+
+    content = bytes(payload)
+    if len(content) > PAYLOAD_MAX:
+        raise Refused(
+            f"the message is too large ({len(content)} bytes); "
+            "publish takes up to 64 MiB, send 16 MiB, and set 1 MiB"
+        )
+    return content

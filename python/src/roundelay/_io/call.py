@@ -18,8 +18,8 @@ from .steps import Notifier, Steps, end_of
 if TYPE_CHECKING:
     from .connection import Connection
 
-#: The largest answer, in bytes.
-ANSWER_MAX = 65 << 20
+#: The largest answer, in bytes: a message of 64 MiB, and a cursor of up to 8 MiB.
+ANSWER_MAX = 73 << 20
 
 #: A message begins with a flag for compression, and its length.
 _PREFIX = struct.Struct(">?I")
