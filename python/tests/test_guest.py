@@ -175,6 +175,15 @@ logging.debug(use("work"))
 print(*(rumor.text for rumor in roundelay.subscribe(topic, once=True)))
 """
 
+#: Each call warns, and they are more than those that run in the threads of their callers.
+WARNS_IN_MANY_THREADS = """
+from concurrent.futures import ThreadPoolExecutor
+with ThreadPoolExecutor(12) as pool:
+    calls = [pool.submit(roundelay.publish, f"{topic}/many", "a", wait=9, timeout=5) for _ in range(12)]
+print(*{type(call.exception()).__name__ for call in calls})
+print(*{rumor.text for rumor in roundelay.subscribe(topic, once=True)})
+"""
+
 #: A signal handler may interrupt `logging.getLogger`, which holds this mutex.
 INSIDE_LOGGING = """
 import logging
@@ -244,6 +253,12 @@ def test_thousand_streams_share_threads_and_sockets(topic: str) -> None:
 
 def test_log_handler_may_publish(topic: str) -> None:
     assert run_script(USE + LOGS_BY_PUBLISHING, topic) == "used\n"
+
+
+def test_log_handler_may_publish_the_warnings_of_many_calls(topic: str) -> None:
+    _, errors, logged = run_script(USE + LOGS_BY_PUBLISHING + WARNS_IN_MANY_THREADS, topic).splitlines()
+    assert errors == "TooFewNodes"
+    assert "it needs 9 agents" in logged
 
 
 def test_lock_needs_no_mutex_of_logging(topic: str) -> None:

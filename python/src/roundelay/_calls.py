@@ -3,7 +3,6 @@
 A call is a generator of steps, so that the blocking client and the one for asyncio share its logic.
 """
 
-import logging
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -13,7 +12,7 @@ from typing import TypeAlias
 from . import _api
 from ._arguments import SECONDS_MAX, check_seconds
 from ._errors import Error, NoAgent, NotSent, OutcomeUnknown, Unavailable
-from ._io import loop
+from ._io import loop, runners
 from ._io.steps import Condition, Notifier, Steps, T
 
 #: Returns the reason why a call may wait forever, if there is one.
@@ -33,8 +32,6 @@ MARGIN = 3.0
 CHECK_INTERVAL = 5.0
 #: Seconds after which a call looks for the reason of its wait.
 ADVICE_AFTER = 2.0
-
-_log = logging.getLogger("roundelay")
 
 
 class Frozen(NoAgent):
@@ -134,7 +131,7 @@ def ask(
     """Makes one call. Without a limit, it lasts for as long as the agent responds."""
     call = _api.start(loop.current().shared(address), method, fields, limit)
     try:
-        yield from supervise(call, call.is_done, address, limit, advice, _log.warning)
+        yield from supervise(call, call.is_done, address, limit, advice, runners.warn)
         with explained(address):
             return (yield from call.result())
     finally:

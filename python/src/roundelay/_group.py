@@ -1,6 +1,5 @@
 """The nodes and the jobs of the group."""
 
-import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
@@ -8,6 +7,7 @@ from typing import Literal
 from . import _api, _calls
 from ._arguments import check_texts
 from ._errors import Refused, Unavailable
+from ._io.runners import warn
 from ._io.steps import Steps
 from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
@@ -15,8 +15,6 @@ from ._status import Doubt, doubt_of
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
-
-_log = logging.getLogger("roundelay")
 
 
 @dataclass(frozen=True)
@@ -75,7 +73,7 @@ def _read(
     def attempt() -> Steps[tuple[_api.Proto, bool]]:
         doubt = doubt_in((yield from question.ask("Status")))
         if doubt is Doubt.STRAY:
-            _log.warning("the agent at %s %s", question.address, doubt)
+            warn(f"the agent at {question.address} {doubt}")
         elif doubt:
             raise Unavailable(f"the agent at {question.address} {doubt}")
         return (yield from question.ask(method, fields)), doubt is not None

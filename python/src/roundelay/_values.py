@@ -1,19 +1,17 @@
 """Reads the retained values of topics."""
 
-import logging
 from dataclasses import replace
 
 from . import _api, _calls
 from ._arguments import check_texts
 from ._calls import Deadline
 from ._errors import Refused, Unavailable
+from ._io.runners import warn
 from ._io.steps import Steps
 from ._messages import Rumor, to_rumor
 from ._question import Question
 from ._session import is_under_lock
 from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
-
-_log = logging.getLogger("roundelay")
 
 
 def get(topic: str, timeout: float | None, agent: _api.Address | None) -> Steps[Rumor | None]:
@@ -62,7 +60,7 @@ def read(
         if doubt and not values:
             raise Unavailable(f"the agent at {address} {doubt}")
         if doubt:
-            _log.warning("the agent at %s %s", address, doubt)
+            warn(f"the agent at {address} {doubt}")
             return [replace(value, may_be_old=True) for value in values]
         return values
 

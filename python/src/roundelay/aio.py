@@ -440,9 +440,10 @@ async def _wait(notifier: Notifier, condition: Condition, seconds: float | None 
 
 async def _run(steps: Steps[R]) -> R:
     """Takes the steps of a call in the thread that all tasks share."""
-    task = runners.worker("calls").submit(steps)
+    call = runners.SharedCall(steps)
     try:
-        await _wait(task, task.is_done)
-        return task.result()
+        while not call.poll():
+            await _wait(call, call.has_news)
+        return call.result()
     finally:
-        task.cancel()
+        call.cancel()

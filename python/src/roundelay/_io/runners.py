@@ -1,10 +1,12 @@
 """Decides which thread runs a task: that of its caller, or one of the few that all tasks share."""
 
+import logging
 import os
 import sys
 import threading
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
+from contextvars import ContextVar
 from typing import Any
 
 from . import threads
@@ -15,6 +17,9 @@ from .steps import Steps, T
 IDLE_MAX = 0.5
 #: The most blocking calls that have a loop each. Further ones share a thread and a connection.
 INLINE_MAX = 8
+
+_shared_call: ContextVar["SharedCall[Any]"] = ContextVar("shared_call")
+_log = logging.getLogger("roundelay")
 
 
 class Worker:
@@ -77,6 +82,27 @@ class Worker:
                 self.loop.turn(left)
 
 
+class SharedCall(Task[T]):
+    """A call in the shared thread. That thread must not log, because a log handler may wait for it."""
+
+    def __init__(self, steps: Steps[T]) -> None:
+        shared = worker("calls")
+        super().__init__(shared.loop, steps)
+        self.warnings: deque[str] = deque()
+        self._context.run(_shared_call.set, self)
+        shared.start(self)
+
+    def has_news(self) -> bool:
+        return self.is_done() or bool(self.warnings)
+
+    def poll(self) -> bool:
+        """Logs the warnings, and returns whether the result is ready."""
+        is_done = self.is_done()
+        while self.warnings:
+            _log.warning(self.warnings.popleft())
+        return is_done
+
+
 class _Process:
     """The loops of one process. The operations of its collections are atomic."""
 
@@ -100,8 +126,8 @@ def worker(name: str) -> Worker:
 def run(steps: Steps[T]) -> T:
     """Blocks until the steps are done."""
     process = _processes[os.getpid()]
-    if len(process.inline) >= INLINE_MAX and (shared := worker("calls")).is_awaitable():
-        return _await(shared.submit(steps))
+    if len(process.inline) >= INLINE_MAX and worker("calls").is_awaitable():
+        return _await(SharedCall(steps))
 
     try:
         process.inline.add(steps)
@@ -110,12 +136,22 @@ def run(steps: Steps[T]) -> T:
         process.inline.discard(steps)
 
 
-def _await(task: Task[T]) -> T:
+def warn(warning: str) -> None:
+    """Logs a warning of the running call in the thread of its caller."""
+    if call := _shared_call.get(None):
+        call.warnings.append(warning)
+        call.notify()
+    else:
+        _log.warning(warning)
+
+
+def _await(call: SharedCall[T]) -> T:
     try:
-        task.block(task.is_done)
-        return task.result()
+        while not call.poll():
+            call.block(call.has_news)
+        return call.result()
     finally:
-        task.cancel()
+        call.cancel()
 
 
 def _run_inline(steps: Steps[T], idle: list[Loop]) -> T:
