@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 
@@ -13,9 +14,10 @@ import pytest
 import roundelay
 from fakes import FakeAgent
 from processes import ROOT, wait_until
-from roundelay import _calls, _lock, _lock_call
+from roundelay import _api, _calls, _lock, _lock_call
 from roundelay._io import runners, sockets
 from roundelay._io.steps import Steps
+from roundelay._session import Session
 
 #: Dies with the lock, while a child that was forked under it, or during or after an earlier lock goes on.
 DIES_BESIDE_A_CHILD = """
@@ -132,3 +134,39 @@ def test_task_runs_even_if_its_thread_is_just_ending(monkeypatch: pytest.MonkeyP
         task = worker.submit(pause())
         assert task.block(task.is_done, 60)
         time.sleep(number / 1e6)
+
+
+def test_block_does_not_begin_with_a_lost_lock(
+    other: str, topic: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def poll_late(session: Session) -> roundelay.Lock | None:
+        if lock := poll(session):
+            roundelay.break_lock(topic, agent=other)
+            wait_until(lambda: not lock.held)
+        return lock
+
+    poll = Session.poll
+    monkeypatch.setattr(Session, "poll", poll_late)
+    with pytest.raises(roundelay.LockLost), roundelay.lock(topic, on_lost=print):
+        pytest.fail("the block has begun")
+
+
+def test_resumed_lock_keeps_its_time_to_stop(fake: FakeAgent) -> None:
+    def grant(request: _api.Proto, context: grpc.ServicerContext) -> Iterator[object]:
+        yield {"held": {"hold": "id"}}
+        if request.resume:
+            # This grant has no lease, and leaves less than a fifth of the first one.
+            has_begun.wait()
+            yield {"granted": {"deadline_ns": int((_lock.now() + 600) * 1e9)}}
+            wait_until(lambda: not context.is_active())
+        else:
+            yield {"granted": {"deadline_ns": 10**18, "lease_ms": 3_600_000}}
+
+    def work() -> None:
+        has_begun.set()
+        time.sleep(60)
+
+    has_begun = threading.Event()
+    fake.methods["Lock"] = grant
+    with pytest.raises(roundelay.LockLost, match="renew it in time"), roundelay.lock("a"):
+        work()

@@ -355,6 +355,8 @@ class _LockContextManager:
             session.request()
             while (held := session.poll()) is None:
                 session.block(session.has_news)
+            # A signal handler, a log handler or another greenlet may have run since the grant.
+            held.check()
             self._watch()
         except BaseException as error:
             self._unwatch()
