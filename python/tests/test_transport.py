@@ -1,6 +1,7 @@
 """HTTP/2, against the agent, gRPC's own server, and servers that send chosen bytes."""
 
 import asyncio
+import errno
 import random
 import socket
 import threading
@@ -16,7 +17,7 @@ from hyperframe import frame
 
 import roundelay
 from fakes import FakeAgent
-from processes import Machine, wait_until
+from processes import Machine, reserved, wait_until
 from roundelay import _calls, aio
 from roundelay._io import connection, http2, runners, sockets
 from roundelay._streams import inbox
@@ -163,3 +164,12 @@ def test_name_is_resolved_within_the_timeout(fake: FakeAgent, monkeypatch: pytes
 
         answers.set()
         assert roundelay.send("a", agent=f"localhost:{port}") == 7
+
+
+def test_failure_of_the_resolver_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    def look_up(*_: object) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(sockets._socket, "getaddrinfo", look_up)
+    with reserved(1) as (address,), pytest.raises(roundelay.NotSent, match="Too many open files"):
+        roundelay.send("a", agent=address.replace("127.0.0.1", "localhost"))

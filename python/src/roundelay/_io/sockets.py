@@ -71,7 +71,7 @@ def resolve(address: str, on_result: Callable[[list[Target] | OSError], object])
     def look_up() -> None:
         try:
             found = _socket.getaddrinfo(host.encode(), port, 0, socket.SOCK_STREAM)
-        except socket.gaierror as error:
+        except OSError as error:
             on_result(error)
         else:
             on_result([(family, target) for family, *_, target in found])
