@@ -121,7 +121,7 @@ func (l *lease) read(ctx context.Context, request *LockRequest) error {
 
 func (l *lease) renew(deadline uint64) {
 	granted := l.granted.Load()
-	// The first grant counts, because an agent that has just restarted may not know the lease yet.
+	// The first grant counts, because that of a resumed call may have a lease of 0.
 	if !l.hasBegun {
 		l.grace = granted.LeaseMs * uint64(time.Millisecond) / 5
 	}

@@ -123,7 +123,7 @@ class Lease {
         this.#hold = held.hold ?? "";
         isConfirmed = true;
       }
-      // The first grant counts, because an agent that has just restarted may not know the lease yet.
+      // The first grant counts, because that of a resumed call may have a lease of 0.
       this.#granted ??= granted;
       this.#ticket = granted?.ticket ?? this.#ticket;
       this.#deadlineNs = (granted ?? renewed)?.deadlineNs ?? this.#deadlineNs;

@@ -71,7 +71,7 @@ def test_snippets_of_the_manual_run() -> None:
     (shown,) = re.findall("```text\n(.*?)```", page, re.DOTALL)
 
     output = run(sys.executable, "-c", "\n".join(snippets), PYTHONPATH=SOURCE)
-    assert re.sub(r"token \d+", "token 1", output).startswith(shown)
+    assert re.sub(r"token \d+", "token", output).startswith(re.sub(r"token \d+", "token", shown))
     assert re.search(r"web 2.1 is out\nconfig v7\nbackup \d+ is complete", output)
 
 
