@@ -13,6 +13,7 @@ import grpc
 import hpack
 import pytest
 from h2.errors import ErrorCodes
+from h2.stream import H2Stream
 from hyperframe import frame
 
 import roundelay
@@ -96,6 +97,25 @@ def test_only_the_headers_of_the_application_are_logged(caplog: pytest.LogCaptur
 
     hpack.Encoder().encode({"own": "header"})
     assert "own" in caplog.text
+
+
+def test_streams_take_linear_time_and_are_freed(monkeypatch: pytest.MonkeyPatch) -> None:
+    def begin() -> int:
+        stream = client.get_next_available_stream_id()
+        client.send_headers(stream, [(":path", "/")])
+        return stream
+
+    visits = []
+    is_open = H2Stream.open.fget
+    monkeypatch.setattr(H2Stream, "open", property(lambda stream: visits.append(1) or is_open(stream)))
+    client = http2.Http2()
+
+    for stream in [begin() for _ in range(500)]:
+        client.reset_stream(stream)
+    for _ in range(500):
+        client.reset_stream(begin())
+    assert len(visits) < 5000
+    assert len(client.streams) < 10
 
 
 def test_error_keeps_its_text(fake: FakeAgent) -> None:

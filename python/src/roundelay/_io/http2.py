@@ -22,6 +22,7 @@ class Http2(H2Connection):
 
     def __init__(self) -> None:
         super().__init__(H2Configuration(validate_outbound_headers=False, normalize_outbound_headers=False))
+        self._sweep_at = 0
         self.state_machine = _OpenAfterGoAway()
         self.local_settings = Settings(
             initial_values={SettingCodes.ENABLE_PUSH: 0, SettingCodes.INITIAL_WINDOW_SIZE: WINDOW}
@@ -29,6 +30,14 @@ class Http2(H2Connection):
 
         self.initiate_connection()
         self.increment_flow_control_window(self.MAX_WINDOW_INCREMENT - self.inbound_flow_control_window)
+
+    @property
+    def open_outbound_streams(self) -> int:
+        """Leaves the limit to `Connection`. h2 counts all streams for each new one, in quadratic time."""
+        # Counting also frees the closed streams.
+        if len(self.streams) >= self._sweep_at:
+            self._sweep_at = 2 * super().open_outbound_streams
+        return 0
 
     def clear_outbound_data_buffer(self) -> None:
         """Keeps the output. h2 calls this at GOAWAY."""
