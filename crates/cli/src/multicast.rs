@@ -412,16 +412,17 @@ impl Order {
             None => self.describe_start(view),
         };
         let before = self.monitor.show_view(view, shown).await;
-        if *loss {
-            // The new view begins far beyond all earlier positions (V5), which stay valid.
-            self.console.output.report(Report::Loss { after: self.position }).await;
-        }
         if before.is_none() {
             let own = view.position(self.node.name().id());
             self.incarnation = own.map_or(0, |own| view.members[own].incarnation);
             for delivered in std::mem::take(&mut self.early) {
                 Box::pin(self.on_delivered(delivered)).await;
             }
+        }
+
+        if *loss {
+            // The new view begins far beyond all earlier positions (V5), which stay valid.
+            self.console.output.report(Report::Loss { after: self.position }).await;
         }
     }
 
