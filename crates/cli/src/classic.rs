@@ -172,6 +172,7 @@ impl Console {
             launch(peers, name, listen.as_deref(), security, configure).await?;
 
         self.wording.names().learn(peers.list.iter().map(|peer| peer.name.as_str()));
+        self.wording.keep_file(&peers.file);
         self.output = self.output.reworded(self.wording.clone());
         self.context().ready(&node, peers, security).await;
         Ok((node, events, rumors, Waiting::new(exercise)))
@@ -180,18 +181,20 @@ impl Console {
 
 /// Reads the list of peers.
 pub(crate) fn read_peers(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
-    Peers::read(path, own).map_err(reworded)
+    Peers::read(path, own).map_err(|error| reworded(error, path))
 }
 
 /// Reads the list of peers for a program that makes a group of them.
 pub(crate) fn read_group(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
     let peers = read_peers(path, own)?;
-    peers.check_group().map_err(reworded)?;
+    peers.check_group().map_err(|error| reworded(error, path))?;
     Ok(peers)
 }
 
-fn reworded(Usage(reason): Usage) -> Usage {
-    Usage(Wording::default().reword(&reason))
+fn reworded(Usage(reason): Usage, path: &Path) -> Usage {
+    let wording = Wording::default();
+    wording.keep_file(&path.to_string_lossy());
+    Usage(wording.reword(&reason))
 }
 
 /// Looks up a name that the user has typed.

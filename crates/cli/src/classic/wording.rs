@@ -9,7 +9,7 @@ use roundelay_program::{
     node::{Monitor, member_names},
     output::{Reword, escape},
 };
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use textwrap::{Options, WordSplitter};
 
 /// The library and the agent have these words for a peer.
@@ -22,12 +22,18 @@ const LISTED_MAX: usize = 6;
 #[derive(Debug, Default)]
 pub(crate) struct Wording {
     names: Mutex<Names>,
+    file: OnceLock<String>,
     is_terminal: bool,
 }
 
 impl Wording {
     pub(super) fn new(is_terminal: bool) -> Self {
         Self { is_terminal, ..Self::default() }
+    }
+
+    /// Keeps the name of the list of peers as it is, even if that is `nodes`.
+    pub(super) fn keep_file(&self, file: &str) {
+        self.file.get_or_init(|| file.into());
     }
 
     pub(crate) fn names(&self) -> MutexGuard<'_, Names> {
@@ -53,7 +59,8 @@ impl Wording {
         let names = self.names();
         let replace = |word: &str| {
             let bare = word.trim_end_matches([' ', ',', ';', ':', '.', '…', '`']);
-            match SYNONYMS.iter().find(|(other, _)| *other == bare && !names.contains(bare)) {
+            let is_name = names.contains(bare) || self.file.get().is_some_and(|file| file == bare);
+            match SYNONYMS.iter().find(|(other, _)| *other == bare && !is_name) {
                 Some((other, own)) => word.replacen(other, own, 1),
                 None if self.is_terminal => word.replacen(bare, names.short(bare), 1),
                 None => word.to_owned(),
@@ -112,8 +119,9 @@ mod tests {
     fn names_and_commands_are_not_reworded() {
         let wording = Wording::default();
         wording.names().learn(["member"]);
+        wording.keep_file("nodes");
 
-        let kept = "member, node1, /nodes, nodes.txt";
+        let kept = "member, nodes, node1, /nodes, nodes.txt";
         assert_eq!(wording.reword(&format!("this node: {kept}")), format!("this peer: {kept}"));
     }
 
