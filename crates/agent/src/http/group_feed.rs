@@ -3,7 +3,7 @@
 use super::feed::{self, Source};
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
-use roundelay::{Credentials, Name, core::gossip::MemberState};
+use roundelay::{Credentials, Name, PeerState, core::gossip::MemberState};
 use roundelay_client::web;
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
@@ -75,9 +75,18 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
 /// The addresses of all members. Those from gossip take precedence over those in the file.
 async fn addresses(source: &Source) -> BTreeMap<Name, String> {
     let listed = source.listed.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
-    let known = source.node.brief_status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+    let status = source.node.brief_status().await;
+    let known = status.gossip.into_iter().flat_map(|gossip| gossip.group);
     let present = known.filter(|member| member.state != MemberState::Left);
-    listed.chain(present.map(|member| (member.name, member.address))).collect()
+    let all = listed.chain(present.map(|member| (member.name, member.address)));
+
+    // A peer without a link may run another classic program, which would complain about each request.
+    let has_link = |name: &Name| {
+        status.peers.iter().any(|(id, state)| {
+            *id == name.id() && matches!(state, PeerState::Up | PeerState::Suspect)
+        })
+    };
+    all.filter(|(name, _)| !source.is_classic || has_link(name)).collect()
 }
 
 /// Forwards the updates of a member, and reconnects when its feed ends.

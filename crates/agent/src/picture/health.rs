@@ -50,7 +50,7 @@ pub(super) fn describe(
 
     let summary = labels.in_text(&summary);
     let findings = Findings::new(findings, labels);
-    Health { node: status.node.clone(), summary, level, findings, age_ms, outdated }
+    Health { node: labels.of(&status.node).into(), summary, level, findings, age_ms, outdated }
 }
 
 impl Findings {

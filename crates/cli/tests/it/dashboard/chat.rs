@@ -48,6 +48,25 @@ fn address_of_a_peer_opens_the_conversation() {
     browser.expect_no_errors();
 }
 
+#[test]
+fn open_page_does_not_disturb_another_program() {
+    let Some(browser) = Browser::start() else { return };
+    let (dir, ports) = Dir::listing([NAMES[0], NAMES[1]]);
+    let mut peer = dir.start_node(&format!("multicast {} --no-generate", NAMES[0]));
+    let mut mistaken = dir.start(&format!("gossip {} --neighbors {}", NAMES[1], NAMES[0]));
+    mistaken.wait_stderr("runs multicast");
+
+    browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+    browser.wait_text("#health", "Waiting for ip-10-9-1-203");
+    peer.kill();
+    browser.wait_text("#health", "No answer from ip-10-9-0-17 since");
+
+    mistaken.stop();
+    let ended = mistaken.finish();
+    let printed = [ended.stdout, ended.stderr].concat();
+    assert!(!printed.contains("does not speak"), "{printed}");
+}
+
 fn messages_have_numbers_and_colors(browser: &Browser, peers: &mut [Process]) {
     for (index, peer) in peers.iter_mut().enumerate() {
         let text = format!("hello {index}");
