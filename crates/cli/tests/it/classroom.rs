@@ -265,23 +265,23 @@ fn terminals_show_for_whom_they_wait() {
         return;
     }
     let names =
-        ["ann.lab.example.internal", "bob.lab.example.internal", "eve.lab.example.internal"];
+        ["bob.lab.example.internal", "ann.lab.example.internal", "eve.lab.example.internal"];
     let (dir, ports) = Dir::listing(names);
     let line = |at: usize| format!("multicast {} --no-generate --lease 60s", names[at]);
 
-    let mut terminal = Terminal::open(&dir, &line(0));
+    let mut terminal = Terminal::open(&dir, &line(1));
     terminal.wait_text("waiting for bob and eve\n>");
-    let mut bob = dir.start_node(&line(1));
+    let mut bob = dir.start_node(&line(0));
     terminal.wait_text("bob is up\nwaiting for eve; or type /start without NAMES\n>");
     assert_eq!(shown(terminal.parser.screen()).matches("waiting for").count(), 1);
 
     terminal.press("/start without eve\r");
-    terminal.wait_text("started without eve; view B1: ann bob\n>");
-    let mut chat = Terminal::open(&dir, &format!("chat --agent 127.0.0.1:{}", ports[0]));
+    terminal.wait_text("started without eve; view B1: bob ann\n>");
+    let mut chat = Terminal::open(&dir, &format!("chat --agent 127.0.0.1:{}", ports[1]));
     chat.wait_text("1 offline · 2 online");
     chat.wait_text("○ eve");
 
-    // One of two peers is no majority, so the message waits until the other continues.
+    // The second of two peers is no majority, so the message waits until the first continues.
     bob.first("view");
     bob.signal("STOP");
     wait_until("the pause", || dir.read(&format!("/proc/{}/stat", bob.id())).contains(") T "));
@@ -292,9 +292,10 @@ fn terminals_show_for_whom_they_wait() {
     assert_contains(&screen, "  …       1 ann │ hello");
     assert_eq!(screen.matches("hello").count(), 1, "{screen}");
 
+    // A new view may give the message a later time.
     bob.signal("CONT");
-    chat.wait_text("  1 ✓✓    1 ann │ hello");
-    terminal.wait_text("    1  ann: hello   (time 1)");
+    chat.wait_text("  1 ✓✓ ");
+    terminal.wait_text("    1  ann: hello   (time ");
     let _eve = dir.start_node(&line(2));
     chat.wait_text("→ │ eve joined");
 }
