@@ -199,7 +199,7 @@ fn describe_clock(clock: &Clock) -> String {
     let Clock { time, position, members } = clock;
     let heard: Vec<String> =
         members.iter().map(|member| format!("{} {}", escape(&member.name), member.time)).collect();
-    format!("Lamport time {time}, position {position}; clocks of the others: {}", heard.join(", "))
+    format!("Lamport time {time}, position {position}; clocks of all peers: {}", heard.join(", "))
 }
 
 fn describe_queue(queue: &Queue) -> String {
