@@ -209,7 +209,9 @@ def test_service_says_goodbye_in_its_handler(prelude: str, topic: str) -> None:
 
 
 def test_handler_may_interrupt_the_client_anywhere(topic: str) -> None:
-    assert int(run_script(USE + HANDLER_EVERYWHERE, topic)) > 100
+    with start(USE + HANDLER_EVERYWHERE, topic) as program:
+        assert int(program.stdout.read()) > 100
+        assert program.wait() == 0
 
 
 def test_exit_in_a_handler_always_reaches_the_program(topic: str) -> None:
@@ -246,7 +248,9 @@ def test_calls_at_exit_work_or_fail(prelude: str, topic: str) -> None:
 
 
 def test_thousand_streams_share_threads_and_sockets(topic: str) -> None:
-    received, threads = map(int, run_script(USE + MANY_STREAMS, topic).split())
+    with start(USE + MANY_STREAMS, topic) as program:
+        received, threads = map(int, program.stdout.read().split())
+        assert program.wait() == 0
     assert received == 1000
     assert threads <= 6
 
