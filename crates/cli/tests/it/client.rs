@@ -143,7 +143,7 @@ async fn standby_takes_over_after_a_failed_check_a_break_and_a_stop() {
         stops.iter().for_each(Notify::notify_one);
     };
     let all = async { tokio::join!(service(0), service(1), service(2), operator) };
-    timeout(secs(60), all).await.unwrap();
+    timeout(secs(60), Box::pin(all)).await.unwrap();
 }
 
 #[tokio::test]
