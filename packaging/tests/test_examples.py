@@ -43,7 +43,6 @@ def play(player: str, arguments: list[str], tmp_path: Path) -> None:
 
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/roundelay").symlink_to(PROGRAM)
-    (tmp_path / "bin/python3").symlink_to(sys.executable)
     variables = [
         f"PATH={tmp_path}/bin:{Path(sys.executable).parent}:{os.defpath}",
         f"PYTHONPATH={ROOT}/python/src",
