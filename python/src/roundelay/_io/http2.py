@@ -21,7 +21,14 @@ class Http2(H2Connection):
     MAX_CLOSED_STREAMS = 1 << 14
 
     def __init__(self) -> None:
-        super().__init__(H2Configuration(validate_outbound_headers=False, normalize_outbound_headers=False))
+        # The headers of a request are fixed, and those of an answer are only looked up.
+        unchecked = H2Configuration(
+            validate_outbound_headers=False,
+            normalize_outbound_headers=False,
+            validate_inbound_headers=False,
+            normalize_inbound_headers=False,
+        )
+        super().__init__(unchecked)
         self._sweep_at = 0
         self.state_machine = _OpenAfterGoAway()
         self.local_settings = Settings(
