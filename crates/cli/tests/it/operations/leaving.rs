@@ -39,7 +39,7 @@ fn lost_text_is_reported_on_leave() {
 fn lost_rumor_is_reported_on_leave() {
     let (dir, _) = Dir::listing(["p1", "p2"]);
     let node = dir.start("gossip --name p1 --neighbors p2 --stay");
-    quit_after_text(node, "no other node has confirmed 1 of your rumors");
+    quit_after_text(node, "no other peer has confirmed 1 of your rumors");
 }
 
 #[test]

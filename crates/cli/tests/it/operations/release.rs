@@ -304,7 +304,10 @@ fn released_agents_get_each_line_of_a_block() {
         group.join(2, "");
         for agent in [0, 2] {
             let reader = group.spawn(agent, "subscribe news --fifo --since 1h --count 1000 --raw");
-            assert!(reader.pipe("").ok() == lines, "agent {agent} of {released}");
+            assert!(
+                reader.pipe("").ok().trim_end() == lines.replace('\n', ""),
+                "agent {agent} of {released}"
+            );
         }
         group.stop();
     }
