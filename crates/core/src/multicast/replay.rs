@@ -3,14 +3,10 @@
 use super::{
     gather::PreviousView,
     history::History,
-    state::Cx,
     stream::{Limits, Received, Stream},
     types::{Config, Cut, Delivery, Line, LogEntry},
 };
-use crate::{
-    mutation::RestartMutation,
-    view::{View, is_successor},
-};
+use crate::view::{View, is_successor};
 use alloc::{boxed::Box, vec, vec::Vec};
 
 /// The logged messages of a view.
@@ -178,14 +174,14 @@ impl Replay {
     }
 
     /// Delivers the messages of the last view, as far as the earlier instance has marked them as delivered (T12).
-    pub(super) fn deliver_marked(&mut self, cx: &Cx<'_>) {
+    pub(super) fn deliver_marked(&mut self, guesses_order: bool) {
         let Some(segment) = &self.segment else { return };
 
         // Messages after the mark have no known position. Suppose A and B each send at time 1, and
         // A's message never reaches B. A's comes first in the order, and other members may have
         // delivered it. If B delivered its whole log, it would put its own message at that
         // position.
-        let last = if cx.omits(RestartMutation::GuessesOrder) {
+        let last = if guesses_order {
             segment.start + segment.deliveries(0).count() as u64
         } else {
             segment.marked

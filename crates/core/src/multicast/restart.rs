@@ -7,7 +7,10 @@ use super::{
     state::{Cx, Order},
     types::{Cut, Event, Line, LogEntry},
 };
-use crate::view::{Saved, Value, View};
+use crate::{
+    mutation::RestartMutation,
+    view::{Saved, Value, View},
+};
 use alloc::{boxed::Box, vec::Vec};
 
 impl Order {
@@ -21,7 +24,7 @@ impl Order {
     /// Delivers the messages of the log again, as far as it has them.
     fn read_log(&mut self, entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
         let mut replay = self.open_log(entries, installed);
-        replay.deliver_marked(cx);
+        replay.deliver_marked(cx.omits(RestartMutation::GuessesOrder));
         self.clock = replay.clock;
 
         let last = replay
