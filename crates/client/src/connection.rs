@@ -1,5 +1,7 @@
 //! Connects to an agent.
 
+pub use crate::explanation::{Misconfigured, NoAgent, Unsupported};
+
 use crate::{
     Credentials,
     address::{Address, Endpoint, is_localhost, is_loopback},
@@ -71,28 +73,6 @@ pub struct Agent {
 pub struct MemberTarget {
     pub address: String,
     pub credentials: Option<Credentials>,
-}
-
-/// The agent cannot be reached. The message names the remedy.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct NoAgent(pub Explanation);
-
-/// The program at this address does not know the call, so waiting for it makes no sense.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Unsupported(pub(crate) Explanation);
-
-/// The address or the credentials are wrong, so another attempt would fail, too. The message names
-/// the remedy.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Misconfigured(pub Explanation);
-
-impl Misconfigured {
-    pub(crate) fn new(reason: impl Into<Explanation>) -> Self {
-        Self(reason.into())
-    }
 }
 
 #[cfg(feature = "internal")]

@@ -3,7 +3,7 @@
 use crate::{
     connection::{Agent, Misconfigured, NoAgent},
     explanation::Explanation,
-    link::{Patience, Target},
+    target::{Patience, Target},
 };
 use futures_util::{
     FutureExt as _,

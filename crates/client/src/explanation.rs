@@ -1,12 +1,6 @@
-//! The content of an error, for its two kinds of readers: users of a command, and Rust programs.
+//! Errors, worded for their two kinds of readers: users of a command, and Rust programs.
 
-use crate::{
-    ErrorKind,
-    api::Failure,
-    connection::{Misconfigured, NoAgent, Unsupported},
-    link::Postponed,
-    locking::{Refused, Unavailable},
-};
+use crate::{ErrorKind, api::Failure};
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status};
 
@@ -20,6 +14,47 @@ pub struct Explanation {
     pub(crate) kind: Option<ErrorKind>,
     /// This is no `source`, because commands print all sources, and the text already describes it.
     pub(crate) cause: Option<Arc<dyn Error + Send + Sync>>,
+}
+
+/// The agent cannot be reached. The message names the remedy.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NoAgent(pub Explanation);
+
+/// The program at this address does not know the call, so waiting for it makes no sense.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unsupported(pub(crate) Explanation);
+
+/// The address or the credentials are wrong, so another attempt would fail, too. The message names
+/// the remedy.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Misconfigured(pub Explanation);
+
+/// The agent has not completed a request that is safe to repeat, for example because it restarts.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Postponed(pub(crate) Explanation);
+
+/// The agent refuses the lock.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Refused {
+    pub(crate) reason: Explanation,
+    /// Whether another client has held the lock until the time limit.
+    pub is_busy: bool,
+}
+
+/// A temporary failure: the agent does not know who holds the lock, or has exited.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Unavailable(pub(crate) Explanation);
+
+impl Misconfigured {
+    pub(crate) fn new(reason: impl Into<Explanation>) -> Self {
+        Self(reason.into())
+    }
 }
 
 impl Explanation {

@@ -25,6 +25,7 @@
 mod client;
 #[cfg(not(feature = "internal"))]
 mod credentials;
+mod target;
 
 #[cfg(not(feature = "internal"))]
 use credentials::Credentials;

@@ -1,46 +1,26 @@
 //! A connection to the agent that survives its restart. This implements the table in `docs/outages.md`.
 
+pub use crate::{
+    explanation::Postponed,
+    target::{Patience, RESTART_MAX, Target},
+};
+
 use crate::{
-    Credentials,
     api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::Explanation,
-    waits::LOCK,
 };
 use std::{env, fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
 
-/// How long a client without a time limit waits for an agent that it has lost.
-pub const RESTART_MAX: Duration = Duration::from_secs(30);
+/// The environment variable that tells a command which lock it runs under.
+pub const LOCK: &str = "ROUNDELAY_LOCK";
 /// The time beyond a limit that the agent enforces itself, for its answer.
 pub const ANSWER_MARGIN: Duration = Duration::from_secs(3);
 /// The pause between two attempts to reach the agent.
 pub const RETRY_DELAY: Duration = Duration::from_millis(200);
-
-/// The agent that a client uses.
-#[derive(Clone, Debug)]
-pub struct Target {
-    /// An address, or the path of a socket.
-    pub address: String,
-    pub credentials: Option<Credentials>,
-}
-
-/// How long a client waits for an agent that is absent or does not respond.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
-    /// The agent has to run at the start. The client then waits for a restart.
-    Brief,
-    /// The client waits until this time, which is its time limit.
-    Until(Instant),
-    Endless,
-}
-
-/// The agent has not completed a request that is safe to repeat, for example because it restarts.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Postponed(pub(crate) Explanation);
 
 /// A connection that is replaced when it fails.
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
@@ -60,36 +40,6 @@ pub struct Link {
     lost_at: Option<Instant>,
     /// Tells the user about the start and the end of an outage.
     notify: Box<dyn Fn(&str) + Send + Sync>,
-}
-
-impl Target {
-    /// Makes one attempt to connect.
-    pub async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
-        let mut agent = Agent::reach(&self.address, self.credentials.clone()).await?;
-        agent.waits_until = patience.deadline();
-        Ok(agent)
-    }
-}
-
-impl Patience {
-    /// The patience of a call that begins now, with this time limit.
-    pub fn within(limit: Option<Duration>) -> Self {
-        limit.map_or(Self::Brief, |limit| {
-            Instant::now().checked_add(limit).map_or(Self::Endless, Self::Until)
-        })
-    }
-
-    pub fn deadline(self) -> Option<Instant> {
-        match self {
-            Self::Until(deadline) => Some(deadline),
-            Self::Brief | Self::Endless => None,
-        }
-    }
-
-    /// When the client gives up an agent that it has lost at this time. None if it never does.
-    pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
-        if self == Self::Brief { Some(lost_at + RESTART_MAX) } else { self.deadline() }
-    }
 }
 
 impl Link {

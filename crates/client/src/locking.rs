@@ -10,5 +10,4 @@ pub use call::LockCall;
 pub use deadline::Deadline;
 pub(crate) use greeting::greet;
 pub use holder::Holder;
-pub(crate) use request::Unavailable;
 pub use request::{NotRun, Options, Refused, Request, Waiter};

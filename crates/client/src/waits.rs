@@ -1,10 +1,10 @@
 //! Recognizes waits that do not end by themselves (`docs/outages.md`).
 
+pub use crate::link::LOCK;
+
 use crate::{api::v1::member::State, calls::members, connection::Agent};
 use std::env;
 
-/// The environment variable that tells a command which lock it runs under.
-pub const LOCK: &str = "ROUNDELAY_LOCK";
 /// The environment variable with the locks of all enclosing commands, one per line.
 pub const LOCKS: &str = "ROUNDELAY_LOCKS";
 

@@ -1,5 +1,7 @@
 //! Requests a lock until the agent grants or refuses it.
 
+pub use crate::explanation::Refused;
+
 use super::{Deadline, Holder, LockCall, greet};
 use crate::{
     ErrorKind,
@@ -14,7 +16,7 @@ use crate::{
     calls::{CHECK_DELAY, long_call, status},
     connection::{Agent, Misconfigured, NoAgent},
     connector::Connector,
-    explanation::Explanation,
+    explanation::{Explanation, Unavailable},
     link::{ANSWER_MARGIN, Patience, RETRY_DELAY},
 };
 use roundelay::{
@@ -31,15 +33,6 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-/// The agent refuses the lock.
-#[derive(Debug, thiserror::Error)]
-#[error("{reason}")]
-pub struct Refused {
-    pub(crate) reason: Explanation,
-    /// Whether another client has held the lock until the time limit.
-    pub is_busy: bool,
-}
-
 /// The reason why a call does not run its job.
 #[derive(Debug, thiserror::Error)]
 pub enum NotRun {
@@ -48,11 +41,6 @@ pub enum NotRun {
     #[error("{1}")]
     Withheld(Withheld, String),
 }
-
-/// A temporary failure: the agent does not know who holds the lock, or has exited.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Unavailable(pub(crate) Explanation);
 
 /// The lock that a client wants.
 #[derive(Clone, Debug, Default)]

@@ -1,0 +1,56 @@
+//! The agent that a client uses, and how long the client waits for it.
+
+use crate::{Credentials, connection::Agent};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a client without a time limit waits for an agent that it has lost.
+pub const RESTART_MAX: Duration = Duration::from_secs(30);
+
+/// The agent that a client uses.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// An address, or the path of a socket.
+    pub address: String,
+    pub credentials: Option<Credentials>,
+}
+
+/// How long a client waits for an agent that is absent or does not respond.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Patience {
+    /// The agent has to run at the start. The client then waits for a restart.
+    Brief,
+    /// The client waits until this time, which is its time limit.
+    Until(Instant),
+    Endless,
+}
+
+impl Target {
+    /// Makes one attempt to connect.
+    pub async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
+        let mut agent = Agent::reach(&self.address, self.credentials.clone()).await?;
+        agent.waits_until = patience.deadline();
+        Ok(agent)
+    }
+}
+
+impl Patience {
+    /// The patience of a call that begins now, with this time limit.
+    pub fn within(limit: Option<Duration>) -> Self {
+        limit.map_or(Self::Brief, |limit| {
+            Instant::now().checked_add(limit).map_or(Self::Endless, Self::Until)
+        })
+    }
+
+    pub fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::Until(deadline) => Some(deadline),
+            Self::Brief | Self::Endless => None,
+        }
+    }
+
+    /// When the client gives up an agent that it has lost at this time. None if it never does.
+    pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
+        if self == Self::Brief { Some(lost_at + RESTART_MAX) } else { self.deadline() }
+    }
+}
