@@ -38,6 +38,27 @@ fn new_members_that_meet_each_other_first_still_join() {
     });
 }
 
+/// The new agents learn of the group from a member that is cut off, and the other members never hear of them.
+#[test]
+fn agents_that_lose_their_only_member_search_again() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        let new = [(); 2].map(|()| fleet.add_machine(false));
+        fleet.cut_off(&[0, 1]);
+        fleet.wait(secs(10));
+        for at in new {
+            fleet.start(at);
+        }
+        fleet.wait(secs(90));
+        fleet.kill(2);
+        fleet.wait(secs(30));
+
+        fleet.heal();
+        for at in new {
+            fleet.lock(at, "x");
+        }
+    });
+}
+
 #[test]
 fn member_with_an_empty_disk_is_not_told_to_reach_itself() {
     on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {

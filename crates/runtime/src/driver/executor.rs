@@ -287,6 +287,7 @@ impl Executor {
             self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
             self.input(Input::Timer(timer));
             self.announce_holds();
+            self.links.follow_group(members::any_is_alive(self.machine.stack()));
         }
 
         if let Err(error) = self.data_dir.check(self.now) {
@@ -508,8 +509,6 @@ impl Executor {
                     self.shared.learn(&voter.name);
                 }
                 self.shared.plan.send_replace(Some(plan));
-
-                self.links.admission().note_plan();
                 self.save_members(Vec::new());
             }
             roles::Event::HandedOver => _ = self.shared.is_handed_over.send_replace(true),

@@ -133,6 +133,16 @@ impl Links {
         self.search = Some(self.connector.join(self.seeds.clone()));
     }
 
+    /// Searches for as long as the network has no member of the group.
+    ///
+    /// A plan alone is not enough. A member that is cut off can pass an old one to joiners, and then stop. Those know
+    /// only each other, and the group does not know them.
+    pub(crate) fn follow_group(&mut self, has_member: bool) {
+        if self.admission().set_has_member(has_member) && self.search.is_some() {
+            self.join_again();
+        }
+    }
+
     /// Keeps a link that the search has opened, in case gossip chooses its peer.
     pub(crate) fn offer(&mut self, id: NodeId, link: Link) {
         self.offered = Some((id, link));

@@ -4,6 +4,7 @@ use crate::{plan::GroupOptions, stray::Strays, sync::lock, wire::Hello};
 use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::replace,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -32,12 +33,18 @@ struct State {
     origin: u64,
     /// Whether this node is configured for a group that others can join.
     wants_group: bool,
-    /// Whether this node has heard the plan of a group. An observer may never get a group of its own.
-    has_plan: bool,
-    /// The addresses of the nodes that gossip has reported alive, while this one needs a group.
+    /// Whether the network of this node has a member of the group. An observer may never get a group of its own.
+    has_member: bool,
+    /// The addresses of the nodes that gossip has reported alive, while this one has no group.
     network: BTreeSet<String>,
     /// The peers that this node has dialed successfully.
     reached: BTreeMap<NodeId, Reached>,
+}
+
+impl State {
+    fn lacks_group(&self) -> bool {
+        self.wants_group && self.group.is_none()
+    }
 }
 
 struct Reached {
@@ -73,20 +80,23 @@ impl Admission {
     /// Returns whether this node still has to find its group.
     pub(crate) fn needs_group(&self) -> bool {
         let state = lock(&self.state);
-        state.wants_group && state.group.is_none() && !state.has_plan
+        state.lacks_group() && !state.has_member
     }
 
-    /// Notes that this node has heard the plan of a group, so that it needs no further contacts.
-    pub(crate) fn note_plan(&self) {
-        lock(&self.state).has_plan = true;
+    /// Notes whether the network has a member of the group. Returns whether this node has to search for one again.
+    pub(crate) fn set_has_member(&self, has_member: bool) -> bool {
+        let mut state = lock(&self.state);
+        let had_member = replace(&mut state.has_member, has_member);
+        state.lacks_group() && had_member && !has_member
     }
 
     /// Notes that another node has arrived in the network, or is gone.
     pub(crate) fn note_member(&self, address: &str, is_alive: bool) {
-        if is_alive && self.needs_group() {
-            lock(&self.state).network.insert(address.to_owned());
+        let mut state = lock(&self.state);
+        if is_alive && state.lacks_group() {
+            state.network.insert(address.to_owned());
         } else {
-            lock(&self.state).network.remove(address);
+            state.network.remove(address);
         }
     }
 
