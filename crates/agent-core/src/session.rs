@@ -182,6 +182,9 @@ impl Session {
             }
             Input::NotTaken(reason) => self.on_not_taken(reason),
             Input::NotReturned => self.request = Request::NotBefore(self.now + RETRY_DELAY),
+            // Once the guard is released, only renewals move the deadline (L3). Suppose the ttl is 10 s, and the client
+            // needs a minute. If the session ignored them, it would stop the client after 10 s, although every member
+            // still has the hold.
             Input::Renewed(_) if self.omits(Mutation::IgnoresRenewals) => {}
             Input::Renewed(renewed) => self.on_renewed(renewed),
             Input::Stop(loss) => self.stop(loss),
@@ -204,8 +207,9 @@ impl Session {
             self.request = Request::NotBefore(self.now + RETRY_DELAY);
         }
 
-        // No take completes before the next view. If that leaves the member out, a client that has started under its
-        // guard has to stop, whereas one that still waits only asks another member (L17).
+        // While a member is unreachable, no take completes before the next view (L17). Suppose A grants the lock just
+        // after it is cut off, and B and C form a view without it. A client that had started under A's guard would have
+        // to stop in the middle of its work. One that still waits for its take can simply ask again.
         let is_guard_at_risk = advises_hold && !self.omits(Mutation::IgnoresMissingMember);
         match self.config.take {
             Take::After(_) | Take::First if self.needs_hold => self.config.take = Take::Required,
@@ -254,9 +258,11 @@ impl Session {
         }
     }
 
-    /// Every member has restarted its timer after the request was sent, but perhaps long before the answer has arrived.
-    /// So only the time of sending is safe to count from (L4).
+    /// Returns the time from which the ttl counts, for a request that was sent at this time (L4).
     fn start_of_ttl(&self, sent: Time) -> Time {
+        // Every member has restarted its timer after the request was sent, but perhaps long before the answer arrives.
+        // Suppose the ttl is 10 s, and the answer to the last renewal takes 5 s. Counted from that answer, the client
+        // would work until 15 s, but the members would free the lock after 12.2 s.
         if self.omits(Mutation::CountsFromAnswer) { self.now } else { sent }
     }
 
@@ -381,6 +387,9 @@ impl Session {
                 self.announce(Some(hold.id));
                 self.effects.extend(self.guard.take().map(|_| Effect::ReleaseGuard));
             }
+            // Suppose the client's deadline is an hour away when its hold returns (L14). If the session released the
+            // hold at once and the agent then froze, the group would grant the lock again after about one lease. The
+            // client would hear nothing, and could work beside the next holder for the rest of that hour.
             Carrier::Guard(guard)
                 if guard.until >= self.deadline || self.omits(Mutation::ReturnsAtOnce) =>
             {
@@ -445,6 +454,9 @@ impl Session {
     }
 
     fn abandon(&mut self, id: HoldId) {
+        // Suppose an observer sends a take to A. B and C store the hold, and A crashes before it answers. No client
+        // uses that hold, but it would block the lock for a whole ttl, also for this client's next request. The release
+        // is safe because no deadline depends on the hold, and no later take has its id (L16).
         if !self.omits(Mutation::AbandonsNothing) {
             self.effects.push(Effect::Abandon(id));
         }
@@ -471,7 +483,9 @@ impl Session {
     }
 
     fn finish_if_stopped(&mut self) {
-        // The client may have missed the request to stop. Without its word, only the deadline proves that it has (H11).
+        // Only the client's word or the deadline proves that the client has stopped (H11). Suppose the request to stop
+        // is stuck in the connection. If the session released the lock now, the next holder would start while this
+        // client still works.
         let is_over = self.deadline <= self.now || self.omits(Mutation::ReleasesAtOnce);
         if self.stage == Stage::Stopping && is_over {
             self.stage = Stage::Stopped;

@@ -106,9 +106,9 @@ impl NextView<'_> {
     fn accepts_loss(&self, cx: &Cx<'_>) -> bool {
         let absent = self.reports.iter().filter(|report| report.is_none()).count();
 
-        // Under earlier rules, a loss needs the reports of all members. If A and B restart without
-        // logs and C never returns, they wait forever, although C's report alone could not prevent
-        // the loss.
+        // A loss needs the reports of all members only while one of them runs earlier rules. Suppose
+        // A and B restart without logs, and C never returns. They would wait for it forever,
+        // although C's report alone could not prevent the loss.
         if !self.all_know(rules::EARLY_LOSS) || cx.omits(RestartMutation::LossWaitsForAll) {
             return absent == 0;
         }

@@ -24,6 +24,7 @@ impl Order {
     /// Delivers the messages of the log again, as far as it has them.
     fn read_log(&mut self, entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
         let mut replay = self.open_log(entries, installed);
+        // Only the marked messages have a known position (T12): see `deliver_marked`.
         replay.deliver_marked(cx.omits(RestartMutation::GuessesOrder));
         self.clock = replay.clock;
 

@@ -25,8 +25,10 @@ pub(super) fn push(rumor: &Rumor, shared: &mut Shared, cx: &mut Cx<'_>) {
     }
 }
 
-/// Sends the record of a stream to the peers that may not have it, ahead of a rumor. They cannot
-/// deliver the rumor without the record, and the origin may be gone when they ask for it.
+/// Sends the record of a stream to the peers that may not have it, ahead of a rumor.
+///
+/// Suppose A pushed a rumor to B without its record, and crashed before B asks for that. B would
+/// hold the rumor back, and in the end deliver it without A's name.
 pub(super) fn send_record(
     to: &[NodeId],
     origin: Origin,
