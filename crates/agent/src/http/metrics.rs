@@ -126,7 +126,11 @@ impl Metrics {
         for (peer, state) in status.peers.iter().filter(is_shown) {
             links.get_or_create(&self.label(*peer)).set(i64::from(*state == PeerState::Up));
         }
-        registry.register("link_up", "1 if this peer is connected and responds, else 0", links);
+        registry.register(
+            "link_up",
+            "1 if the other agent is connected and responds, else 0",
+            links,
+        );
 
         gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
     }
@@ -223,7 +227,7 @@ impl Metrics {
         for (peer, clock) in &order.clocks {
             lag.get_or_create(&self.label(*peer)).set(clamped(order.clock.saturating_sub(*clock)));
         }
-        let help = "How far the last known Lamport clock of this peer is behind, which is what it has not acknowledged";
+        let help = "How far the last known Lamport clock of the other member is behind, which is what it has not acknowledged";
         registry.register("order_clock_lag", help, lag);
 
         let waited = order.head.as_ref().map(|head| self.node.now().since(head.since));
@@ -244,9 +248,9 @@ impl Metrics {
             }
         }
 
-        let help = "Bytes waiting to be sent to this peer";
+        let help = "Bytes waiting to be sent to the other agent";
         registry.register_with_unit("link_queue", help, Unit::Bytes, waiting);
-        let help = "Shortest recent round trip to this peer";
+        let help = "Shortest recent round trip to the other agent";
         registry.register_with_unit("link_round_trip", help, Unit::Seconds, round_trips);
     }
 
@@ -264,7 +268,7 @@ impl Metrics {
 
         let order = status.order.as_ref().map_or(0, |order| order.ignored);
         let gossip = status.gossip.as_ref().map_or(0, |gossip| gossip.ignored);
-        let help = "Invalid messages received from peers";
+        let help = "Invalid messages received from other agents";
         by_kind(registry, "ignored_messages", help, &[("order", order), ("gossip", gossip)]);
     }
 
@@ -286,7 +290,7 @@ pub(crate) fn introduction(node: &Name, knows_group: bool) -> String {
 fn agent(registry: &mut Registry, node: &Name, view: u64) {
     let labels = [("node", node.to_string()), ("version", env!("CARGO_PKG_VERSION").into())];
     registry.register("agent", "Name and version of the agent", Info::new(labels));
-    gauge(registry, "view_number", "Number of the current view, or 0 outside a group", view);
+    gauge(registry, "view_number", "Number of the current view, or 0 without one", view);
 
     let time = ConstGauge::new(since_epoch().as_secs_f64());
     registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
@@ -301,18 +305,18 @@ fn gossip(registry: &mut Registry, status: &Status) {
     let Some(gossip) = &status.gossip else { return };
     gauge(registry, "gossip_neighbors", "Connected gossip neighbors", gossip.neighbors.len());
 
-    let help = "Published messages kept for nodes that missed them";
+    let help = "Published messages kept for agents that missed them";
     gauge(registry, "gossip_retained_rumors", help, gossip.retained);
-    let help = "Bytes of the published messages kept for nodes that missed them";
+    let help = "Bytes of the published messages kept for agents that missed them";
     gauge(registry, "gossip_retained_bytes", help, gossip.retained_bytes);
-    let help = "Published messages that a neighbor has and this node still lacks";
+    let help = "Published messages that a neighbor has and this agent still lacks";
     gauge(registry, "gossip_missing_rumors", help, gossip.missing);
 
     let help = "Published messages received for the first time";
     counter(registry, "gossip_received_rumors", help, gossip.received);
     let help = "Published messages received again";
     counter(registry, "gossip_duplicate_rumors", help, gossip.duplicates);
-    let help = "Published messages that this node missed at first and then fetched";
+    let help = "Published messages that this agent missed at first and then fetched";
     counter(registry, "gossip_repaired_rumors", help, gossip.repaired);
 }
 
@@ -329,7 +333,7 @@ fn sent(registry: &mut Registry, sent: Traffic) {
         ("rumors", sent.rumors),
         ("gossip_control", sent.gossip_control),
     ];
-    by_kind(registry, "sent_messages", "Messages sent to peers, by purpose", &counts);
+    by_kind(registry, "sent_messages", "Messages sent to other agents, by purpose", &counts);
 }
 
 fn by_kind(registry: &mut Registry, name: &str, help: &str, counts: &[(&str, u64)]) {

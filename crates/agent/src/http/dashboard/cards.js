@@ -34,7 +34,7 @@ export function fenceButton(fence) {
   if (short === fence) return h("span", { class: "number" }, fence);
 
   const onclick = () => setText(button, button.textContent === short ? fence : short);
-  const button = h("button", { type: "button", class: "number fence", title: fence, "aria-label": `Fence ${fence}`, onclick }, short);
+  const button = h("button", { type: "button", class: "number fence", title: fence, "aria-label": `Fencing token ${fence}`, onclick }, short);
   return button;
 }
 

@@ -14,7 +14,7 @@ const CHARTS = [
   ["Requests waiting for a lock", "at this agent", /^roundelay_lock_waiters /, false],
   ["Messages delivered", "per second", /^roundelay_order_delivered_messages_total /, true],
   ["Messages not delivered yet", "at this agent", /^roundelay_order_queue_messages /, false],
-  ["Rumors forwarded", "per second", /^roundelay_sent_messages_total\{kind="rumors"\} /, true],
+  ["Published messages forwarded", "per second", /^roundelay_sent_messages_total\{kind="rumors"\} /, true],
   ["All messages sent to other members", "per second", /^roundelay_sent_messages_total\{/, true],
 ];
 

@@ -66,13 +66,13 @@ function open(root, group) {
   const picture = s("svg", { class: "ring", role: "img", "aria-label": "The members and the links between them" }, discs);
   const rumors = h("ul", { class: "rumors" });
   const counts = h("dl", { class: "figures" });
-  const curve = h("ol", { class: "curve", "aria-label": "Share of the group that has received the last rumors, by number of hops" });
+  const curve = h("ol", { class: "curve", "aria-label": "Share of the group that has received the last messages, by number of hops" });
   const trees = treesCard(group);
   const shown = new Map(group.rumors.map((rumor) => [rumor.key, new Set(rumor.heard.keys())]));
   root.append(
-    h("section", { class: "card picture" }, h("div", { class: "head" }, h("h1", {}, "Gossip"), h("span", { class: "note" }, "solid: links of the tree; dotted: links for repair")), h("div", { class: "stack" }, links, sparks, picture), counts, h("p", { class: "note" }, "Share of the members that received the last rumors, by number of hops:"), curve),
-    h("section", { class: "card narrow" }, h("h2", {}, "Rumors"),
-      composer("/api/publish", "Publish a rumor", "Publish"), rumors),
+    h("section", { class: "card picture" }, h("div", { class: "head" }, h("h1", {}, "Gossip"), h("span", { class: "note" }, "solid: links of the tree; dotted: links for repair")), h("div", { class: "stack" }, links, sparks, picture), counts, h("p", { class: "note" }, "Share of the members that received the last messages, by number of hops:"), curve),
+    h("section", { class: "card narrow" }, h("h2", {}, "Published messages"),
+      composer("/api/publish", "Publish a message", "Publish"), rumors),
     trees,
   );
 

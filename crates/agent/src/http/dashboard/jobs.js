@@ -17,7 +17,7 @@ const took = (ms) => (ms < 1000 ? `${ms} ms` : lasting(ms));
  * @param {Set<string>} opened the jobs whose history is open, which outlasts a change of the job
  */
 function history(group, { name, runs }, opened) {
-  const rows = table(["Called", "Machine", "Took", "Result"], (/** @type {Run} */ run) => [
+  const rows = table(["Started", "Machine", "Took", "Result"], (/** @type {Run} */ run) => [
     group.facts.clock(run.called_ms) + (run.out_of_turn ? ", with --now" : ""),
     chip(group, run.machine),
     run.duration_ms === null ? "" : took(run.duration_ms),

@@ -44,7 +44,7 @@ function open(root, group, redraw) {
   const search = searchField("Search locks", redraw);
   const notes = h("ul", { class: "notes" });
   const rest = h("p", { class: "note lead" });
-  const rows = table(["Lock", "State", "Holder, fence and grant", "Waiting"], (/** @type {Lock} */ lock) => cells(group, lock), withoutHistory);
+  const rows = table(["Lock", "State", "Holder, fencing token and grant", "Waiting"], (/** @type {Lock} */ lock) => cells(group, lock), withoutHistory);
   const frame = card(group, { part: "locks", head: [h("h1", {}, "Locks"), search] }, notes, rows, rest);
   root.append(frame);
 

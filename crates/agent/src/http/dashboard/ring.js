@@ -102,7 +102,7 @@ export function ringPicture(group, chosen) {
     setText(middle, only ? group.label(only) : holders.length ? `${holders.length} holders` : lock?.state === "wanted" ? "…" : (lock?.state ?? "—"));
     const size = middle.textContent.length > 8 ? "large long" : "large";
     set(middle, { "--hue": only ? group.hue(only) : 0, class: only ? `${size} of` : size });
-    setText(below, lock?.mode || (only ? `fence ${lock.holders[0].fence}` : lock?.at ? `token at ${group.label(lock.at)}` : ""));
+    setText(below, lock?.mode || (only ? `fencing token ${lock.holders[0].fence}` : lock?.at ? `token at ${group.label(lock.at)}` : ""));
     set(picture, { "aria-label": describe(group, lock) });
   };
   return picture;
@@ -128,7 +128,7 @@ function open(root, group, redraw) {
     card(group, { part: "locks", kind: "picture", head: [h("h1", {}, "Ring"), choice] }, picture, sentence),
     card(group, { part: "locks", head: [h("h2", {}, "Waiting")] }, queue),
     card(group, { part: "locks", head: [h("h2", {}, "Grants")] }, h("table", {},
-      h("thead", {}, h("tr", {}, h("th", {}, "Fence"), h("th", {}, "Machine"), h("th", { class: "right" }, "Seen for"))), grants)),
+      h("thead", {}, h("tr", {}, h("th", {}, "Fencing token"), h("th", {}, "Machine"), h("th", { class: "right" }, "Seen for"))), grants)),
     card(group, { part: "locks", kind: "wide", head: [h("h2", {}, "The last 30 seconds")] }, history,
       h("p", { class: "note lead" }, "Each bar is a grant with its fencing token. Brief grants may be missing, and so may those in a shaded time.")),
   ];

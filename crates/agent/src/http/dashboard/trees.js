@@ -75,7 +75,7 @@ function drawTree(picture, rumor, group) {
 export function treesCard(group) {
   const trees = h("div", { class: "trees" });
   const card = h("section", { class: "card", hidden: "" },
-    h("div", { class: "head" }, h("h2", {}, "How rumors spread"), h("span", { class: "note" }, "latest rumor of each member")), trees);
+    h("div", { class: "head" }, h("h2", {}, "How published messages spread"), h("span", { class: "note" }, "latest message of each member")), trees);
   let due = null;
   function draw() {
     due = null;

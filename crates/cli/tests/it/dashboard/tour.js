@@ -10,7 +10,7 @@
 
   function record() {
     const [, name, below] = all(".centre text").map((text) => text.textContent);
-    if (below?.startsWith("fence ")) holders.add(`${name} ${below.replace(/\D/g, "")}`);
+    if (below?.startsWith("fencing token ")) holders.add(`${name} ${below.replace(/\D/g, "")}`);
     if (all(".token.held").length > 1) faults.add("two tokens");
 
     for (const { children: [fence, machine] } of all("main.ring tbody tr")) {
