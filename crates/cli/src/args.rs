@@ -183,7 +183,7 @@ machines.txt has one peer per line: name host port, name host:port, or name host
 and CSV work, too.
 
 If a peer dies or leaves, the ring closes around it. If it held the lock, the next peer gets it when \
-the lease has expired. Without a majority of its peers the ring waits.")]
+the lock has expired. Without a majority of its peers the ring waits.")]
 pub(crate) struct Tokenring {
     #[command(flatten)]
     pub(crate) identity: Identity,
@@ -318,7 +318,7 @@ pub(crate) struct Multicast {
     #[arg(long)]
     pub(crate) no_generate: bool,
 
-    /// Lease of the group: a shorter one detects dead peers sooner; the first peer in the file decides
+    /// A shorter time detects dead peers sooner; the first peer in the file decides
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
     pub(crate) lease: Duration,
 

@@ -46,7 +46,7 @@ help                 show this text
 quit                 leave the ring
 view: the list of peers, with a new number whenever one joins, leaves or dies; after start without or force, \
 the numbers are B1, B2, and so on
-fence: the number of a grant; it always grows, so a server can refuse a peer that had the lock before";
+fencing token: the number of a grant; it always grows, so a server can refuse a peer that had the lock before";
 
 const HINT: &str = "type start at one peer when all are ready, then lock; help lists the commands";
 
@@ -381,7 +381,7 @@ impl Ring {
 
     /// Describes a fence for users.
     fn shown_fence(&self, fence: u64) -> String {
-        if self.fence.0 == fence { self.fence.1.clone() } else { format!("fence {fence}") }
+        if self.fence.0 == fence { self.fence.1.clone() } else { format!("fencing token {fence}") }
     }
 
     /// Prints a report. The text for people describes the fence.
@@ -390,7 +390,7 @@ impl Ring {
         if !output.is_human() {
             return output.report(report).await;
         }
-        let plain = format!("fence {fence}");
+        let plain = format!("fencing token {fence}");
         let shown = self.shown_fence(fence);
         output.note(report.describe().replacen(&plain, &shown, 1)).await;
     }
@@ -409,7 +409,7 @@ impl Ring {
         let output = &self.console.output;
         if output.is_human() {
             let text = "the token was lost and has been replaced; the lock is available once the old \
-                        lease has expired";
+                        grant has expired";
             return output.note(text).await;
         }
         let view = self.monitor.view.as_ref().map_or(0, |view| view.number);
@@ -432,7 +432,7 @@ impl Ring {
             gone.for_each(|member| self.announcements.forget(member.name.as_str()));
         } else if view.lease != self.args.lease {
             let text = format!(
-                "this ring uses a lease of {:?}, from the peer that started it; this peer's --lease {:?} has no effect",
+                "this ring uses --lease {:?}, from the peer that started it; this peer's --lease {:?} has no effect",
                 view.lease, self.args.lease
             );
             self.console.output.line(text).await;
@@ -512,9 +512,9 @@ fn ring_order(view: &View) -> Vec<String> {
 fn describe_fence(view: Option<&View>, fence: u64) -> String {
     match view.map(|view| (view.number, tokenring::grant_number(view, fence))) {
         Some((view @ 2.., Some(number))) => {
-            format!("{}, no. {number}: fence {fence}", view_name(view))
+            format!("{}, no. {number}: fencing token {fence}", view_name(view))
         }
-        _ => format!("fence {fence}"),
+        _ => format!("fencing token {fence}"),
     }
 }
 

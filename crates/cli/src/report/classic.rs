@@ -156,7 +156,7 @@ fn ring_status(status: &RingStatus) -> String {
     }
 
     let mut lines = vec![match (status.fence, &status.passed_to) {
-        (Some(fence), _) => format!("you have the lock (fence {fence})"),
+        (Some(fence), _) => format!("you have the lock (fencing token {fence})"),
         _ if status.token => format!("this peer has the token (hop {})", status.hop),
         (_, Some(name)) => format!("this peer passed the token on to {}", escape(name)),
         (_, None) => "this peer has not had the token yet".into(),

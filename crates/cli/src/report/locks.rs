@@ -128,14 +128,18 @@ impl Printable for LockReport {
     fn describe(&self) -> String {
         match self {
             Self::Acquired { fence, waited_ms, .. } => {
-                format!("you have the lock (fence {fence}, waited {})", waited(*waited_ms))
+                format!("you have the lock (fencing token {fence}, waited {})", waited(*waited_ms))
             }
-            Self::Resumed { fence, .. } => format!("you still have the lock (fence {fence})"),
+            Self::Resumed { fence, .. } => {
+                format!("you still have the lock (fencing token {fence})")
+            }
             Self::Detached(hold) => hold.describe("acquired"),
             Self::Renewed(hold) => hold.describe("renewed"),
-            Self::Released { fence, .. } => format!("you released the lock (fence {fence})"),
+            Self::Released { fence, .. } => {
+                format!("you released the lock (fencing token {fence})")
+            }
             Self::Lost { fence, reason, .. } => {
-                format!("you have lost the lock (fence {fence}): {}", escape(reason))
+                format!("you have lost the lock (fencing token {fence}): {}", escape(reason))
             }
             Self::Skipped { job, success, .. } => success.skipped(job),
             Self::Unfinished { job, run, .. } => run.unfinished(job),
@@ -296,7 +300,7 @@ mod tests {
         let json =
             r#"{"event":"acquired","lock":"default","fence":4,"fence_text":"4","waited_ms":12.3}"#;
         assert_eq!(to_json(&acquired), json);
-        assert_eq!(acquired.describe(), "you have the lock (fence 4, waited 12 ms)");
+        assert_eq!(acquired.describe(), "you have the lock (fencing token 4, waited 12 ms)");
 
         let released = LockReport::Released { lock: lock(), fence: 4 };
         assert_eq!(
@@ -307,6 +311,6 @@ mod tests {
         let lost = LockReport::Lost { lock: lock(), fence: 4, reason: "why".into() };
         let json = r#"{"event":"lost","lock":"default","fence":4,"fence_text":"4","reason":"why"}"#;
         assert_eq!(to_json(&lost), json);
-        assert_eq!(lost.describe(), "you have lost the lock (fence 4): why");
+        assert_eq!(lost.describe(), "you have lost the lock (fencing token 4): why");
     }
 }

@@ -198,7 +198,7 @@ fn machines(Page { snapshot, labels, .. }: &Page) -> Table {
         let role = match node.role {
             Role::Member => "member",
             Role::Observer => "observer",
-            Role::Outside => "outside",
+            Role::Outside => "not a member",
         };
         let address = node.address.as_deref().map(sanitize).unwrap_or_default();
         let locks = list(held.get(node.name.as_str()).into_iter().flatten().copied());

@@ -30,13 +30,13 @@ fn typed_ahead_lines_are_kept() {
         ("next peer name: ", "p1\r"),
         ("> ", "start\r"),
         ("the ring is p1 → p1", "lock\r"),
-        ("you have the lock (fence 1", "lock\runlock\runlock\r"),
+        ("you have the lock (fencing token 1", "lock\runlock\runlock\r"),
         ("you do not have the lock", "quit\r"),
     ];
     let shown = converse(&dir, "tokenring", &keys, 0);
     for text in [
         "is not in machines.txt, which lists p1",
-        "(fence 1); unlock releases it",
+        "(fencing token 1); unlock releases it",
         "you released the lock",
     ] {
         assert_contains(&shown, text);
@@ -110,9 +110,9 @@ fn python_sessions_work_unchanged() {
         ("next peer name: ", "n2\r"),
         ("type start at one peer", "start\r"),
         ("the ring is n1", "lock\r"),
-        ("you have the lock (fence 1", "unlock\r"),
+        ("you have the lock (fencing token 1", "unlock\r"),
         ("you released the lock", "?\r"),
-        ("fence: the number of a grant", "exit\r"),
+        ("fencing token: the number of a grant", "exit\r"),
     ];
     let shown = converse(&dir, "tokenring", &keys, 0);
     assert_contains(&shown, "machines.txt lists n1, n2");

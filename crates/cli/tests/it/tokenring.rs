@@ -256,8 +256,9 @@ fn restarted_majority_is_led_to_force() {
 fn output_is_in_sentences() {
     let (dir, _) = Dir::listing(["p1"]);
     let ended = dir.start("tokenring").pipe("p1\np1\nstart\nlock\nunlock\n");
-    let ended =
-        ended.prints(0, "the ring is p1 → p1").prints(0, "you have the lock (fence 1, waited ");
+    let ended = ended
+        .prints(0, "the ring is p1 → p1")
+        .prints(0, "you have the lock (fencing token 1, waited ");
     assert!(!ended.stdout.contains('\x1b') && !ended.stdout.contains("> "), "{}", ended.stdout);
 }
 
