@@ -58,7 +58,7 @@ impl Peers {
             let example = if path.extension().is_some_and(|extension| extension == "json") {
                 r#"such as [{"name": "p1", "host": "127.0.0.1", "port": 7001}, …]"#
             } else {
-                "with one line per node, such as p1 127.0.0.1 7001"
+                "with lines such as p1 127.0.0.1 7001"
             };
             return Err(Usage(format!(
                 "{file} does not exist; create it, {example}, or name another file"
@@ -110,7 +110,7 @@ impl Peers {
             return Ok(());
         }
         Err(Usage(format!(
-            "{file} lists {count} nodes, but a group can have at most {MEMBERS_MAX} members; remove some lines"
+            "{file} has {count} entries, but a group can have at most {MEMBERS_MAX} members; remove some lines"
         )))
     }
 }
@@ -230,14 +230,14 @@ fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
         };
 
         if other.name == name {
-            let reason = format!("the name {name} is used twice; every node needs its own");
+            let reason = format!("the name {name} is used twice; every entry needs its own");
             return Err(Mistake::new(name_at, reason));
         }
 
         let mut reason = format!("{address} is already the address of {}", other.name);
         if address.port == DEFAULT_PORT {
             let hint = format!("write {name} {} 7002", address.host);
-            reason = format!("{reason}; without a port, a node has port {DEFAULT_PORT}; {hint}");
+            reason = format!("{reason}; without a port, an entry has port {DEFAULT_PORT}; {hint}");
         }
         return Err(Mistake::new(address_at, reason));
     }

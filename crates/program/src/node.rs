@@ -79,10 +79,10 @@ impl Context {
         let leaving = node.leave_until(sleep_until(limit.end_of(StopStep::Leave)));
         let leaving = self.explain_wait("leaving…", leaving);
         let is_saved = timeout_at(limit.end_of(StopStep::Save), leaving).await.is_ok();
-        anyhow::ensure!(is_saved, "the node has not saved its state in time; check the disk");
+        anyhow::ensure!(is_saved, "the state was not saved in time; check the disk");
 
         if let Some(failure) = node.failure() {
-            anyhow::bail!("the node has stopped: {failure}");
+            anyhow::bail!("cannot continue: {failure}");
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ const REPLACED_FILES: [&str; 7] = [
 pub enum StorageError {
     /// Another process uses the directory.
     #[error(
-        "another process uses the data directory {}; stop that process, or give this node its own directory", dir.display()
+        "another process uses the data directory {}; stop that process, or give this one its own directory", dir.display()
     )]
     InUse {
         /// The directory.
@@ -80,7 +80,7 @@ pub enum StorageError {
     },
     /// The directory belongs to another node.
     #[error(
-        "the data directory {} belongs to the node {owner}, not to {node}; give each node its own directory", dir.display()
+        "the data directory {} belongs to {owner}, not to {node}; give each its own directory", dir.display()
     )]
     OtherNode {
         /// The directory.
@@ -93,8 +93,8 @@ pub enum StorageError {
     /// The directory contains durable messages, but the node is not [durable](crate::Builder::durable). It
     /// would lose them.
     #[error(
-        "the data directory {} contains durable messages, but this node is not durable; make it durable again. \
-         Only if this node may lose them, delete the files order-*.log", dir.display()
+        "the data directory {} contains durable messages, but this process is not durable; make it durable again. \
+         Only if it may lose them, delete the files order-*.log", dir.display()
     )]
     HasLog {
         /// The directory.
@@ -114,8 +114,8 @@ pub enum StorageError {
     },
     /// The record or the holds are damaged.
     #[error(
-        "{} is damaged ({reason}); move the data directory away and restart, and this node joins its group as a \
-         new member, if other members run. Do not restore an older copy, because it lacks what the node has agreed to since",
+        "{} is damaged ({reason}); move the data directory away and restart, to join the group as a \
+         new member, if other members run. Do not restore an older copy, because it lacks what this member has agreed to since",
         path.display()
     )]
     Damaged {
@@ -127,7 +127,7 @@ pub enum StorageError {
     /// The log of durable messages is damaged.
     #[error(
         "{} is damaged ({reason}); move all files order-*.log out of the data directory, keep the rest, and \
-         restart: this node then fetches the messages from the other members. If more than half of the members \
+         restart: this member then fetches the messages from the other members. If more than half of the members \
          have to do so at the same time, messages may be lost, and the group reports which",
         path.display()
     )]
@@ -514,7 +514,7 @@ fn set_damaged_aside(path: &Path, what: &str, reason: &str) -> Result<()> {
 
     let aside = aside.display();
     tracing::warn!(
-        "{what} are damaged ({reason}); moved them to {aside}, and fetching those of other nodes"
+        "{what} are damaged ({reason}); moved them to {aside}, and fetching them from the group"
     );
     Ok(())
 }

@@ -26,7 +26,7 @@ fn data_dir_belongs_to_one_node() {
     refused(&dir, "multicast p2 --no-generate --data-dir of/p1", 2, in_use);
     // SIGKILL leaves all files as they are.
     first.kill();
-    let foreign = "the data directory of/p1 belongs to the node p1, not to p2";
+    let foreign = "the data directory of/p1 belongs to p1, not to p2";
     refused(&dir, &tokenring("p2", "of/p1"), 2, foreign);
     dir.start_node(&tokenring("p1", "of/p1")).pipe("").ok();
 }

@@ -86,7 +86,7 @@ fn damaged_log_is_refused() {
         thread::sleep(ms(50));
     }
     node.kill();
-    let reason = "contains durable messages, but this node is not durable";
+    let reason = "contains durable messages, but this process is not durable";
     dir.run("multicast p1 --no-generate --data-dir of/p1").reports(2, reason);
 
     damage_log(&dir, "p1", |_| 20);

@@ -8,8 +8,8 @@ fn malformed_machines_files_are_explained() {
     let dir = Dir::new();
     let long = format!("{} h", "n".repeat(65));
     for (text, reason) in [
-        ("", "machines.txt:1:1: the file lists no peers"),
-        ("# nobody\n", "machines.txt:1:1: the file lists no peers"),
+        ("", "machines.txt:1:1: the file lists no addresses"),
+        ("# nobody\n", "machines.txt:1:1: the file lists no addresses"),
         ("p1\n", "machines.txt:1:3: the host of p1 is missing"),
         ("p1 h 1\np2 h 2 3\n", "machines.txt:2:8: unexpected \"3\""),
         ("p1 h port\n", "machines.txt:1:6: \"port\" is not a port"),
@@ -29,7 +29,7 @@ fn malformed_machines_files_are_explained() {
     }
     let many: Vec<String> = (1..=65).map(|n| format!("p{n} 127.0.0.1 {n}\n")).collect();
     dir.write("machines.txt", many.concat());
-    dir.run("tokenring").is_refused("lists 65 peers, but a group can have at most 64");
+    dir.run("tokenring").is_refused("has 65 entries, but a group can have at most 64");
     dir.write("machines.txt", b"p1 h 1\np2 \xff 2\n");
     dir.run("tokenring").is_refused("machines.txt:2:4: this is not UTF-8");
     dir.write("machines.txt", b"\xff\xfep\x001\x00");
@@ -40,10 +40,10 @@ fn malformed_machines_files_are_explained() {
 fn malformed_peers_files_are_explained() {
     let dir = Dir::new();
     for (text, reason) in [
-        ("", "peers.json:1:1: the file lists no peers"),
+        ("", "peers.json:1:1: the file lists no addresses"),
         ("{\n\"p1\": \"h:1\",\n", "peers.json:3:1: this is not JSON"),
         ("7", "peers.json:1:2: the host of 7 is missing"),
-        ("[]", "peers.json:1:1: the file lists no peers"),
+        ("[]", "peers.json:1:1: the file lists no addresses"),
         ("[{\"name\":\"p1\",\"host\":\"h\"}]", "peers.json:1:2: \"port\" is missing"),
         (
             "[{\"name\":\"p1\",\"host\":\"h\",\"port\":\"x\"}]",
@@ -103,7 +103,7 @@ fn all_programs_read_all_formats() {
 fn unreadable_files_are_named() {
     let dir = Dir::new();
     dir.run("tokenring")
-        .is_refused("machines.txt does not exist; create it, with one line per peer");
+        .is_refused("machines.txt does not exist; create it, with lines such as p1");
     dir.run("gossip --machines x/y.txt").is_refused("x/y.txt does not exist; ");
     dir.run("multicast --peers .").is_refused("cannot read .: ");
 }

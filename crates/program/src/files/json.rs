@@ -54,12 +54,12 @@ fn peers(json: &str) -> Parsed<'_, Vec<Peer>> {
     let entries: Parsed<'_, Vec<_>> = match shape(list)? {
         Shape::List(items) => items.into_iter().map(list_entry).collect(),
         Shape::Object(fields) => fields.into_iter().map(map_entry).collect(),
-        _ => Err(wrong(list, format!("this is not a list of nodes; {SHAPES}"))),
+        _ => Err(wrong(list, format!("this is not a list of addresses; {SHAPES}"))),
     };
 
     let peers = without_duplicates(entries?)?;
     if peers.is_empty() {
-        return Err(wrong(whole, format!("the file lists no nodes; {SHAPES}")));
+        return Err(wrong(whole, format!("the file lists no addresses; {SHAPES}")));
     }
     Ok(peers)
 }
@@ -84,7 +84,7 @@ fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
         (None, []) => Ok(whole),
         (None, [(_, first), ..]) => {
             let keys: Vec<&str> = lists.iter().map(|(key, _)| key.as_str()).collect();
-            let text = "could each be the list of nodes; call the right one \"peers\"";
+            let text = "could each be the list of addresses; call the right one \"peers\"";
             Err(wrong(first, format!("{} {text}", keys.join(", "))))
         }
     }
@@ -124,7 +124,7 @@ fn list_entry(item: &RawValue) -> Parsed<'_, Entry<'_>> {
             [name, host, port] => (Some(name), host, Some(port)),
             [host, port] if parse_port(unquoted(port)).is_ok() => (None, host, Some(port)),
             [name, host] => (Some(name), host, None),
-            _ => return Err(wrong(item, format!("this is not a node; {SHAPES}"))),
+            _ => return Err(wrong(item, format!("this is not a valid entry; {SHAPES}"))),
         },
         Shape::Object(fields) => match (parts(&fields)?, &*fields) {
             (Parts { name, host: Some(host), port }, _) => (name, host, port),
@@ -352,8 +352,8 @@ mod tests {
         for (text, line, column, reason) in [
             ("[", 1, 1, "not JSON"),
             ("{\"p1\": \"h:1\"}\n x", 2, 2, "not JSON"),
-            ("7", 1, 1, "not a list of nodes"),
-            (" \"p1\"", 1, 2, "not a list of nodes"),
+            ("7", 1, 1, "not a list of addresses"),
+            (" \"p1\"", 1, 2, "not a list of addresses"),
             ("{\"p1\": \"h:1\"\n \"p2\" 3}", 2, 7, "not JSON"),
             ("{\"a\": [\"h:1\"], \"b\": [\"h:2\"]}", 1, 7, "call the right one \"peers\""),
             ("{\"p1\": \"h:1\", \"more\": [\"h:2\"]}", 1, 23, "the address of more must be"),
@@ -362,8 +362,8 @@ mod tests {
             ("{'p1': 'h:7001', 'p2': ‘h:7002\n}", 1, 24, "closing quote is missing"),
             ("{\"p1\": \"h:7001\n}", 1, 14, "not JSON"),
             ("{\"p1\": \"ä", 1, 9, "not JSON"),
-            ("[]", 1, 1, "lists no nodes"),
-            ("{}", 1, 1, "lists no nodes"),
+            ("[]", 1, 1, "lists no addresses"),
+            ("{}", 1, 1, "lists no addresses"),
             ("[7]", 1, 2, "not an object with"),
             ("[{\"name\": \"p1\", \"host\": \"h\"}]", 1, 2, "\"port\" is missing"),
             ("[{\"name\": \"p1\", \"port\": 1}]", 1, 2, "\"host\" is missing"),

@@ -48,7 +48,7 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
     let lines = &lines[usize::from(begins_with_title(&lines))..];
     let (header, lines) = split_header(&lines[caption_lines(lines)..], own);
     if lines.is_empty() {
-        let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
+        let reason = "the file lists no addresses; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
         return Err(ParseError::at(text, 0, reason));
     }
@@ -463,9 +463,9 @@ mod tests {
     #[test]
     fn errors_have_position_and_reason() {
         for (text, line, column, reason) in [
-            ("", 1, 1, "lists no nodes"),
-            ("# nobody\n\n", 1, 1, "lists no nodes"),
-            ("name,host,port\n", 1, 1, "lists no nodes"),
+            ("", 1, 1, "lists no addresses"),
+            ("# nobody\n\n", 1, 1, "lists no addresses"),
+            ("name,host,port\n", 1, 1, "lists no addresses"),
             ("p1", 1, 3, "the host of p1 is missing"),
             ("p1 h\np2   # later\n", 2, 3, "the host of p2 is missing"),
             ("p1 h 7001 7", 1, 11, "unexpected"),
@@ -492,7 +492,7 @@ mod tests {
             ("p1 a\np1 b", 2, 1, "the name p1 is used twice"),
             ("p1 a 1\n  p2 a:1", 2, 6, "a:1 is already the address of p1"),
             ("p1 A\np2 a.", 2, 4, "is already the address of p1"),
-            ("p1 A\np2 A", 2, 4, "without a port, a node has port 7464; write p2 a 7002"),
+            ("p1 A\np2 A", 2, 4, "without a port, an entry has port 7464; write p2 a 7002"),
             ("p1 [::1]\np2 [0::1]:7464", 2, 4, "is already the address of p1"),
             ("ä h 1\nö ß", 2, 3, "xn--"),
         ] {

@@ -7,7 +7,7 @@ use roundelay::{Event, Events};
 use std::ops::ControlFlow;
 
 const STOPPED: &str =
-    "the node stopped unexpectedly; this is a bug in roundelay. Restart the program";
+    "the network thread stopped unexpectedly; this is a bug in roundelay. Restart the program";
 
 /// A program that runs a node. The event loop calls one handler at a time.
 #[expect(async_fn_in_trait, reason = "programs run on one thread, so no future needs `Send`")]

@@ -96,7 +96,7 @@ impl Tls {
             };
 
             if !problem.is_empty() && problem != reported {
-                tracing::warn!("{problem}; the node keeps using its previous credentials");
+                tracing::warn!("{problem}; still using the previous credentials");
             }
             reported = problem;
         }

@@ -67,7 +67,7 @@ impl<S: Store> Work for Batching<S> {
         match &written {
             Ok(()) if self.has_failed => tracing::info!("saved {}", S::CONTENT),
             Err(error) if is_last => {
-                tracing::warn!("cannot save {} before the node stops: {error}", S::CONTENT);
+                tracing::warn!("cannot save {} before stopping: {error}", S::CONTENT);
             }
             Err(error) if !self.has_failed => {
                 tracing::warn!("cannot save {}: {error}; trying again every second", S::CONTENT);

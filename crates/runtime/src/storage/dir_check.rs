@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 /// How often a thread checks whether the data directory is still there.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-const REMEDY: &str = "move them back if you can, and restart the node. Without the whole directory, it joins its group as a new member";
+const REMEDY: &str = "move them back if you can, and restart the program. Without the whole directory, it joins its group as a new member";
 
 /// The identity of the files that a node has opened.
 #[derive(Clone)]
@@ -70,9 +70,7 @@ impl DirCheck {
                 None => return Ok(()),
             };
 
-        let text = format!(
-            "its files were moved or deleted while the node was running ({lost}); {REMEDY}"
-        );
+        let text = format!("its files were moved or deleted while in use ({lost}); {REMEDY}");
         let source = io::Error::new(io::ErrorKind::NotFound, text);
         Err(StorageError::Io { action: "use the data directory", path: self.dir.clone(), source })
     }

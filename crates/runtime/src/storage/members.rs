@@ -85,7 +85,7 @@ fn read<T>(path: &Path, expected: &str, parse: fn(&str) -> Option<T>) -> Vec<T> 
     if let Err(error) = read
         && error.kind() != io::ErrorKind::NotFound
     {
-        tracing::warn!(%error, "cannot read {path}; the node starts without it");
+        tracing::warn!(%error, "cannot read {path}; starting without it");
     }
 
     let (items, skipped) = parse_lines(&bytes, parse);

@@ -72,7 +72,7 @@ impl<T: Send + 'static, W: Fn(&T) -> io::Result<()> + Send + 'static> Work for S
             Ok(()) if has_failed => tracing::info!("saved {what}"),
             Ok(()) => {}
             Err(error) if is_last => {
-                tracing::warn!(%error, "cannot save {what} before the node stops");
+                tracing::warn!(%error, "cannot save {what} before stopping");
             }
             Err(error) => {
                 if !has_failed {

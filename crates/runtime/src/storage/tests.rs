@@ -283,7 +283,7 @@ fn directory_keeps_its_record() {
 
     drop(storage);
     let other = Storage::open(&dir, &name("p2")).unwrap_err().to_string();
-    assert!(other.contains("belongs to the node p1, not to p2"), "{other}");
+    assert!(other.contains("belongs to p1, not to p2"), "{other}");
 
     // An incomplete file has no effect.
     fs::write(dir.join(UNFINISHED), "half").unwrap();

@@ -138,7 +138,7 @@ async fn lost_data_directory_stops_node() {
 
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains(dir.to_str().unwrap()), "{failure}");
-        assert!(failure.contains("restart the node"), "{failure}");
+        assert!(failure.contains("restart the program"), "{failure}");
 
         // The node may have written a file before it noticed the loss.
         node.leave().await;

@@ -53,7 +53,7 @@ fn doctor_names_each_problem() {
     // The agent stops one or two seconds later, so on a slow machine the doctor may come too late.
     fs::rename(group.dir.join("web1"), group.dir.join("away")).unwrap();
     let (_, failed) = examine(&group);
-    let error = "web1: its files were moved or deleted while the node was running (view.redb); move them back";
+    let error = "web1: its files were moved or deleted while in use (view.redb); move them back";
     group[0].finish().reports(1, error);
     if let Some([_, text]) = failed.iter().find(|[check, _]| check == "disk") {
         assert_contains(text, &format!("cannot write to {error}"));
