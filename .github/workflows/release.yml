@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+# Two runs for one tag must not publish at the same time.
+concurrency: release-${{ github.ref }}
+
 defaults:
   run:
     shell: bash # with pipefail
@@ -19,6 +22,8 @@ env:
 jobs:
   build:
     strategy:
+      # After a failure, only that build has to run again.
+      fail-fast: false
       matrix:
         target:
           - x86_64-unknown-linux-gnu
@@ -71,6 +76,7 @@ jobs:
             target/dist/*.whl
             target/dist/*.deb
           if-no-files-found: error
+          overwrite: true
 
   release:
     needs: build
@@ -93,7 +99,7 @@ jobs:
       - name: Publish the release
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$TAG" --verify-tag --title "$TAG" --notes-file target/notes.md target/dist/*
+        run: packaging/publish-release.sh "$TAG" target/notes.md target/dist/*
 
   crates:
     if: vars.PUBLISH_CRATES == 'true'
@@ -122,15 +128,14 @@ jobs:
     timeout-minutes: 15
     environment: wheels
     permissions:
+      contents: read
       id-token: write
     steps:
-      - uses: actions/download-artifact@v7
-        with:
-          pattern: dist-*
-          merge-multiple: true
-          path: target/dist
-      - name: Select the wheels
-        run: mkdir dist && cp target/dist/*.whl dist
+      # The wheels of a repeated build may differ from those in SHA256SUMS.
+      - name: Download the wheels of the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release download "$TAG" --repo "$REPOSITORY" --pattern '*.whl' --dir dist
       - uses: pypa/gh-action-pypi-publish@release/v1
         with:
           skip-existing: true
