@@ -46,6 +46,7 @@ impl Lane {
     pub fn of(message: &Message) -> Self {
         match message {
             Message::Order(message) => Self::of_order(&message.body),
+            Message::OrderBlock(_) => Self::Order,
             // Liveness probes must not wait behind rumors.
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent

@@ -20,6 +20,7 @@
 //! `invariants.rs` states what holds after every input.
 
 mod acks;
+mod block;
 mod catch_up;
 mod clocks;
 mod cut;
@@ -51,6 +52,7 @@ mod types;
 mod views;
 mod window;
 
+pub use block::Block;
 pub use state::Multicast;
 pub(crate) use types::lead_max;
 pub use types::{
@@ -58,3 +60,4 @@ pub use types::{
     LogEntry, Message, Pace, PendingSend, Refusal, Report, SNAPSHOT_BYTES_MAX, Status, Ticket,
     Timer, Waiting,
 };
+pub use window::Room;

@@ -255,6 +255,14 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         self.effects.extend(effects);
     }
 
+    /// Calls `join` for each pair of neighboring effects, and drops the later one if that returns true.
+    pub(crate) fn join_effects(
+        &mut self,
+        join: impl Fn(&mut EffectOf<P>, &mut EffectOf<P>) -> bool,
+    ) {
+        self.effects.dedup_by(|later, earlier| join(earlier, later));
+    }
+
     /// Lets `child` handle `input`, and converts its effects into effects of this protocol. `report`
     /// converts its events, or keeps them for this protocol to act on. `scratch` is empty before and after.
     pub fn drive<C: Protocol>(

@@ -34,6 +34,7 @@ mod tests;
 
 pub(crate) use departure::{Exit, Progress};
 pub use departure::{HAND_OVER_TIMEOUT, LEAVE_PATIENCE};
+pub(crate) use fleet::Fleet;
 pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;

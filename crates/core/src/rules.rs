@@ -70,7 +70,7 @@ pub const KEPT_ORDER: u8 = 9;
 /// The first rules under which a member reports that its disk is slow (V15).
 pub(crate) const DISK_REPORTS: u8 = 9;
 
-/// The first rules under which a rumor can be a block of several messages.
+/// The first rules under which rumors and ordered messages travel in blocks.
 pub const BLOCKS: u8 = 9;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.

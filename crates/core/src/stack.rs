@@ -7,6 +7,7 @@
 //! Real nodes, the simulator and the model checker all run a [`Stack`]. Later versions add
 //! protocols to it, so its enums are `#[non_exhaustive]`.
 
+mod blocks;
 mod disk;
 mod group;
 mod progress;
@@ -113,6 +114,8 @@ pub struct Stack {
     /// The own rumors of a hand-over that no staying neighbour has confirmed (K8).
     owed_rumors: Range<u64>,
     leaving: bool,
+    /// Whether the driver has shown that it knows blocks. The drivers and recordings of earlier versions do not.
+    sends_blocks: bool,
 }
 
 impl Stack {
@@ -141,6 +144,7 @@ impl Stack {
             values: None,
             owed_rumors: 0..0,
             leaving: false,
+            sends_blocks: false,
         }
     }
 
@@ -253,6 +257,12 @@ impl Stack {
     /// Returns the newest plan that this node knows.
     pub fn plan(&self) -> Option<&Arc<Plan>> {
         self.role.as_ref()?.roles.machine.plan()
+    }
+
+    /// Returns whether gossip takes one of the instances in the [plan](Self::plan) for alive.
+    pub fn knows_running_member(&self) -> bool {
+        let known = self.plan().zip(self.gossip());
+        known.is_some_and(|(plan, gossip)| roles::Fleet(gossip).has_running_member(plan))
     }
 
     /// Returns whether this node is an observer, whose clients have to use a member.
@@ -377,6 +387,9 @@ impl Protocol for Stack {
             self.show_view_to_values(cx);
         }
 
+        if self.sends_blocks {
+            cx.join_effects(blocks::join);
+        }
         if cx.checks_invariants() {
             self.check_invariants(cx.now());
         }
@@ -448,6 +461,9 @@ impl Stack {
             }
             Message::Order(message) if let Some(group) = &mut self.group => {
                 group.on_order_message(from, message, cx);
+            }
+            Message::OrderBlock(block) if let Some(group) = &mut self.group => {
+                group.on_order_block(from, block, cx);
             }
             Message::Jobs(message) if let Some(group) = &mut self.group => {
                 group.on_jobs_message(from, message, cx);
@@ -532,6 +548,7 @@ impl Stack {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
             (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
+            (Command::SendAll(sends), _) => self.on_sends(sends, cx),
             (Command::HasDisk, _) => self.on_disk_found(cx),
             (Command::DiskTested(took), _) => self.on_disk_tested(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),

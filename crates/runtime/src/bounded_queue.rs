@@ -127,6 +127,11 @@ impl<T> Receiver<T> {
         self.taken.pop_front()
     }
 
+    /// Returns how many further items have arrived together with the last one.
+    pub(crate) fn taken(&self) -> usize {
+        self.taken.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.taken.is_empty() && lock(&self.shared.state).items.is_empty()
     }

@@ -80,11 +80,7 @@ impl Counters {
     }
 
     pub(crate) fn count(&self, message: &Message, recipients: u64) {
-        let copies = match message {
-            Message::Gossip(message) => message.block().map_or(1, gossip::Rumor::count),
-            _ => 1,
-        };
-
+        let copies = message.count() as u64;
         let counter = self.counter_of(message);
         // Only the driver writes, so this needs no atomic addition.
         counter.store(counter.load(Relaxed) + copies * recipients, Relaxed);
@@ -102,6 +98,7 @@ impl Counters {
             Message::Jobs(_) | Message::Scheduler(_) | Message::Holders(_) | Message::Holds(_) => {
                 &self.lock
             }
+            Message::OrderBlock(_) => &self.order_data,
             Message::Order(message) => match &message.body {
                 multicast::Body::Data { .. } => &self.order_data,
                 multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => {

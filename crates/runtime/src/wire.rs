@@ -3,6 +3,7 @@
 //! Decoded messages are well-formed: names, positions and views are valid, and lists are within their limits. The core
 //! ignores messages that are well-formed but impossible.
 
+mod blocks;
 mod cache;
 mod decode;
 mod elements;

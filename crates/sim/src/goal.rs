@@ -110,8 +110,8 @@ pub(crate) struct Goals {
     unsent: BTreeSet<(Instance, u64)>,
     /// Whether any member has accepted a totally ordered message from its application.
     has_messages: bool,
-    /// Whether the current step asks to send such a message, and has not refused it.
-    is_sending: bool,
+    /// How many such messages the current step asks to send, and has not refused.
+    sending: usize,
     /// The last position that each instance has delivered.
     delivered: BTreeMap<Instance, u64>,
     received: BTreeMap<Instance, BTreeMap<Origin, Received>>,

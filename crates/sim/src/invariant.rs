@@ -63,7 +63,7 @@ use bytes::Bytes;
 use roundelay_core::{
     gossip::{self, Origin, Topic},
     id::{InstanceId, NodeId},
-    multicast::LogEntry,
+    multicast::{self, LogEntry},
     protocol::{Effect, EffectOf, Input, InputOf, To},
     stack::{self, Stack},
     time::Time,
@@ -86,6 +86,30 @@ pub(crate) enum Seen<'a> {
 }
 
 impl<'a> Seen<'a> {
+    /// Shows this to `see`. Ordered messages that come or go together are shown one by one.
+    pub(crate) fn singly<E>(self, mut see: impl FnMut(Seen<'_>) -> Result<(), E>) -> Result<(), E> {
+        let split =
+            |block: &multicast::Block| block.clone().into_messages().map(stack::Message::Order);
+
+        match self {
+            Self::Input(Input::Command(stack::Command::SendAll(sends))) => {
+                sends.iter().cloned().try_for_each(|(ticket, payload)| {
+                    let send = multicast::Command::Send { ticket, payload };
+                    see(Seen::Input(&Input::Command(stack::Command::Order(send))))
+                })
+            }
+            Self::Input(&Input::Message {
+                from,
+                message: stack::Message::OrderBlock(ref block),
+            }) => split(block)
+                .try_for_each(|message| see(Seen::Input(&Input::Message { from, message }))),
+            Self::Sent(to, stack::Message::OrderBlock(block)) => {
+                split(block).try_for_each(|message| see(Seen::Sent(to, &message)))
+            }
+            _ => see(self),
+        }
+    }
+
     /// Returns `None` for effects on which no property depends. Timers and heartbeats alone are
     /// half of all effects.
     pub(crate) fn of(effect: &'a EffectOf<Stack>) -> Option<Self> {
@@ -310,8 +334,10 @@ impl Invariants {
     }
 
     fn see(&mut self, who: Instance, time: Time, seen: Seen<'_>) -> Result<(), Violation> {
-        self.facts.see(who, seen);
-        let checked = self.table.check(who, seen, &self.facts);
+        let checked = seen.singly(|seen| {
+            self.facts.see(who, seen);
+            self.table.check(who, seen, &self.facts)
+        });
         checked.map_err(|(invariant, source, what)| Violation {
             invariant,
             source,

@@ -39,8 +39,12 @@ impl Meter {
             self.allowances.insert(node, Allowance { unread, members });
         }
         self.unmeasured += 1;
-        let sends =
-            matches!(step.input, Input::Command(stack::Command::Order(Command::Send { .. })));
+        let sends = matches!(
+            step.input,
+            Input::Command(
+                stack::Command::Order(Command::Send { .. }) | stack::Command::SendAll(_)
+            )
+        );
         if self.unmeasured < MEASURE_EVERY && !sends {
             return Ok(());
         }

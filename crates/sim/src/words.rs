@@ -98,6 +98,11 @@ impl Wording<'_> {
             stack::Command::Order(multicast::Command::Send { ticket, payload }) => {
                 format!("send #{ticket} {}", quoted(payload))
             }
+            stack::Command::SendAll(sends) => {
+                let sends =
+                    sends.iter().map(|(ticket, text)| format!("#{ticket} {}", quoted(text)));
+                format!("send {}", sends.collect::<Vec<_>>().join(", "))
+            }
             stack::Command::Order(multicast::Command::Read { bytes }) => format!("read {bytes} B"),
             stack::Command::Order(multicast::Command::Snapshot { position, state }) => {
                 let state = state.as_ref().map_or("none".into(), quoted);

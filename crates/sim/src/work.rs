@@ -28,7 +28,7 @@ pub enum Task {
     LockUntil(LockName, Access, Duration),
     /// Run a job for this long if it is due, or pause it for that time. The duration also selects which.
     Job(Duration),
-    /// Send a totally ordered message of this size.
+    /// Send a totally ordered message of this size. Short ones sometimes follow it in the same batch.
     Send(usize),
     /// Publish a rumor of this size. Some small ones are blocks of several messages.
     Publish(usize),
@@ -207,9 +207,7 @@ impl Application {
                 return agenda.push((after + until, unlock(lock, ticket)));
             }
             Task::Job(work) => self.cron.call(ticket, self.now + after, work),
-            Task::Send(bytes) => {
-                Command::Order(multicast::Command::Send { ticket, payload: self.text(bytes) })
-            }
+            Task::Send(bytes) => self.send(after, bytes),
             Task::Set { topic, bytes, time_ms } => {
                 let mut stamp = gossip::Stamp::default();
                 stamp.time_ms = time_ms;
@@ -230,6 +228,22 @@ impl Application {
             }
         };
         agenda.push((after, command));
+    }
+
+    /// Returns a message, or rarely a batch of any length. The time of the task decides.
+    fn send(&self, after: Duration, bytes: usize) -> Command {
+        let ticket = self.tickets;
+        let payload = self.text(bytes);
+
+        let [length, halvings, ..] = hash64(format!("{ticket} {after:?}").as_bytes()).to_be_bytes();
+        let further = (2 * u64::from(length)).unbounded_shr(halvings.into());
+        if further == 0 {
+            return Command::Order(multicast::Command::Send { ticket, payload });
+        }
+
+        let short =
+            |index| (index << 32 | ticket, format!("{}-{ticket}.{index}", self.name).into());
+        Command::SendAll([(ticket, payload)].into_iter().chain((1..=further).map(short)).collect())
     }
 
     /// Returns the state that an application reports for a position of the total order. Each

@@ -2,11 +2,12 @@
 
 use super::user::{Answer, User, index_of};
 use crate::{
-    fleet::{Setup, Storage},
+    fleet::{Setup, Storage, calls},
     judge::{Excuse, Fact, Judge},
     millis, secs, trace,
 };
-use roundelay_client::{Error, Event};
+use futures_util::stream;
+use roundelay_client::{Error, Event, api::v1};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
@@ -60,6 +61,10 @@ impl Order {
 
     /// Sends a few new messages, and repeats a recent one of any machine with its id.
     pub(super) async fn send(&self, user: &mut User) {
+        if user.dice.one_in(12) {
+            return self.send_batch(user).await;
+        }
+
         for _ in 0..=user.dice.below(3) {
             self.send_new(user).await;
         }
@@ -75,17 +80,47 @@ impl Order {
 
     /// Returns the position of a new message, if it is confirmed.
     pub(super) async fn send_new(&self, user: &mut User) -> Option<u64> {
+        let index = self.begin(user.dice.one_in(2));
+        self.attempt(user, index).await
+    }
+
+    /// Sends several messages together, as a pipe does. Most batches are short, and some exceed one block.
+    async fn send_batch(&self, user: &mut User) {
+        let count = 2 + (user.dice.below(300) >> user.dice.below(9));
+        let indexes: Vec<_> = (0..count).map(|_| self.begin(false)).collect();
+
+        let answered = timeout(secs(8), self.send_all(&indexes)).await;
+        trace::note(format!("send {count} from {} on: {answered:?}", indexes[0]));
+    }
+
+    async fn send_all(&self, indexes: &[usize]) -> anyhow::Result<()> {
+        let payloads = indexes.iter().map(|index| index.to_string().into()).collect();
+        let batch = v1::SendBatch { payloads, ..<_>::default() };
+        let mut answers = calls().await?.send_stream(stream::iter([batch])).await?.into_inner();
+
+        let mut unanswered = indexes.iter();
+        while let Some(answer) = answers.message().await? {
+            for (position, &index) in answer.positions.into_iter().zip(&mut unanswered) {
+                self.note_answer(index, Answer::Confirmed(trace::now()));
+                self.check_position(index, position);
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes a new message, and returns its index.
+    fn begin(&self, has_id: bool) -> usize {
         let index = self.messages.borrow().len();
         self.messages.borrow_mut().push(Message {
             sent: trace::now(),
             members: self.judge.healthy_members(),
-            has_id: user.dice.one_in(2),
+            has_id,
             is_repeated: false,
             answer: Answer::Unknown,
             position: None,
             is_missed: false,
         });
-        self.attempt(user, index).await
+        index
     }
 
     /// Reads all messages, until the stream fails.

@@ -163,10 +163,7 @@ impl Store {
 
             let is_held = self.unnamed.remove(origin).is_some();
             for retained in stream.user_rumors() {
-                self.retained -= retained.rumor.count() as usize;
-                self.retained_blocks -= 1;
-                self.retained_bytes -= cost(&retained.rumor);
-                self.reserve.note_dropped(&retained.rumor);
+                self.note_dropped(&retained.rumor);
                 if is_held {
                     self.held_bytes -= cost(&retained.rumor);
                 }

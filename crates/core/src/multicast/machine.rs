@@ -1,12 +1,14 @@
 //! Routes each input to the handler for it.
 
 use super::{
+    block::Block,
     catch_up::{ANNOUNCEMENT, Part},
     state::{Cx, Membership, Multicast, Order},
     stream::Fragment,
     types::{
         Body, Command, Config, Cut, Delivery, Event, Message, Pace, PendingSend, Report, Timer,
     },
+    window::Room,
 };
 use crate::{
     id::NodeId,
@@ -90,6 +92,23 @@ impl Multicast {
     }
 
     // ---- Messages ----
+
+    /// Handles the messages of a block, and then looks once for those that can be delivered.
+    pub(crate) fn on_block(&mut self, from: NodeId, block: Block, cx: &mut Cx<'_>) {
+        for message in block.into_messages() {
+            self.on_message(from, message, cx);
+        }
+
+        self.in_view(|member| {
+            // That hint covers only the last message.
+            member.stays_blocked = false;
+            member.settle(cx);
+        });
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
+    }
 
     /// Handles a message. Counts and ignores it if no correct node sends it.
     fn on_message(&mut self, from: NodeId, Message { view, body }: Message, cx: &mut Cx<'_>) {
@@ -303,6 +322,12 @@ impl Multicast {
     pub fn accepts_sends(&self) -> bool {
         let order = self.order();
         order.window.is_open() || order.is_leaving || order.incarnation == 0
+    }
+
+    /// The room for messages that are sent at once. Between views, only a single message can wait.
+    pub fn room(&self) -> Room {
+        let member = self.membership.as_ref().filter(|member| member.is_active());
+        member.map_or_else(Room::default, |member| member.order.window.room())
     }
 
     /// Whether an accepted send has neither a position nor a refusal yet.

@@ -26,6 +26,22 @@ pub(super) struct Window {
     pub(super) parked: Option<(Ticket, Bytes)>,
 }
 
+/// The free part of the window of a sender.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    messages: usize,
+    bytes: usize,
+}
+
+impl Room {
+    /// Counts a message of this size. Returns whether the sender accepts another one after it.
+    pub fn take(&mut self, bytes: usize) -> bool {
+        self.messages = self.messages.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+        self.messages > 0 && self.bytes > 0
+    }
+}
+
 impl Window {
     pub(super) fn new(share: usize) -> Self {
         Self { share, last: 0, messages: VecDeque::new(), bytes: 0, parked: None }
@@ -50,6 +66,16 @@ impl Window {
         self.parked.is_none()
             && self.bytes < self.share
             && self.messages.len() < UNSTABLE_MESSAGES_MAX
+    }
+
+    pub(super) fn room(&self) -> Room {
+        if !self.is_open() {
+            return Room::default();
+        }
+        Room {
+            messages: UNSTABLE_MESSAGES_MAX - self.messages.len(),
+            bytes: self.share - self.bytes,
+        }
     }
 
     /// Whether a message of this size can be sent now. One above the share is sent alone (T7).

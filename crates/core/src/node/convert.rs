@@ -68,6 +68,7 @@ impl TryFrom<stack::Message> for Message {
             stack::Message::Holds(_)
             | stack::Message::Roles(_)
             | stack::Message::Values(_)
+            | stack::Message::OrderBlock(_)
             | stack::Message::Scheduler(_) => {
                 return Err(message);
             }

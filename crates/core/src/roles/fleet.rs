@@ -13,7 +13,7 @@ use crate::{
 
 /// The nodes that gossip knows.
 #[derive(Clone, Copy)]
-pub(super) struct Fleet<'a>(pub(super) &'a Gossip);
+pub(crate) struct Fleet<'a>(pub(crate) &'a Gossip);
 
 impl<'a> Fleet<'a> {
     /// Whether the member table is still on its way.
@@ -117,7 +117,7 @@ impl<'a> Fleet<'a> {
 
     /// Whether an instance in the plan is known to run. After its clock was set back, a machine has an instance with a
     /// smaller id, so a plan may be neither running nor outlived.
-    pub(super) fn has_running_member(self, plan: &Plan) -> bool {
+    pub(crate) fn has_running_member(self, plan: &Plan) -> bool {
         plan.voters.iter().any(|voter| {
             let known = self.0.member(voter.name.id());
             known.is_some_and(|it| it.life == voter.instance && it.state == MemberState::Alive)

@@ -11,6 +11,7 @@ use crate::{
     view::View,
 };
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::time::Duration;
 
 /// Settings of a stack.
@@ -89,6 +90,9 @@ pub enum Message {
     Values(values::Message),
     /// Jobs with their histories.
     Scheduler(scheduler::Message),
+    /// Several ordered messages. A stack sends this only after a [`Command::SendAll`]. The driver has to split it for
+    /// peers whose rules are older than [`BLOCKS`](rules::BLOCKS).
+    OrderBlock(multicast::Block),
 }
 
 /// The timers of a stack.
@@ -164,6 +168,9 @@ pub enum Command {
     HasDisk,
     /// One sync has taken this long. The driver sends this for each [`TestWanted`](disk::Event::TestWanted).
     DiskTested(Duration),
+    /// The same as one [`Send`](multicast::Command::Send) for each ticket and payload, but the messages travel in blocks.
+    /// Those beyond the [room](multicast::Multicast::room) are refused.
+    SendAll(Vec<(multicast::Ticket, Bytes)>),
 }
 
 /// An event for the application.

@@ -195,7 +195,11 @@ impl Executor {
             return;
         }
 
-        self.count_input();
+        self.inputs += match &input {
+            // The order handles each message of a block, while gossip takes a block as a whole.
+            Input::Message { message: block @ Message::OrderBlock(_), .. } => block.count(),
+            _ => 1,
+        };
         let mut effects = self.machine.handle(self.now, input);
         self.report_recording_error();
         self.lease_keeper.publish(self.machine.stack(), &effects, &self.shared.lease);
@@ -240,7 +244,7 @@ impl Executor {
         if let Some(names) = members::senders_in_catch_up(message, &self.shared) {
             self.links.send_names(to, &names);
         }
-        self.links.send(to, message, &self.labels.for_message(message));
+        self.links.send(to, message, &self.labels);
     }
 
     /// Saves the jobs that have changed in this batch.
@@ -287,7 +291,7 @@ impl Executor {
             self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
             self.input(Input::Timer(timer));
             self.announce_holds();
-            self.links.follow_group(members::any_is_alive(self.machine.stack()));
+            self.links.follow_group(self.machine.stack().knows_running_member());
         }
 
         if let Err(error) = self.data_dir.check(self.now) {

@@ -60,6 +60,9 @@ impl Labels {
                         self.label_pending(sequence, stack);
                     }
                 }
+                Effect::Send { message: Message::OrderBlock(block), .. } => {
+                    block.keys().for_each(|(_, sequence)| self.label_pending(sequence, stack));
+                }
                 Effect::Append(entry) => {
                     if let Line::Message { sequence, .. } = entry.line {
                         self.label_pending(sequence, stack);
@@ -99,9 +102,17 @@ impl Labels {
 
     /// Returns the labels to send with a message. Only the first fragment has them.
     pub(super) fn for_message(&self, message: &Message) -> Vec<Label> {
-        let Message::Order(message) = message else { return Vec::new() };
+        match message {
+            Message::Order(message) => self.for_body(&message.body),
+            Message::OrderBlock(block) => {
+                block.keys().flat_map(|(time, sequence)| self.table.at(time, sequence)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
 
-        match &message.body {
+    fn for_body(&self, body: &Body) -> Vec<Label> {
+        match body {
             Body::Data { time, sequence, index: 0, .. }
             | Body::Fetched { time, sequence, index: 0, .. } => self.table.at(*time, *sequence),
             Body::Lesson { deliveries, .. } => {
@@ -230,6 +241,9 @@ mod tests {
         let chunk =
             Body::Lesson { from: 5, deliveries: [5, 6, 7].map(delivery).into(), position: 7 };
         assert_eq!(sent(chunk), [label(5), label(7)]);
+
+        let block = multicast::Block::new(1, 5, 5, false, vec![Bytes::new(); 3]).unwrap();
+        assert_eq!(labels.for_message(&Message::OrderBlock(block)), [label(5), label(7)]);
 
         let received = Line::Message { sender: 1, sequence: 4, time: 4, payload: Bytes::new() };
         assert_eq!(labels.for_line(&received), [label(4)]);

@@ -3,9 +3,9 @@
 mod outgoing;
 mod peer;
 
+use super::labels::Labels;
 use crate::{
     bounded_queue::DriverWaker,
-    label::Label,
     traffic::Counters,
     transport::{
         Arrival,
@@ -200,11 +200,10 @@ impl Links {
     }
 
     /// Sends a message to all of `to` that have a link. Earlier versions get the messages of a block one by one.
-    pub(crate) fn send(&mut self, to: &[NodeId], message: &Message, labels: &[Label]) {
-        let with_block = match message {
-            Message::Gossip(message) if message.block().is_some() => message,
-            _ => return self.send_unchanged(to, message, labels),
-        };
+    pub(super) fn send(&mut self, to: &[NodeId], message: &Message, labels: &Labels) {
+        if message.count() == 1 {
+            return self.send_unchanged(to, message, labels);
+        }
 
         let (mut earlier, current): (Vec<NodeId>, Vec<_>) = to.iter().partition(|id| {
             outgoing(&mut self.peers, **id)
@@ -213,18 +212,19 @@ impl Links {
         self.send_unchanged(&current, message, labels);
 
         if let Some(subject) = Subject::of(message) {
-            let admits = |link: &mut OutgoingLink| link.outbox().admits(Lane::Gossip, subject);
+            let admits = |link: &mut OutgoingLink| link.outbox().admits(Lane::of(message), subject);
             earlier.retain(|id| outgoing(&mut self.peers, *id).is_some_and(admits));
         }
         if !earlier.is_empty() {
-            for single in with_block.without_blocks() {
-                self.send_unchanged(&earlier, &single.into(), labels);
+            for single in message.without_blocks() {
+                self.send_unchanged(&earlier, &single, labels);
             }
         }
     }
 
     /// Encodes a message once, and queues it for all of `to` that have a link.
-    fn send_unchanged(&mut self, to: &[NodeId], message: &Message, labels: &[Label]) {
+    fn send_unchanged(&mut self, to: &[NodeId], message: &Message, labels: &Labels) {
+        let labels = &labels.for_message(message);
         let mut lane = Lane::of(message);
         let mut subject = Subject::of(message);
         let mut encoded = None;

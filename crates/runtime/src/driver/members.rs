@@ -67,16 +67,6 @@ pub(super) fn concerns_contacts(member: &gossip::Member, stack: &Stack, known: &
     has_room || known.contacts.iter().any(|(name, _)| *name == member.name)
 }
 
-/// Returns whether gossip takes one of the instances in the plan for alive.
-pub(super) fn any_is_alive(stack: &Stack) -> bool {
-    let Some((plan, gossip)) = stack.plan().zip(stack.gossip()) else { return false };
-
-    plan.voters.iter().any(|voter| {
-        let known = gossip.member(voter.name.id());
-        known.is_some_and(|it| it.life == voter.instance && it.state == MemberState::Alive)
-    })
-}
-
 /// Tells the join check which machines the group contains.
 pub(super) fn update_join_check(check: &mut JoinCheck, stack: &Stack) {
     for name in stack.view().into_iter().flat_map(names_in) {

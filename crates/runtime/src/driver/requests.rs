@@ -11,6 +11,7 @@ use crate::{
     rumor::Reach,
     shared::Shared,
 };
+use bytes::Bytes;
 use roundelay_core::{
     Name, Time, View, bootstrap,
     change::ForceError,
@@ -85,13 +86,18 @@ impl RequestHandler {
 
     /// Sends a message, and as many of the following ones as fit into this batch and the window.
     pub(super) fn on_sends(&mut self, first: Submit, executor: &mut Executor) {
-        self.on_send(first, executor);
+        let mut room = executor.stack().order().map(multicast::Multicast::room).unwrap_or_default();
+        let mut sends = Vec::with_capacity(1 + self.incoming.sends.taken());
+        let mut next = Some(first);
 
-        while !executor.is_batch_full()
-            && let Some(next) = self.next_send(executor)
-        {
-            self.on_send(next, executor);
+        while let Some(submit) = next {
+            executor.count_input();
+            let takes_more = room.take(submit.payload.len()) && !executor.is_batch_full();
+            sends.extend(self.admit_send(submit, executor));
+            next = if takes_more { self.incoming.sends.next() } else { None };
         }
+
+        executor.command(Command::SendAll(sends));
     }
 
     /// Publishes a rumor, and as many of the following ones as fit into this batch and the store.
@@ -231,7 +237,9 @@ impl RequestHandler {
         }
     }
 
-    fn on_send(&self, Submit { payload, facts, reply }: Submit, executor: &mut Executor) {
+    /// Returns the ticket and the payload for the core, or refuses the message.
+    fn admit_send(&self, submit: Submit, executor: &mut Executor) -> Option<(u64, Bytes)> {
+        let Submit { payload, facts, reply } = submit;
         let ticket = self.shared.ticket();
         if let Some(reply) = reply {
             executor.application().replies().await_position(ticket, reply);
@@ -239,10 +247,11 @@ impl RequestHandler {
 
         if executor.is_member() {
             executor.labels().add_send(ticket, facts);
-            executor.command(Command::Order(multicast::Command::Send { ticket, payload }));
+            Some((ticket, payload))
         } else {
             // Only a node that is leaving or observes takes messages without being a member.
             executor.application().refuse_send(ticket, multicast::Refusal::Leaving);
+            None
         }
     }
 

@@ -1038,7 +1038,7 @@ pub struct Order {
     /// The labels of the messages in the body. Of several fragments, the first one has them.
     #[prost(message, repeated, tag = "14")]
     pub labels: ::prost::alloc::vec::Vec<Label>,
-    #[prost(oneof = "order::Body", tags = "2, 3, 4, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "order::Body", tags = "2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 15")]
     pub body: ::core::option::Option<order::Body>,
 }
 /// Nested message and enum types in `Order`.
@@ -1066,6 +1066,8 @@ pub mod order {
         Loaded(super::Loaded),
         #[prost(message, tag = "13")]
         Clocks(super::Clocks),
+        #[prost(message, tag = "15")]
+        Block(super::DataBlock),
     }
 }
 /// Facts about an ordered message that are not part of its payload. Older versions drop them.
@@ -1107,6 +1109,18 @@ pub struct Data {
     /// Whether the receivers that support this send their clocks to the sender only.
     #[prost(bool, tag = "6")]
     pub collects: bool,
+}
+/// Several Data of one fragment each. Sequence and time are those of the first, and grow by one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataBlock {
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    #[prost(uint64, tag = "2")]
+    pub time: u64,
+    #[prost(bool, tag = "3")]
+    pub collects: bool,
+    #[prost(message, optional, tag = "4")]
+    pub messages: ::core::option::Option<Block>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Clock {

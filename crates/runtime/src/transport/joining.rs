@@ -72,7 +72,7 @@ impl Connector {
                     Attempt::Found => {}
                 }
 
-                if order.len() == 1 || !self.stays_without_group(patience.pause()).await {
+                if !self.stays_without_group(patience.pause()).await {
                     return;
                 }
                 if is_long {

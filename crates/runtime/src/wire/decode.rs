@@ -3,6 +3,7 @@
 mod change;
 
 use super::{
+    blocks::to_order_block,
     cache::DecodeCache,
     elements, fast_path,
     fields::{
@@ -109,7 +110,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
         Kind::Holds(message) => holds::to_holds(message)?.map(Message::Holds),
         Kind::Roles(message) => roles::to_roles(message)?.map(Message::Roles),
         Kind::Values(message) => to_values(message)?.map(Message::Values),
-        Kind::Order(message) => to_order(message, cache)?.map(Message::Order),
+        Kind::Order(message) => to_order(message, cache)?,
         Kind::Gossip(message) => to_gossip(message, cache)?.map(Message::Gossip),
         // These are never split into parts.
         Kind::Part(_) | Kind::Names(_) => return Err(WireError::Field("part")),
@@ -265,13 +266,16 @@ fn to_request(request: &v1::LockRequest) -> Checked<(LockName, u16, u64, u16)> {
     Ok((to_lock_name(&request.lock)?, requester, request.number, hops))
 }
 
-fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::Message> {
+fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<Message> {
     use multicast::Body as Core;
     use v1::order::Body;
 
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
         Body::Data(data) => to_data(data, cache)?,
+        Body::Block(block) => {
+            return Ok(Some(Message::OrderBlock(to_order_block(message.view, block, cache)?)));
+        }
         Body::Clock(v1::Clock { time, after, received, heeds }) => {
             Core::Clock { time, after, received: to_vector(received)?, heeds }
         }
@@ -292,7 +296,7 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::M
         }
     };
 
-    Ok(Some(multicast::Message { view: message.view, body }))
+    Ok(Some(Message::Order(multicast::Message { view: message.view, body })))
 }
 
 fn to_data(data: v1::Data, cache: &mut DecodeCache) -> Checked<multicast::Body> {

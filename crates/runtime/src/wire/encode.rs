@@ -3,6 +3,7 @@
 mod change;
 
 use super::{
+    blocks::from_order_block,
     fast_path,
     fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
     frame::{MESSAGE_BYTES_MAX, append, messages},
@@ -101,6 +102,7 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
         Message::Roles(message) => Kind::Roles(roles::from_roles(message)),
         Message::Values(message) => Kind::Values(from_values(message)),
         Message::Order(message) => Kind::Order(from_order(message)),
+        Message::OrderBlock(block) => Kind::Order(from_order_block(block)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     }

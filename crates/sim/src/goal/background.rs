@@ -33,6 +33,7 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
         }
         stack::Message::Bootstrap(_)
         | stack::Message::Order(_)
+        | stack::Message::OrderBlock(_)
         | stack::Message::Jobs(_)
         | stack::Message::Scheduler(_)
         | stack::Message::Holds(_) => cannot_continue,

@@ -26,7 +26,7 @@ impl Goals {
                 self.decided.entry(view.number).or_insert_with(|| view.clone());
             }
             Seen::Input(input) => {
-                self.has_messages |= core::mem::take(&mut self.is_sending);
+                self.has_messages |= core::mem::take(&mut self.sending) > 0;
                 if let Input::Command(command) = input {
                     self.on_command(who, command);
                 }
@@ -59,7 +59,11 @@ impl Goals {
             ) => _ = self.waiting.insert((who, *ticket), lock.clone()),
             stack::Command::Order(multicast::Command::Send { ticket, .. }) => {
                 self.unsent.insert((who, *ticket));
-                self.is_sending = true;
+                self.sending = 1;
+            }
+            stack::Command::SendAll(sends) => {
+                self.unsent.extend(sends.iter().map(|(ticket, _)| (who, *ticket)));
+                self.sending = sends.len();
             }
             stack::Command::Gossip(gossip::Command::Publish { ticket, .. })
             | stack::Command::Values(values::Command::Set { ticket, .. }) => {
@@ -183,7 +187,7 @@ impl Goals {
             multicast::Event::Sent { ticket, .. } => _ = self.unsent.remove(&(who, *ticket)),
             multicast::Event::Refused { ticket, .. } => {
                 self.unsent.remove(&(who, *ticket));
-                self.is_sending = false;
+                self.sending = self.sending.saturating_sub(1);
             }
             _ => {}
         }

@@ -83,6 +83,7 @@ impl Queue {
 
 fn size(message: &Message) -> usize {
     let payloads = match message {
+        Message::OrderBlock(block) => block.payloads().iter().map(bytes::Bytes::len).sum(),
         Message::Order(message) => match &message.body {
             Body::Data { payload, .. } | Body::Fetched { payload, .. } => payload.len(),
             Body::Lesson { deliveries, .. } => deliveries.iter().map(|it| it.payload.len()).sum(),

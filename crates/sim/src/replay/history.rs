@@ -13,6 +13,7 @@ use roundelay_core::{
     multicast::{Line, LogEntry},
     protocol::{Effect, EffectOf, Input, InputOf},
     recording::StackEntry,
+    rules,
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
@@ -304,13 +305,22 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     fn note_effects(&mut self, at: usize) {
         let RecordedInstance { replay, who, .. } = &self.instances[at];
         let disk = self.disks.entry(who.node).or_default();
+        let lacks_blocks = |peer| {
+            let mut instances = self.instances.iter().filter(|it| it.who.node == peer);
+            instances.any(|it| rules::known_to(it.who.id) < rules::BLOCKS)
+        };
+
         for effect in replay.effects() {
             match effect {
                 Effect::Append(entry) => disk.appended = entry.number,
                 Effect::Save(record) => _ = disk.records.insert(hash(&**record)),
                 Effect::Send { to, message } => {
                     for peer in to.peers().iter().filter(|peer| self.recorded.contains(peer)) {
-                        *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
+                        let is_split = message.count() > 1 && lacks_blocks(*peer);
+                        let singles = if is_split { message.without_blocks() } else { Vec::new() };
+                        for message in singles.iter().chain([message]) {
+                            *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
+                        }
                     }
                 }
                 _ => {}

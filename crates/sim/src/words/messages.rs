@@ -20,7 +20,7 @@ pub(crate) fn protocol(message: &stack::Message) -> &'static str {
         | stack::Message::Scheduler(_)
         | stack::Message::Holds(_)
         | stack::Message::Holders(_) => "lock",
-        stack::Message::Order(_) => "order",
+        stack::Message::Order(_) | stack::Message::OrderBlock(_) => "order",
         stack::Message::Gossip(_) | stack::Message::Values(_) => "gossip",
         _ => "other",
     }
@@ -46,6 +46,10 @@ impl Wording<'_> {
             stack::Message::Roles(message) => super::roles::message(message),
             stack::Message::Holders(_) => "holders".into(),
             stack::Message::Order(message) => self.order_message(message),
+            stack::Message::OrderBlock(block) => {
+                let messages = block.clone().into_messages();
+                messages.map(|it| self.order_message(&it)).collect::<Vec<_>>().join("; ")
+            }
             stack::Message::Gossip(message) => self.gossip_message(message),
             stack::Message::Values(_) => "values".into(),
             other => format!("{other:?}"),

@@ -289,7 +289,7 @@ fn subscriptions_continue_across_versions() {
     }
 }
 
-/// One agent gets the lines as they are published, and the other one by its catch-up.
+/// One agent gets the lines as they are published or sent, and the other one by its catch-up.
 #[test]
 fn released_agents_get_each_line_of_a_block() {
     for released in programs().iter().filter(|program| !is_first_release(program)) {
@@ -299,15 +299,18 @@ fn released_agents_get_each_line_of_a_block() {
         group.program = PROGRAM.into();
         group.join(1, "");
         group.spawn(1, "publish news").pipe(&lines).ok();
+        group.spawn(1, "send").pipe(&lines).ok();
 
         group.program = released.into();
         group.join(2, "");
         for agent in [0, 2] {
-            let reader = group.spawn(agent, "subscribe news --fifo --since 1h --count 1000 --raw");
-            assert!(
-                reader.pipe("").ok().trim_end() == lines.replace('\n', ""),
-                "agent {agent} of {released}"
-            );
+            for command in ["subscribe news --fifo --since 1h", "deliveries --from 1"] {
+                let reader = group.spawn(agent, &format!("{command} --count 1000 --raw"));
+                assert!(
+                    reader.pipe("").ok().trim_end() == lines.replace('\n', ""),
+                    "{command} at agent {agent} of {released}"
+                );
+            }
         }
         group.stop();
     }

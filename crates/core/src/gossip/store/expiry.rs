@@ -1,6 +1,6 @@
 //! Drops the rumors that are too old, or for which there is no room.
 
-use super::{INDEX_BYTES, Origin, Store, cost};
+use super::{INDEX_BYTES, Origin, Rumor, Store, cost};
 use crate::time::Time;
 use core::time::Duration;
 
@@ -52,11 +52,14 @@ impl Store {
     fn drop_rumor(&mut self, origin: Origin, sequence: u64) {
         let stream = self.streams.get_mut(&origin).expect("its stream is known");
         let retained = stream.retained.remove(&sequence).expect("listed rumors are retained");
+        self.note_dropped(&retained.rumor);
+    }
 
-        self.retained -= retained.rumor.count() as usize;
+    pub(super) fn note_dropped(&mut self, rumor: &Rumor) {
+        self.retained -= rumor.count() as usize;
         self.retained_blocks -= 1;
-        self.retained_bytes -= cost(&retained.rumor);
-        self.reserve.note_dropped(&retained.rumor);
+        self.retained_bytes -= cost(rumor);
+        self.reserve.note_dropped(rumor);
     }
 
     fn is_within_limit(&self) -> bool {

@@ -85,6 +85,7 @@ impl Group {
             | Command::Values(_)
             | Command::Recover { .. }
             | Command::HasDisk
+            | Command::SendAll(_)
             | Command::DiskTested(_)
             | Command::Leave => {}
         }
@@ -246,6 +247,23 @@ impl Group {
         }
 
         self.drive_order(Input::Message { from, message }, cx);
+    }
+
+    pub(in crate::stack) fn on_order_block(
+        &mut self,
+        from: NodeId,
+        block: multicast::Block,
+        cx: &mut Cx<'_>,
+    ) {
+        if !self.is_in_group(from) {
+            return;
+        }
+
+        self.note_view_mismatch(from, block.view, cx);
+        self.end_silence(cx);
+        if let Some(order) = &mut self.order {
+            order.step(cx, |order, cx| order.on_block(from, block, cx));
+        }
     }
 
     pub(in crate::stack) fn on_jobs_message(

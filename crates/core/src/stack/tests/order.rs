@@ -19,6 +19,29 @@ fn order_holds_across_random_views() {
     assert!(views >= 3 * seeds().count() as u64, "only {views} views");
 }
 
+#[test]
+fn all_sends_within_the_room_are_delivered() {
+    for durable in [false, true] {
+        let mut group = group_of(3, 0, |i| {
+            let mut config = config(i, 3, i as u128, durable);
+            config.group.as_mut().unwrap().order.as_mut().unwrap().unstable_bytes_max = 300;
+            config
+        });
+
+        let mut room = group.node(0).order().unwrap().room();
+        let count = (1..100).find(|_| !room.take(7)).unwrap();
+        assert_eq!(count, 15, "the last one waits for room");
+
+        let text = |ticket| Bytes::from(format!("{ticket:7}"));
+        group.command(0, Command::SendAll((0..=count).map(|it| (it, text(it))).collect()));
+        group.run(1000 * MS);
+
+        let refused = multicast::Event::Refused { ticket: count, reason: Refusal::WindowFull };
+        assert!(group.events_at(0).any(|event| *event == Event::Order(refused.clone())));
+        assert!(group.delivered(2).into_iter().map(|it| it.2).eq((0..count).map(text)));
+    }
+}
+
 /// Returns the number of the last view.
 fn random_run(seed: u64) -> u64 {
     let n = 3 + (seed % 3) as usize;

@@ -11,7 +11,7 @@ use roundelay_core::{
 impl Random {
     pub(super) fn message(&mut self) -> Message {
         let view = self.number();
-        match self.below(11) {
+        match self.below(12) {
             0 => Message::Detector(self.detector()),
             1 => Message::Bootstrap(self.bootstrap()),
             2 => Message::Change(self.change()),
@@ -22,8 +22,15 @@ impl Random {
             7 => Message::Holds(self.holds()),
             8 => Message::Roles(self.roles()),
             9 => Message::Values(self.values()),
+            10 => Message::OrderBlock(self.order_block(view)),
             _ => Message::Gossip(self.gossip()),
         }
+    }
+
+    fn order_block(&mut self, view: u64) -> multicast::Block {
+        let payloads = (0..=self.below(5)).map(|_| self.text(16, "abc").into()).collect();
+        multicast::Block::new(view, self.number(), self.number(), self.below(2) == 0, payloads)
+            .unwrap()
     }
 
     pub(super) fn name(&mut self) -> Name {
