@@ -42,7 +42,7 @@ excuses! {
         MajorityLost,
         /// A quorum has its disks, but waits for a lost member that may have known more messages.
         WitnessLost,
-        /// A member without a log has accepted a cut and restarted. Members with logs wait for its messages, or for a lost disk.
+        /// A member without a log has accepted a cut and restarted. Members with memory wait for its messages, or for a lost disk.
         CutForgotten,
         /// A view needs a member that cannot install it, because the previous view has lost its quorum.
         Stranded,

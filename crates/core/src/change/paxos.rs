@@ -166,7 +166,7 @@ impl Proposer {
     }
 
     /// Whether all acceptors of a value have restarted, and the members with memory would wait for its messages in vain.
-    fn has_lost_messages(&self, value: &Value, view: &View) -> bool {
+    pub(super) fn has_lost_messages(&self, value: &Value, view: &View) -> bool {
         let has_running_acceptor = self.promises.iter().any(|(position, promise)| {
             let is_listed =
                 promise.report.life.is_none_or(|life| life == view.members[*position].life);

@@ -122,8 +122,13 @@ impl MemberState {
             return Ok(None);
         }
 
-        // Even a quorum may be unable to continue if too few of its members remember (V5).
-        if self.view().is_quorum(promised) && self.choose(proposer, promised, node, cx).is_some() {
+        // Even a quorum may be unable to continue if too few of its members remember (V5), or if it
+        // has to repeat a value with a message that only a dead member can have (V3.3).
+        let repeated = proposer.last_accepted(self.view());
+        let can_continue = self.view().is_quorum(promised)
+            && self.choose(proposer, promised, node, cx).is_some()
+            && !repeated.is_some_and(|value| proposer.has_lost_messages(value, self.view()));
+        if can_continue {
             return Err(ForceError::Majority);
         }
 

@@ -119,18 +119,23 @@ impl<P: SystemUnderTest> Run<'_, P> {
         own.number + 1 == view.number && standstill == Some(Excuse::MajorityLost)
     }
 
-    /// Members with logs wait for the messages of an accepted cut as long as a member is absent (V3.3).
+    /// Members with memory wait for the messages of an accepted cut as long as a member is absent (V3.3).
     fn is_cut_forgotten(&self, view: &View) -> bool {
         let with =
             |fate| view.members.iter().map(Instance::of).filter(move |who| self.fate(*who) == fate);
         let has_log = |who: &Instance| self.scenario.has_log(who.node);
-        let has_accepted = |who: &Instance| {
-            self.sim.disk(who.node).record().is_some_and(|record| record.accepted.is_some())
+        let accepted = |who: Instance| self.sim.disk(who.node).record()?.accepted.as_ref();
+
+        let forgetful = with(Fate::Restarted).filter(|who| !has_log(who));
+        let Some((_, value)) = forgetful.filter_map(accepted).max_by_key(|(ballot, _)| *ballot)
+        else {
+            return false;
         };
 
+        let with_memory = || with(Fate::Running).chain(with(Fate::Restarted).filter(has_log));
         with(Fate::Absent).count() > 0
-            && with(Fate::Restarted).any(|who| has_log(&who))
-            && with(Fate::Restarted).any(|who| !has_log(&who) && has_accepted(&who))
+            && with_memory().count() > 0
+            && with_memory().filter_map(accepted).all(|(_, own)| own != value)
     }
 
     fn unmet_in_group(&self) -> Vec<Unmet> {

@@ -58,6 +58,35 @@ fn recovery_raises_fences_and_positions() {
     assert_eq!(refusal(&group, 0), None);
 }
 
+/// p2 proposes a cut with its own message, and forgets that. Together with the dead p1, it may have decided the cut.
+#[test]
+fn recovery_ends_the_wait_for_a_forgotten_message() {
+    for at in [1, 2] {
+        let mut group = group(4, 1);
+        group.kill(0);
+        group.cut.extend([(1, 2), (1, 3)]);
+        group.send(1, 1);
+        group.run(50 * MS);
+        group.cut.clear();
+
+        group.run_until(|group| group.records[&1].accepted.is_some());
+        group.kill(1);
+        group.restart(config(1, 4, 101, false));
+        group.run(20_000 * MS);
+        assert_eq!(group.view_number(2), Some(1));
+
+        group.force(at, &[0]);
+        group.run(10_000 * MS);
+        assert_eq!(refusal(&group, at), None);
+
+        group.send(2, 2);
+        group.run(1000 * MS);
+        for i in 1..4 {
+            assert!(matches!(group.delivered(i)[..], [(2.., _, _)]), "p{}", i + 1);
+        }
+    }
+}
+
 /// Returns the peers that a node has reported as members of another group of this kind.
 fn outsiders(group: &Group<Stack>, i: usize, kind: Kin) -> Vec<usize> {
     let reports = |peer: NodeId, event: &Event| match event {
