@@ -86,11 +86,8 @@ pub(crate) enum Seen<'a> {
 }
 
 impl<'a> Seen<'a> {
-    /// Shows this to `see`. Ordered messages that come or go together are shown one by one.
+    /// Shows this to `see`. Ordered messages that are sent together are shown one by one.
     pub(crate) fn singly<E>(self, mut see: impl FnMut(Seen<'_>) -> Result<(), E>) -> Result<(), E> {
-        let split =
-            |block: &multicast::Block| block.clone().into_messages().map(stack::Message::Order);
-
         match self {
             Self::Input(Input::Command(stack::Command::SendAll(sends))) => {
                 sends.iter().cloned().try_for_each(|(ticket, payload)| {
@@ -98,13 +95,9 @@ impl<'a> Seen<'a> {
                     see(Seen::Input(&Input::Command(stack::Command::Order(send))))
                 })
             }
-            Self::Input(&Input::Message {
-                from,
-                message: stack::Message::OrderBlock(ref block),
-            }) => split(block)
-                .try_for_each(|message| see(Seen::Input(&Input::Message { from, message }))),
             Self::Sent(to, stack::Message::OrderBlock(block)) => {
-                split(block).try_for_each(|message| see(Seen::Sent(to, &message)))
+                let mut messages = block.clone().into_messages().map(stack::Message::Order);
+                messages.try_for_each(|message| see(Seen::Sent(to, &message)))
             }
             _ => see(self),
         }

@@ -99,9 +99,9 @@ impl Wording<'_> {
                 format!("send #{ticket} {}", quoted(payload))
             }
             stack::Command::SendAll(sends) => {
-                let sends =
+                let texts =
                     sends.iter().map(|(ticket, text)| format!("#{ticket} {}", quoted(text)));
-                format!("send {}", sends.collect::<Vec<_>>().join(", "))
+                format!("send {}", first_of(texts))
             }
             stack::Command::Order(multicast::Command::Read { bytes }) => format!("read {bytes} B"),
             stack::Command::Order(multicast::Command::Snapshot { position, state }) => {
@@ -210,5 +210,14 @@ pub(crate) fn quoted(payload: &Bytes) -> String {
         format!("“{shown}”")
     } else {
         format!("“{}…” ({} B)", shown.trim_end(), payload.len())
+    }
+}
+
+/// Describes a batch by its first message.
+fn first_of(mut texts: impl Iterator<Item = String>) -> String {
+    let first = texts.next().unwrap_or_else(|| "nothing".into());
+    match texts.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
     }
 }

@@ -6,6 +6,7 @@ use super::{
 };
 use roundelay_core::{
     change,
+    id::NodeId,
     multicast::{Body, Event},
     protocol::Input,
     stack,
@@ -57,10 +58,14 @@ impl Arrivals {
         match seen {
             Seen::Input(Input::Message { from, message: stack::Message::Order(message) }) => {
                 if let Body::Data { sequence, index, count, .. } = message.body
-                    && let Some(sender) = views.get(message.view).and_then(|it| it.position(*from))
-                    && let Some(member) = self.member(who, message.view).filter(|it| it.listens)
+                    && let Some(stream) = self.stream(who, *from, message.view, views)
                 {
-                    member.streams[sender].insert(sequence, index, count);
+                    stream.insert(sequence, index, count);
+                }
+            }
+            Seen::Input(Input::Message { from, message: stack::Message::OrderBlock(block) }) => {
+                if let Some(stream) = self.stream(who, *from, block.view, views) {
+                    block.keys().for_each(|(_, sequence)| stream.insert(sequence, 0, 1));
                 }
             }
             Seen::Sent(_, stack::Message::Order(message)) => {
@@ -91,6 +96,19 @@ impl Arrivals {
             }
             _ => {}
         }
+    }
+
+    /// Returns the messages that a member has from a sender, unless it takes no more in this view.
+    fn stream(
+        &mut self,
+        who: Instance,
+        from: NodeId,
+        view: u64,
+        views: &Views,
+    ) -> Option<&mut Received> {
+        let sender = views.get(view)?.position(from)?;
+        let member = self.member(who, view).filter(|it| it.listens)?;
+        Some(&mut member.streams[sender])
     }
 
     /// Returns the number of members of a view, if it is installed anywhere.

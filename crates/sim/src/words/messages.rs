@@ -47,8 +47,7 @@ impl Wording<'_> {
             stack::Message::Holders(_) => "holders".into(),
             stack::Message::Order(message) => self.order_message(message),
             stack::Message::OrderBlock(block) => {
-                let messages = block.clone().into_messages();
-                messages.map(|it| self.order_message(&it)).collect::<Vec<_>>().join("; ")
+                super::first_of(block.clone().into_messages().map(|it| self.order_message(&it)))
             }
             stack::Message::Gossip(message) => self.gossip_message(message),
             stack::Message::Values(_) => "values".into(),
