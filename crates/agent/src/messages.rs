@@ -56,7 +56,6 @@ pub(crate) struct Messages {
     flushed: watch::Sender<Option<u64>>,
     published: AtomicU64,
     sent: AtomicU64,
-    rumor_payloads: Payloads,
     ordered_payloads: Payloads,
 }
 
@@ -84,7 +83,6 @@ impl Messages {
             flushed: watch::Sender::new(None),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
-            rumor_payloads: Payloads::default(),
             ordered_payloads: Payloads::default(),
         }
     }
@@ -133,9 +131,7 @@ impl Messages {
         first_id: Option<MessageId>,
     ) -> Result<impl Future<Output = Vec<Result<u64, PublishError>>> + use<>, PublishError> {
         let count = payloads.len() as u64;
-        let copies = self.rumor_payloads.detach_all(&payloads);
-        drop(payloads);
-        let receipt = self.publisher(topic, first_id).enqueue_all(copies).await?;
+        let receipt = self.publisher(topic, first_id).enqueue_all(payloads).await?;
 
         // Counted now, because the rumors are published even if the client does not wait.
         self.published.fetch_add(count, Ordering::Relaxed);

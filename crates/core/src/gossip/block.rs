@@ -13,6 +13,9 @@ use core::{
     ops::{Range, RangeInclusive},
 };
 
+/// A message of this size is not copied. That would double its memory, and it is no small part of any buffer.
+const HUGE_BYTES: usize = 32 << 20;
+
 /// The messages in the topic and the payload of a rumor.
 #[derive(Clone, Copy, Debug)]
 pub struct Block<'a> {
@@ -32,6 +35,8 @@ impl<'a> Block<'a> {
     }
 
     /// Joins messages into the topics and payloads of few rumors. A message beyond `bytes_max` stays alone.
+    ///
+    /// Each rumor gets a buffer of its own, so that it keeps no other data in memory.
     pub fn pack(
         topic: &Topic,
         mut payloads: &[Bytes],
@@ -49,7 +54,11 @@ impl<'a> Block<'a> {
 
             let packed = payloads.split_off(..topic.messages() as usize)?;
             stamp = stamp.map(|stamp| stamp_after(stamp, packed.len()));
-            Some((topic, if let [only] = packed { only.clone() } else { packed.concat().into() }))
+
+            match packed {
+                [only] if only.len() >= HUGE_BYTES => Some((topic, only.clone())),
+                _ => Some((topic, packed.concat().into())),
+            }
         })
     }
 
@@ -210,6 +219,14 @@ mod tests {
 
         let (_, kept) = Block::of(&topic, &payload).message(1);
         assert!(kept == "b" && payload.is_unique());
+    }
+
+    #[test]
+    fn single_message_does_not_keep_its_buffer() {
+        let buffer = Bytes::from(vec![7; 4096]);
+        let (_, kept) = Block::pack(&Topic::default(), &[buffer.slice(..5)], 100).next().unwrap();
+
+        assert!(kept == buffer[..5] && buffer.is_unique());
     }
 
     #[test]

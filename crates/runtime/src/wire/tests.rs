@@ -69,7 +69,12 @@ fn assert_safe(bytes: Bytes) {
 fn messages_survive_encoding() {
     check(4_000, |random| {
         let message = random.message();
-        assert_eq!(decode(encode(&message)), Ok(Some(message)));
+        let encoded = encode(&message);
+        let decoded = decode(encoded.clone()).unwrap().unwrap();
+
+        assert_eq!(decoded, message);
+        // Topics are equal whatever the ends of their blocks are.
+        assert_eq!(encode(&decoded), encoded);
     });
 }
 
