@@ -15,7 +15,7 @@ use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{Name, id::MessageId, multicast::Delivery};
 use std::{
-    fmt,
+    fmt, iter,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -158,14 +158,15 @@ impl Multicast {
         payloads: Vec<Bytes>,
     ) -> Result<impl Future<Output = Vec<Result<u64, SendError>>> + use<>, SendError> {
         let count = payloads.len();
-        let submit = |payload, id, reply| Submit {
+        let (receipts, answer) = batch::receipts(count);
+
+        let mut ids = iter::successors(self.facts.id, |id| Some(id.next()));
+        let submits = iter::zip(payloads, receipts).map(|(payload, receipt)| Submit {
             payload,
-            facts: Facts { id, ..self.facts.clone() },
-            reply: Some(reply),
-        };
-        let (submits, answer) =
-            batch::requests(payloads, self.facts.id, SendError::Stopped, submit);
-        self.push(submits).await?;
+            facts: Facts { id: ids.next(), ..self.facts.clone() },
+            reply: Some(receipt),
+        });
+        self.push(submits.collect::<Vec<_>>()).await?;
 
         let this = self.clone();
         Ok(async move {
@@ -174,7 +175,7 @@ impl Multicast {
         })
     }
 
-    fn single(&self, payload: Bytes, reply: Option<Receipt<SendError>>) -> Submit {
+    fn single(&self, payload: Bytes, reply: Option<Receipt>) -> Submit {
         Submit { payload, facts: self.facts.clone(), reply }
     }
 

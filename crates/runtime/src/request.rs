@@ -3,7 +3,7 @@
 use crate::{
     batch::Receipt,
     bounded_queue::{DriverWaker, Receiver, Sender, Stopped, bounded_queue},
-    error::{ForgetError, PublishError, SendError},
+    error::{ForgetError, PublishError},
     event::LinkStatus,
     label::Facts,
     lease::Grant,
@@ -112,7 +112,7 @@ pub(crate) struct Submit {
     pub(crate) payload: Bytes,
     pub(crate) facts: Facts,
     /// Receives the position.
-    pub(crate) reply: Option<Receipt<SendError>>,
+    pub(crate) reply: Option<Receipt>,
 }
 
 /// A rumor. The driver takes it unless too many earlier ones are unconfirmed.

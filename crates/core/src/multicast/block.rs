@@ -76,10 +76,7 @@ impl Block {
             return None;
         };
 
-        let mut payloads = Vec::with_capacity(Self::MESSAGES_MAX);
-        payloads.push(payload.clone());
-
-        let mut block = Self::new(first.view, sequence, time, collects, payloads)?;
+        let mut block = Self::new(first.view, sequence, time, collects, [payload.clone()].into())?;
         block.absorb(second).then_some(block)
     }
 

@@ -3,11 +3,7 @@
 //! An answer that cannot be sent is dropped, because its caller has given up.
 
 use crate::{
-    batch::Receipt,
-    error::{PublishError, SendError},
-    lease::Grant,
-    request::Reply,
-    rumor::Reach,
+    batch::Receipt, error::PublishError, lease::Grant, request::Reply, rumor::Reach,
     values::RetainError,
 };
 use foldhash::fast::RandomState;
@@ -21,7 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub(crate) struct Replies {
     locks: ByTicket<Result<Grant, tokenring::Refusal>>,
     releases: ByTicket<()>,
-    sends: HashMap<u64, Receipt<SendError>, RandomState>,
+    sends: HashMap<u64, Receipt, RandomState>,
     publications: ByTicket<Result<u64, PublishError>>,
     values: ByTicket<Result<u64, RetainError>>,
     jobs: ByTicket<scheduler::Answer>,
@@ -133,7 +129,7 @@ impl Replies {
 
 // The total order.
 impl Replies {
-    pub(crate) fn await_position(&mut self, ticket: u64, reply: Receipt<SendError>) {
+    pub(crate) fn await_position(&mut self, ticket: u64, reply: Receipt) {
         self.sends.insert(ticket, reply);
     }
 
@@ -142,7 +138,7 @@ impl Replies {
     }
 
     /// Removes the caller that waits for the position of a message. A submitted message has none.
-    pub(crate) fn take_send(&mut self, ticket: u64) -> Option<Receipt<SendError>> {
+    pub(crate) fn take_send(&mut self, ticket: u64) -> Option<Receipt> {
         self.sends.remove(&ticket)
     }
 }
