@@ -64,8 +64,6 @@ excuses! {
         SizeBesideOldMember,
         /// An incident had no holder that had to go on, because a member with older rules knows no holds.
         NoHolder,
-        /// `force` had no effect on an unreliable network, and the operator repeated it.
-        RepeatedForce,
         /// The branches of a split group reunited only when the operator erased disks.
         EraseToReunite,
         /// They reunited only when the operator used `force` again.

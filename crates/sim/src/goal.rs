@@ -100,6 +100,8 @@ pub(crate) struct Goals {
     decided: BTreeMap<u64, View>,
     /// The last view that began with a loss, or 0.
     pub(crate) last_loss: u64,
+    /// How often `force` was refused.
+    pub(crate) refused_forces: u64,
     /// The last position before each view.
     bases: BTreeMap<u64, u64>,
     /// Requested bootstraps without an answer.

@@ -237,7 +237,9 @@ impl Application {
 
         let [length, halvings, ..] = hash64(format!("{ticket} {after:?}").as_bytes()).to_be_bytes();
         let further = (2 * u64::from(length)).unbounded_shr(halvings.into());
-        if further == 0 {
+
+        // The driver passes even a single message as a batch, unlike a program that drives a stack itself.
+        if further == 0 && length.is_multiple_of(2) {
             return Command::Order(multicast::Command::Send { ticket, payload });
         }
 

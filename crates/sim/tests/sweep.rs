@@ -37,7 +37,6 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::StorageRose => 1,
         Excuse::SizeBesideOldMember => 5,
         Excuse::NoHolder => 7,
-        Excuse::RepeatedForce => 1,
         Excuse::EraseToReunite => 4,
         Excuse::ForceToReunite => 6,
         Excuse::FullLockTable => 16,

@@ -97,6 +97,7 @@ impl Goals {
                 self.views.remove(&who);
             }
             stack::Event::Bootstrap(bootstrap::Event::Refused(_)) => self.on_start_refused(who),
+            stack::Event::Change(change::Event::ForceRefused(_)) => self.refused_forces += 1,
             stack::Event::Lock(event) => self.on_lock(who, event),
             stack::Event::Order(event) => self.on_order(who, event),
             stack::Event::Gossip(event) => self.on_gossip(who, event),

@@ -121,19 +121,27 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// Members with memory wait for the messages of an accepted cut as long as a member is absent (V3.3).
     fn is_cut_forgotten(&self, view: &View) -> bool {
-        let with =
-            |fate| view.members.iter().map(Instance::of).filter(move |who| self.fate(*who) == fate);
-        let has_log = |who: &Instance| self.scenario.has_log(who.node);
+        let members = || view.members.iter().map(Instance::of);
+        let has_memory = |who: Instance| match self.fate(who) {
+            Fate::Running => true,
+            Fate::Restarted => self.scenario.has_log(who.node),
+            Fate::Absent => false,
+        };
         let accepted = |who: Instance| self.sim.disk(who.node).record()?.accepted.as_ref();
 
-        let forgetful = with(Fate::Restarted).filter(|who| !has_log(who));
-        let Some((_, value)) = forgetful.filter_map(accepted).max_by_key(|(ballot, _)| *ballot)
+        let present = || members().filter(|who| self.fate(*who) != Fate::Absent);
+        let Some((_, value)) = present().filter_map(accepted).max_by_key(|(ballot, _)| *ballot)
         else {
             return false;
         };
 
-        let with_memory = || with(Fate::Running).chain(with(Fate::Restarted).filter(has_log));
-        with(Fate::Absent).count() > 0
+        // A member with memory has its own messages, the stable ones, and all of a cut that it has accepted.
+        let with_memory = || present().filter(|who| has_memory(*who));
+        let is_unstable = value.order.ends.iter().zip(&value.order.stable).map(|(a, b)| a > b);
+        let may_be_missing = members().zip(is_unstable).any(|(who, it)| it && !has_memory(who));
+
+        may_be_missing
+            && present().count() < view.len()
             && with_memory().count() > 0
             && with_memory().filter_map(accepted).all(|(_, own)| own != value)
     }

@@ -1,4 +1,4 @@
-//! The part of a driver that only a whole stack needs: it loads and saves the holds.
+//! The part of a driver that only a whole stack needs: it loads and saves the holds, and splits blocks.
 
 use super::{Clock, Event, Simulator};
 use crate::system::SystemUnderTest;
@@ -13,6 +13,7 @@ impl<P: SystemUnderTest> Simulator<P> {
     pub(crate) fn add_stack(&mut self, config: stack::Config, clock: Clock, start: Time) {
         let node = config.name.id();
         self.add(node, self.create(config), clock, start);
+        self.slot(node).translation = split_for_old_rules;
         self.load_holds(node, start);
     }
 
@@ -71,4 +72,13 @@ impl Simulator<Stack> {
     pub(crate) fn share_table(&mut self, node: NodeId, tables: &mut SharedTables) {
         self.slot(node).machine.share_table(tables);
     }
+}
+
+/// A node with earlier rules gets the messages of a block one by one, and each of them can be lost or delayed.
+fn split_for_old_rules<P: SystemUnderTest>(
+    receiver: &P,
+    message: &stack::Message,
+) -> Option<Vec<stack::Message>> {
+    let is_old = rules::known_to(receiver.node().instance()) < rules::BLOCKS;
+    (is_old && message.count() > 1).then(|| message.without_blocks())
 }

@@ -8,7 +8,7 @@ use crate::{
     dice::{Dice, ms},
     excuse::Excuse,
     fault::Fault,
-    goal::{FILLED, Goal, HOLD_ANSWERED, RESIZED, STABLE, SURVIVES},
+    goal::{CONTINUES, FILLED, Goal, HOLD_ANSWERED, RESIZED, STABLE, SURVIVES},
     network::Rule,
     run::{Failure, Run},
     scenario::{HoldAction, HoldTask, Incident, Intervention, Machine, Protocols, Usage},
@@ -258,9 +258,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.force(survivors[0], Command::Force(names.collect()), dice)
     }
 
-    /// Recovers the group while the network is unreliable. The operator repeats a command that has had no effect.
+    /// Recovers the group while the network is unreliable. The operator repeats a command that was refused.
     pub(super) fn force(&mut self, node: NodeId, command: Command, dice: &mut Dice) -> Outcome {
         let before = self.view_number();
+        let refusals = self.goals.refused_forces;
         self.sim.count(Fault::Force);
 
         self.disturb_network();
@@ -269,7 +270,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.sim.heal();
 
         if !self.wait_for(REPLACEMENT_TIME, |run| run.view_number() > before)? {
-            self.excuses.note(Excuse::RepeatedForce);
+            let is_refused = self.goals.refused_forces > refusals;
+            self.ensure(CONTINUES, "`force` has neither an effect nor a refusal", is_refused)?;
             self.sim.command(node, command);
         }
         self.await_working_group()?;
