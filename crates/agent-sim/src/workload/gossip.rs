@@ -94,23 +94,27 @@ impl Gossip {
         self.check_refusal(index);
     }
 
-    /// Publishes several messages together, as a pipe does. Most batches are short, and some exceed one block.
+    /// Publishes several messages together, as a pipe does.
     async fn write_batch(&self, user: &mut User) {
-        let further = user.dice.below(300) >> user.dice.below(9);
-        let first = self.begin(user);
-        for _ in 0..=further {
-            self.begin(user);
-        }
-        let end = self.writes.borrow().len();
+        let first = self.writes.borrow().len();
+        let batch = first..first + user.batch_size();
+        batch.clone().for_each(|_| _ = self.begin(user));
 
-        let answered = timeout(secs(8), self.publish_all(first..end)).await;
-        trace::note(format!("{} to {end}: {answered:?}", self.topic(first)));
+        for (indexes, id) in user.calls_for(batch) {
+            let published = self.publish_all(self.topic(first), indexes.clone(), id);
+            let answered = timeout(secs(8), published).await;
+            trace::note(format!("publish {indexes:?}: {answered:?}"));
+        }
     }
 
-    async fn publish_all(&self, mut indexes: Range<usize>) -> anyhow::Result<()> {
+    async fn publish_all(
+        &self,
+        topic: String,
+        mut indexes: Range<usize>,
+        id: Option<v1::MessageId>,
+    ) -> anyhow::Result<()> {
         let payloads = indexes.clone().map(|index| index.to_string().into()).collect();
-        let batch =
-            v1::PublishBatch { topic: self.topic(indexes.start), payloads, ..<_>::default() };
+        let batch = v1::PublishBatch { topic, payloads, id, ..<_>::default() };
         let mut answers = calls().await?.publish_stream(stream::iter([batch])).await?.into_inner();
 
         while let Some(answer) = answers.message().await? {

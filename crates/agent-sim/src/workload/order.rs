@@ -84,23 +84,29 @@ impl Order {
         self.attempt(user, index).await
     }
 
-    /// Sends several messages together, as a pipe does. Most batches are short, and some exceed one block.
+    /// Sends several messages together, as a pipe does.
     async fn send_batch(&self, user: &mut User) {
-        let count = 2 + (user.dice.below(300) >> user.dice.below(9));
-        let indexes: Vec<_> = (0..count).map(|_| self.begin(false)).collect();
+        let first = self.messages.borrow().len();
+        let batch = first..first + user.batch_size();
+        batch.clone().for_each(|_| _ = self.begin(false));
 
-        let answered = timeout(secs(8), self.send_all(&indexes)).await;
-        trace::note(format!("send {count} from {} on: {answered:?}", indexes[0]));
+        for (indexes, id) in user.calls_for(batch) {
+            let answered = timeout(secs(8), self.send_all(indexes.clone(), id)).await;
+            trace::note(format!("send {indexes:?}: {answered:?}"));
+        }
     }
 
-    async fn send_all(&self, indexes: &[usize]) -> anyhow::Result<()> {
-        let payloads = indexes.iter().map(|index| index.to_string().into()).collect();
-        let batch = v1::SendBatch { payloads, ..<_>::default() };
+    async fn send_all(
+        &self,
+        mut indexes: Range<usize>,
+        id: Option<v1::MessageId>,
+    ) -> anyhow::Result<()> {
+        let payloads = indexes.clone().map(|index| index.to_string().into()).collect();
+        let batch = v1::SendBatch { payloads, id, ..<_>::default() };
         let mut answers = calls().await?.send_stream(stream::iter([batch])).await?.into_inner();
 
-        let mut unanswered = indexes.iter();
         while let Some(answer) = answers.message().await? {
-            for (position, &index) in answer.positions.into_iter().zip(&mut unanswered) {
+            for (position, index) in answer.positions.into_iter().zip(&mut indexes) {
                 self.note_answer(index, Answer::Confirmed(trace::now()));
                 self.check_position(index, position);
             }

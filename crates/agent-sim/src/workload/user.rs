@@ -5,8 +5,8 @@ use crate::{
     fleet::{Setup, connect},
     millis, secs, trace,
 };
-use roundelay_client::{Client, Error, ErrorKind};
-use std::{fmt::Debug, time::Duration};
+use roundelay_client::{Client, Error, ErrorKind, api::v1};
+use std::{fmt::Debug, ops::Range, time::Duration};
 use tokio::time::sleep;
 
 /// The longest pause of a program, for each machine of the fleet. So fleets of all sizes get the same load.
@@ -38,6 +38,30 @@ impl User {
     /// Returns the client with a time limit that a fault may or may not outlast.
     pub(super) fn limited(&mut self) -> Client {
         self.client.with_timeout(secs(self.dice.pick(&[2, 8, 20])))
+    }
+
+    /// Returns the size of a batch. Most are short, and some exceed one block.
+    pub(super) fn batch_size(&mut self) -> usize {
+        2 + (self.dice.below(300) >> self.dice.below(9))
+    }
+
+    /// Returns the calls that write a batch: one without ids, or two that overlap, like those of a pipe that reconnects.
+    pub(super) fn calls_for(
+        &mut self,
+        batch: Range<usize>,
+    ) -> Vec<(Range<usize>, Option<v1::MessageId>)> {
+        if self.dice.one_in(2) {
+            return vec![(batch, None)];
+        }
+
+        let written = 1 + self.dice.below(batch.len());
+        let answered = self.dice.below(written);
+        let with_id = |part: Range<usize>| {
+            let series = format!("batch-{}", batch.start);
+            let id = v1::MessageId { series, number: 1 + part.start as u64, ..<_>::default() };
+            (batch.start + part.start..batch.start + part.end, Some(id))
+        };
+        vec![with_id(0..written), with_id(answered..batch.len())]
     }
 
     pub(super) async fn pause(&mut self) {
