@@ -97,7 +97,7 @@ impl Doctor {
             let probes = probe_all(&facts).await;
 
             let situation = situation(&facts.status);
-            let repeat_after = REPEAT_PER_MACHINE * facts.list.members.len() as u32;
+            let repeat_after = REPEAT_PER_MACHINE * facts.machines as u32;
             last.send_replace(Some(Round {
                 began,
                 repeat_after: repeat_after.clamp(REPEAT_MIN, REPEAT_MAX),

@@ -18,6 +18,10 @@ pub struct Facts {
     pub last_view: u64,
     /// An agent with newer data that this one cannot ask.
     pub better_informed: Option<String>,
+    /// The one member that an observer compares itself with, if `list` is empty.
+    pub sample: Option<v1::Member>,
+    /// The number of machines that the agent knows. A larger fleet checks less often.
+    pub machines: usize,
     /// Only an agent can call the other members.
     pub inspector: Option<Inspector>,
     /// The jobs, or the reason why they are unknown.
@@ -37,10 +41,12 @@ impl Facts {
     ) -> Self {
         Self {
             last_view: status.view,
+            machines: list.members.len(),
             status,
             list,
             examined,
             better_informed: None,
+            sample: None,
             inspector: None,
             jobs: Ok(Vec::new()),
             stuck: Vec::new(),

@@ -13,10 +13,12 @@ use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
 /// The most nodes outside the view that are probed.
 const OUTSIDERS_MAX: usize = 64;
 
-pub(super) async fn probe_all(Facts { status, list, examined, inspector, .. }: &Facts) -> Probes {
+pub(super) async fn probe_all(facts: &Facts) -> Probes {
+    let Facts { status, list, examined, sample, inspector, .. } = facts;
     let last_members = if status.quorum { &[][..] } else { &examined.last_members };
 
     let mut chosen = choose(&list.members, &status.node, last_members);
+    chosen.extend(sample);
     if status.quorum {
         chosen.extend(fleet::awaited_observers(list).filter(|node| node.name != status.node));
     }

@@ -23,6 +23,7 @@ impl Service {
         let lacks_member = status.observer && status.through.is_empty();
         facts.list =
             if lacks_member { self.listed_without_member().await } else { self.listed().await };
+        facts.machines = facts.list.members.len();
         (facts.examined, facts.better_informed) =
             self.calls.examiner.add_group(facts.examined).await;
         facts.last_view = self.calls.node.last_view().await.map_or(0, |last| last.number);
@@ -44,13 +45,18 @@ impl Service {
 
     /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
     pub(crate) async fn facts_for_metrics(self) -> Facts {
-        if self.calls.node.view().is_none() {
-            return self.local_facts().await;
-        }
-
         // Each member reports its own disk.
         let inspector = Some(self.inspector(false));
-        Facts { inspector, ..self.facts().await }
+        if self.calls.node.view().is_some() {
+            return Facts { inspector, ..self.facts().await };
+        }
+
+        // One member is enough to show that the key, the clock or the version of an observer differs.
+        let facts = self.local_facts().await;
+        let known = self.listed_without_member().await.members;
+        let machines = known.len();
+        let sample = known.into_iter().find(|node| node.name == facts.status.through);
+        Facts { sample, machines, inspector, ..facts }
     }
 
     pub(super) fn inspector(&self, is_thorough: bool) -> Inspector {

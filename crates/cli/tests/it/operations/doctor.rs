@@ -28,6 +28,12 @@ fn examine(group: &Group) -> (Option<i32>, Vec<[String; 2]>) {
     (ended.code, parts.collect())
 }
 
+/// Waits until the metrics of an agent count one such finding.
+fn wait_finding(group: &Group, index: usize, check: &str, severity: &str) {
+    let line = format!(r#"roundelay_findings{{check="{check}",severity="{severity}"}} 1"#);
+    wait_until(&line, || group.get(index, "/metrics").contains(&line));
+}
+
 /// Expects that only this check fails, with this text. A busy disk can fail its check for a moment.
 #[track_caller]
 fn expect_problem(group: &Group, check: &str, text: &str) {
@@ -64,10 +70,6 @@ fn doctor_names_each_problem() {
 fn failures_of_clients_reach_the_log_and_the_metrics() {
     let mut group = Group::joined(2, "");
     group.observe(2);
-    let wait_finding = |index, check: &str, severity: &str| {
-        let line = format!(r#"roundelay_findings{{check="{check}",severity="{severity}"}} 1"#);
-        wait_until(&line, || group.get(index, "/metrics").contains(&line));
-    };
 
     // An agent logs only the values that change after its start.
     group.wait_ok(2, "lock started -- true");
@@ -75,10 +77,10 @@ fn failures_of_clients_reach_the_log_and_the_metrics() {
     let _subscriber = group.spawn(2, "subscribe config --as loader --state-dir state --exec false");
     group.wait_output(2, "doctor", "warn   subscriber loader: its handler fails");
     group.wait_ok(2, "doctor");
-    wait_finding(2, "subscriber", "warning");
+    wait_finding(&group, 2, "subscriber", "warning");
 
     group.run(2, "lock report --every 1h -- false").reports(1, "");
-    wait_finding(0, "job", "problem");
+    wait_finding(&group, 0, "job", "problem");
     for index in 0..3 {
         group[index].wait_stderr("web2 set the value of config (2 bytes)");
         group[index].wait_stderr("web3 ran the job report, which failed with exit code 1");
@@ -136,6 +138,13 @@ fn doctor_names_wrong_clock() {
     group[0].wait_view_size(3);
     expect_problem(&group, "clocks", "different from the clock of this machine: web3 by 3");
     end_all([&mut web3], "TERM");
+
+    // No member checks an observer, so its own metrics have to count the problem.
+    let line = group.agent_line(2, &format!("--observer --join {}", group.address(0)));
+    let mut observer = group.dir.start_with(&line, &[("LD_PRELOAD", "./fast.so")]);
+    observer.wait_for("ready");
+    wait_finding(&group, 2, "clocks", "problem");
+    end_all([&mut observer], "TERM");
     group.stop();
 }
 
