@@ -23,8 +23,12 @@ def notes_of(version: str, changelog: str) -> str:
     """Returns the section of one version, without its heading."""
     for section in re.split(r"^## ", changelog, flags=re.MULTILINE)[1:]:
         heading, _, text = section.partition("\n")
-        if re.split(r"[:,\s]", heading)[0] == version and text.strip():
-            return text.strip()
+        if re.split(r"[:,\s]", heading)[0] != version or not text.strip():
+            continue
+
+        if "not released" in heading:
+            sys.exit(f"error: CHANGELOG.md has the heading `## {heading}`; correct it, and tag that commit")
+        return text.strip()
     sys.exit(f"error: CHANGELOG.md has no notes for {version}; add them under the heading `## {version}`")
 
 

@@ -18,6 +18,8 @@ defaults:
 env:
   REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
   TAG: ${{ github.ref_name }}
+  # A later compiler can pass flags that the pinned Zig refuses.
+  RUSTUP_TOOLCHAIN: 1.96.0
 
 jobs:
   build:
@@ -44,7 +46,7 @@ jobs:
         run: python3 packaging/release.py "$REPOSITORY" "$TAG"
       - name: Install the toolchains
         run: |
-          rustup update stable
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
           make dist-targets
           python3 -m venv target/python
           target/python/bin/pip install -r packaging/requirements.txt
@@ -113,7 +115,7 @@ jobs:
         run: python3 packaging/release.py "$REPOSITORY" "$TAG"
       - name: Build each crate from its package
         run: |
-          rustup update stable
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
           make crates
       # Only this step has the token, and it runs no build script.
       - name: Publish the crates
@@ -159,7 +161,7 @@ jobs:
       - uses: actions/checkout@v5
       - name: Build the lecture
         run: |
-          rustup update stable
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
           rustup target add wasm32-unknown-unknown
           make lecture
       - uses: actions/upload-pages-artifact@v5

@@ -21,7 +21,11 @@ FILES = f"{REPOSITORY}/blob/{TAG}"
 @pytest.fixture
 def sources(tmp_path: Path) -> Path:
     unused = shutil.ignore_patterns(".*", "target", "node_modules", "__pycache__", "released")
-    return shutil.copytree(ROOT, tmp_path / "sources", symlinks=True, ignore=unused)
+    copy = shutil.copytree(ROOT, tmp_path / "sources", symlinks=True, ignore=unused)
+
+    changelog = copy / "CHANGELOG.md"
+    changelog.write_text(changelog.read_text().replace(": not released yet", ""))
+    return copy
 
 
 def prepare(sources: Path) -> str:
@@ -46,6 +50,11 @@ def test_release_needs_notes(sources: Path) -> None:
     for changelog in [f"## {VERSION}0\nother\n", f"## {VERSION}\n\n## 0.1.0\nolder\n"]:
         (sources / "CHANGELOG.md").write_text(changelog)
         assert f"no notes for {VERSION}" in refusal(sources, TAG)
+
+
+def test_notes_must_not_deny_the_release(sources: Path) -> None:
+    (sources / "CHANGELOG.md").write_text(f"## {VERSION}: not released yet\nnotes\n")
+    assert "correct it, and tag that commit" in refusal(sources, TAG)
 
 
 def test_notes_are_those_of_one_release(sources: Path) -> None:
