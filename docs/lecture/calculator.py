@@ -22,14 +22,14 @@ SIGNS = {"+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.
 
 
 class Calculator(socketserver.StreamRequestHandler):
-    """Answers `FENCE A SIGN B`. A smaller fence than before comes from a peer that has lost the lock."""
+    """Answers `FENCE A SIGN B`. A smaller fencing token than before comes from a peer that has lost the lock."""
 
     largest = 0
 
     def handle(self):
         fence, a, sign, b = self.rfile.readline().decode().split()
         if int(fence) < Calculator.largest:
-            answer = f"refused: fence {Calculator.largest:,} was here before"
+            answer = f"refused: fencing token {Calculator.largest:,} was here before"
         else:
             Calculator.largest = int(fence)
             answer = SIGNS[sign](float(a), float(b))
@@ -68,7 +68,7 @@ def use(port, requests, arguments):
             say("lock")
             fence = wait("acquired")["fence"]
             question = f"{random.randint(1, 9)} {random.choice('+-*/')} {random.randint(1, 9)}"
-            print(f"fence {fence:,}: {question} = {calculate(port, fence, question)}", flush=True)
+            print(f"fencing token {fence:,}: {question} = {calculate(port, fence, question)}", flush=True)
             say("unlock")
             wait("released")
 
