@@ -6,6 +6,7 @@ mod dns_bootstrap;
 mod exit;
 mod fleet;
 pub mod hosted;
+mod hosts_file;
 mod identity;
 mod lease;
 mod listing;
@@ -26,6 +27,7 @@ use daemon::Daemon;
 use exit::Exit;
 use futures_util::future::LocalBoxFuture;
 use reload::{ReadSettings, Reload};
+use roundelay::host::net::{Hosts, remember_hosts};
 use roundelay_program::{
     log::Level,
     node::{Context, Monitor},
@@ -34,6 +36,7 @@ use roundelay_program::{
 use sd_notify::NotifyState;
 use startup::Startup;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The command for recovery without a quorum.
 const FORCE: &str = "roundelay force --dead";
@@ -58,6 +61,7 @@ async fn run_until_exit(
 ) -> anyhow::Result<()> {
     let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
+    let hosts = remember_hosts(args.data_dir.as_deref().map(hosts_file::load).unwrap_or_default());
 
     let mut entrance = Entrance::open(&args)?;
     let name = identity::own_name(&args)?;
@@ -69,7 +73,7 @@ async fn run_until_exit(
     };
 
     let exit = if let Some(startup) = prepared {
-        serve(&args, startup, &context, &mut entrance, reload, None).await
+        serve(&args, startup, &context, &mut entrance, reload, Some(hosts), None).await
     } else {
         entrance.server.close().await;
         Ok(Some(Exit::ListChanged))
@@ -91,10 +95,14 @@ async fn serve(
     context: &Context,
     entrance: &mut Entrance,
     reload: Reload,
+    hosts: Option<watch::Receiver<Hosts>>,
     started: Option<hosted::Started>,
 ) -> anyhow::Result<Option<Exit>> {
     let (node, events, rumors) = startup.start(args, entrance.guests.clone()).await?;
     let deliveries = node.deliveries();
+    if let Some((dir, hosts)) = args.data_dir.clone().zip(hosts) {
+        tokio::spawn(hosts_file::keep(dir, hosts));
+    }
 
     entrance.listen_locally(node.listen_addr()).await?;
     let options = startup.options(args);

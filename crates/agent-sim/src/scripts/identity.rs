@@ -28,6 +28,21 @@ fn members_return_without_dns() {
 }
 
 #[test]
+fn agents_with_host_names_return_without_dns() {
+    for list in [List::File, List::Addresses] {
+        on_fleet(Setup { list, observers: 1, ..Setup::of(3) }, |fleet| {
+            fleet.lock(3, "ready");
+            fleet.wait(secs(5));
+            (0..4).for_each(|at| fleet.set_dns(&format!("n{at}"), &[]));
+
+            (0..4).for_each(|at| fleet.cut_power(at));
+            fleet.start_all(&[0, 1, 2, 3]);
+            (0..4).for_each(|at| fleet.lock(at, "back"));
+        });
+    }
+}
+
+#[test]
 fn new_agent_says_why_it_finds_nobody() {
     before_start(by_dns(), |fleet| {
         fleet.start_with(0, &["--listen=127.0.0.1"]);

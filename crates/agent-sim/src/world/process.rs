@@ -10,7 +10,10 @@ use futures_util::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use roundelay::host::simulated::{self, Listener, Stream};
+use roundelay::host::{
+    net::KnownHosts,
+    simulated::{self, Listener, Stream},
+};
 use std::{
     collections::BTreeMap,
     fs::File,
@@ -42,6 +45,7 @@ pub(crate) struct Process {
     pub(crate) name: String,
     owner: Owner,
     network: Arc<Mutex<Network>>,
+    known_hosts: KnownHosts,
     /// The start, on the clock of the runtime and on the boot clock.
     started: (Instant, Duration),
     dice: Mutex<Dice>,
@@ -83,6 +87,7 @@ impl Running {
             name: format!("{} {program}", machine.name),
             owner: Owner { host: machine.ip, process: id },
             network: Arc::clone(network),
+            known_hosts: KnownHosts::default(),
             started: (now, machine.boot_time_at(trace::now())),
             dice: Mutex::new(dice),
             state: Mutex::default(),
@@ -187,6 +192,10 @@ impl simulated::Process for Process {
 
     fn lookup_host(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         lock(&self.network).resolve(address)
+    }
+
+    fn known_hosts(&self) -> &KnownHosts {
+        &self.known_hosts
     }
 
     fn source_ip(&self, target: SocketAddr) -> Option<IpAddr> {

@@ -40,7 +40,8 @@ pub fn run(
         let reload = Reload::new(|| Ok(BTreeMap::new()), level)?;
         let mut entrance = Entrance::open(&args)?;
 
-        let exit = serve(&args, startup, &context, &mut entrance, reload, Some(started)).await?;
+        let exit =
+            serve(&args, startup, &context, &mut entrance, reload, None, Some(started)).await?;
         anyhow::ensure!(exit.is_none(), "the agent has given up its group");
         Ok(())
     })

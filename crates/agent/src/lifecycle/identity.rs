@@ -5,7 +5,7 @@ use futures_util::{StreamExt as _, future::join_all, stream::FuturesOrdered};
 use roundelay::{
     Credentials, Name,
     host::{
-        net::{lookup_host, source_ip},
+        net::{find_host, source_ip},
         process::host_name,
     },
     other_owner,
@@ -66,7 +66,7 @@ pub(super) fn line_of_host<'a>(peers: &'a Peers, host: &str) -> Option<&'a Peer>
 /// Returns the only line whose host is an address of this machine.
 pub(super) async fn line_of_address(peers: &Peers) -> Option<&Peer> {
     let is_here = async |peer: &Peer| {
-        let mut found = lookup_host(peer.address.to_string()).await.into_iter().flatten();
+        let mut found = find_host(&peer.address.to_string()).await.into_iter().flatten();
         found.any(|address| source_ip(address) == Some(address.ip()))
     };
     let are_here = join_all(peers.list.iter().map(is_here)).await;
@@ -91,7 +91,7 @@ pub(super) async fn ip_towards(machines: &[impl ToString]) -> Option<IpAddr> {
 }
 
 async fn look_up(address: String) -> Vec<SocketAddr> {
-    timeout(LOOKUP_TIMEOUT, lookup_host(address)).await.into_iter().flatten().flatten().collect()
+    timeout(LOOKUP_TIMEOUT, find_host(&address)).await.into_iter().flatten().flatten().collect()
 }
 
 /// Returns the address to listen on, so that the `others` reach this agent at `own`.

@@ -1,8 +1,10 @@
 //! Names, routes and TCP.
 
+mod known_hosts;
 mod listener;
 mod stream;
 
+pub use known_hosts::{Hosts, KnownHosts, find_host, remember_hosts};
 pub use listener::{Port, TcpListener};
 pub use stream::{SharedSocket, TcpStream};
 

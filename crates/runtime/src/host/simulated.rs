@@ -2,6 +2,7 @@
 //!
 //! Each simulated process has a Tokio runtime with paused time, which supplies its timers and its `Instant`.
 
+use super::net::KnownHosts;
 use futures_util::{future::BoxFuture, stream::BoxStream};
 use std::{
     cell::RefCell,
@@ -28,6 +29,7 @@ pub trait Process: Send + Sync {
     fn random(&self) -> u64;
 
     fn lookup_host(&self, address: &str) -> io::Result<Vec<SocketAddr>>;
+    fn known_hosts(&self) -> &KnownHosts;
     fn source_ip(&self, target: SocketAddr) -> Option<IpAddr>;
     fn listen(&self, address: SocketAddr) -> io::Result<Arc<dyn Listener>>;
     fn connect(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Arc<dyn Stream>>>;

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     backoff::Backoff,
     host::{
-        net::{TcpStream, lookup_host},
+        net::{TcpStream, find_host},
         random,
     },
     sync::lock,
@@ -239,7 +239,7 @@ impl Connector {
     }
 
     async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
-        let addresses = timeout(HANDSHAKE_TIMEOUT, lookup_host(address)).await;
+        let addresses = timeout(HANDSHAKE_TIMEOUT, find_host(address)).await;
         let addresses = addresses.map_err(|_| DialError::Timeout)?.map_err(DialError::Resolve)?;
 
         let mut failure = DialError::Resolve(io::ErrorKind::NotFound.into());

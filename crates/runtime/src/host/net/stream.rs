@@ -1,6 +1,6 @@
 //! TCP connections.
 
-use super::lookup_host;
+use super::find_host;
 use crate::os;
 use socket2::{SockRef, Socket, TcpKeepalive};
 use std::{
@@ -35,7 +35,7 @@ impl TcpStream {
     /// Connects to the first address of `host:port` that accepts.
     pub async fn connect(address: &str) -> io::Result<Self> {
         let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
-        for address in lookup_host(address).await? {
+        for address in find_host(address).await? {
             match Self::connect_to(address).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => failure = error,
