@@ -74,7 +74,7 @@ groups:
             confirms no changes of values. Pauses and results of jobs fail if half of the members cannot save them. Free some space.
       # These findings concern one machine. RoundelayProblem covers all other checks.
       - alert: RoundelayFinding
-        expr: sum without (severity) (roundelay_findings{check=~"certificate|clocks|disk|lock|network|subscriber|values"}) > 0
+        expr: sum without (severity) (roundelay_findings{check=~"disk|lock|network|subscriber|values"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -84,7 +84,7 @@ groups:
       - alert: RoundelayProblem
         expr: >-
           count by (check)
-          (roundelay_findings{severity="problem", check!~"certificate|clocks|disk|lock|network|subscriber|values"} > 0)
+          (roundelay_findings{severity="problem", check!~"disk|lock|network|subscriber|values"} > 0)
         for: 30m
         labels: {severity: warning}
         annotations:

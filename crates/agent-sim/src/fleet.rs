@@ -242,6 +242,15 @@ impl Fleet {
         self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
     }
 
+    /// Replaces a file in the data directory of a machine.
+    pub(crate) fn write_data(&self, at: usize, name: &str, text: &str) {
+        fs::write(self.hosts[at].machine.dir.join("data").join(name), text).unwrap();
+    }
+
+    pub(crate) fn slow_down_dns(&mut self, delay: Duration) {
+        self.world.network().dns_delay = Some(delay);
+    }
+
     /// Changes the addresses of a name. Without any, it does not resolve.
     pub(crate) fn set_dns(&mut self, name: &str, addresses: &[&str]) {
         self.world

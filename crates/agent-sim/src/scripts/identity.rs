@@ -37,9 +37,23 @@ fn agents_with_host_names_return_without_dns() {
 
             (0..4).for_each(|at| fleet.cut_power(at));
             fleet.start_all(&[0, 1, 2, 3]);
-            (0..4).for_each(|at| fleet.lock(at, "back"));
+            if list == List::File {
+                assert!(fleet.doctor(0).unwrap().concat().contains("n0 cannot resolve n1:7464"));
+            }
         });
     }
+}
+
+#[test]
+fn slow_dns_corrects_old_addresses() {
+    on_fleet(Setup::of(3), |fleet| {
+        (0..3).for_each(|at| fleet.kill(at));
+        let moved = "n0:7464 10.9.9.1:7464\nn1:7464 10.9.9.2:7464\nn2:7464 10.9.9.3:7464\n";
+        (0..3).for_each(|at| fleet.write_data(at, "hosts.txt", moved));
+
+        fleet.slow_down_dns(secs(4));
+        fleet.start_all(&[0, 1, 2]);
+    });
 }
 
 #[test]

@@ -28,6 +28,7 @@ pub(super) struct Owner {
 
 pub(crate) struct Network {
     names: BTreeMap<String, Vec<IpAddr>>,
+    pub(crate) dns_delay: Option<Duration>,
     switched_on: BTreeSet<IpAddr>,
     /// The pairs of machines that cannot reach each other.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
@@ -58,6 +59,7 @@ impl Network {
     pub(super) fn new(dice: Dice, latency: Duration) -> Self {
         Self {
             names: BTreeMap::new(),
+            dns_delay: None,
             switched_on: BTreeSet::new(),
             cuts: BTreeSet::new(),
             latency,

@@ -28,7 +28,7 @@ use tokio::{
     runtime::{Builder, LocalOptions, LocalRuntime},
     signal::unix::SignalKind,
     sync::mpsc,
-    time::{Instant, advance, sleep_until},
+    time::{Instant, advance, sleep, sleep_until},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,8 +190,18 @@ impl simulated::Process for Process {
         lock(&self.dice).number()
     }
 
-    fn lookup_host(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
-        lock(&self.network).resolve(address)
+    fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+        let network = lock(&self.network);
+        let is_name = address.parse::<SocketAddr>().is_err();
+        let delay = network.dns_delay.filter(|_| is_name);
+        let found = network.resolve(address);
+
+        Box::pin(async move {
+            if let Some(delay) = delay {
+                sleep(delay).await;
+            }
+            found
+        })
     }
 
     fn known_hosts(&self) -> &KnownHosts {

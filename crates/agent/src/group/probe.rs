@@ -49,6 +49,8 @@ pub(crate) enum Failure {
     Absent(String),
     /// Its port accepts connections, but no agent answers.
     Unidentified(String),
+    /// DNS answers that its name does not exist.
+    UnknownName(String),
     /// DNS fails, so the probe has not reached its machine.
     Unresolved(String),
     /// Another agent answers.
@@ -83,7 +85,12 @@ impl Life {
             }
             Ok(_) => Self::Running,
             Err(Failure::Unidentified(_) | Failure::Unresolved(_)) => Self::Unidentified,
-            Err(Failure::Silent(_) | Failure::Absent(_) | Failure::Stranger(_)) => Self::Gone,
+            Err(
+                Failure::Silent(_)
+                | Failure::Absent(_)
+                | Failure::UnknownName(_)
+                | Failure::Stranger(_),
+            ) => Self::Gone,
         }
     }
 }
@@ -111,16 +118,21 @@ impl Failure {
         if error.kind() == io::ErrorKind::NotFound
             || NO_SUCH_NAME.iter().any(|it| text.contains(it))
         {
-            Self::Silent(text)
+            Self::UnknownName(text)
         } else {
             Self::Unresolved(text)
         }
+    }
+
+    pub(crate) fn is_of_dns(&self) -> bool {
+        matches!(self, Self::UnknownName(_) | Self::Unresolved(_))
     }
 
     pub(crate) fn text(&self) -> &str {
         let (Self::Silent(text)
         | Self::Absent(text)
         | Self::Unidentified(text)
+        | Self::UnknownName(text)
         | Self::Unresolved(text)
         | Self::Stranger(text)) = self;
         text

@@ -176,7 +176,7 @@ impl Inquiry {
         let asking = agents.into_iter().map(|Member { name, address, .. }| async move {
             let (probed, answer) = tokio::join!(
                 timeout(ANSWER_TIMEOUT, probe(name.as_str(), &address)),
-                timeout(ANSWER_TIMEOUT, ask(MemberTarget::new(node, address.clone()))),
+                timeout(ANSWER_TIMEOUT, ask(&name, MemberTarget::new(node, address.clone()))),
             );
             (name, probed.ok(), answer.ok().flatten())
         });
@@ -224,8 +224,16 @@ impl Inquiry {
     }
 }
 
-async fn ask(target: MemberTarget) -> Option<(Client, v1::LastViewResponse)> {
+async fn ask(name: &Name, target: MemberTarget) -> Option<(Client, v1::LastViewResponse)> {
     let mut calls = Box::pin(Agent::reach_member(&target)).await.ok()?.calls;
+
+    // While DNS fails, the call goes to an earlier address. An agent without data may have that now, and its answer
+    // would let `force` pass over a running member.
+    let status = calls.status(v1::StatusRequest { local: true }).await.ok()?.into_inner();
+    if status.node != name.as_str() {
+        return None;
+    }
+
     let last = calls.last_view(v1::LastViewRequest {}).await.ok()?.into_inner();
     Some((calls, last))
 }

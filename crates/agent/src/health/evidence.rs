@@ -151,10 +151,8 @@ impl Evidence<'_> {
     pub(super) fn is_isolated(&self) -> bool {
         let has_link =
             self.nodes.iter().any(|it| it.name != self.status.node && it.state() == State::Up);
-        let are_silent = self
-            .probes
-            .values()
-            .all(|probe| matches!(probe, Err(Failure::Silent(_) | Failure::Unresolved(_))));
+        let is_silent = |why: &Failure| matches!(why, Failure::Silent(_)) || why.is_of_dns();
+        let are_silent = self.probes.values().all(|probe| probe.as_ref().is_err_and(is_silent));
 
         are_silent && self.probes.len() > 1 && !has_link && self.examined.failed_links.is_empty()
     }

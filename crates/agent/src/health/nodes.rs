@@ -128,6 +128,9 @@ fn reachability(
         }
         (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
         (Err(why), _) if address.is_empty() => Err(format!("not reachable: {why}")),
+        (Err(why), _) if probe.as_ref().is_err_and(Failure::is_of_dns) => {
+            Err(format!("{from} cannot resolve {address}: {why}; repair DNS, or correct that name"))
+        }
         (Err(why), _) => Err(format!(
             "not reachable at {address}: {why}; check that it is running and that no firewall blocks the port"
         )),

@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use roundelay::{
     Name,
     core::view::MEMBERS_MAX,
-    host::net::{Port, find_host},
+    host::net::{Port, find_own_host},
     saved_addresses,
 };
 use roundelay_client::{
@@ -277,7 +277,7 @@ impl DnsBootstrap {
 
 /// Opens the port that the node takes over later, so that no client finds it closed in between.
 pub(super) async fn listen(address: &Address) -> Result<Port, Usage> {
-    let found = find_host(&address.to_string()).await;
+    let found = find_own_host(&address.to_string()).await;
     let port = found.and_then(|mut found| Port::open(found.next().ok_or(io::ErrorKind::NotFound)?));
     port.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
 }

@@ -5,7 +5,7 @@ use futures_util::{StreamExt as _, future::join_all, stream::FuturesOrdered};
 use roundelay::{
     Credentials, Name,
     host::{
-        net::{find_host, source_ip},
+        net::{find_host, find_own_host, source_ip},
         process::host_name,
     },
     other_owner,
@@ -66,7 +66,7 @@ pub(super) fn line_of_host<'a>(peers: &'a Peers, host: &str) -> Option<&'a Peer>
 /// Returns the only line whose host is an address of this machine.
 pub(super) async fn line_of_address(peers: &Peers) -> Option<&Peer> {
     let is_here = async |peer: &Peer| {
-        let mut found = find_host(&peer.address.to_string()).await.into_iter().flatten();
+        let mut found = find_own_host(&peer.address.to_string()).await.into_iter().flatten();
         found.any(|address| source_ip(address) == Some(address.ip()))
     };
     let are_here = join_all(peers.list.iter().map(is_here)).await;

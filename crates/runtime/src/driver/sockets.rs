@@ -3,7 +3,7 @@
 use super::links::Links;
 use crate::{
     error::StartError,
-    host::net::{TcpListener, find_host},
+    host::net::{TcpListener, find_own_host},
     plan::{Neighbors, Plan},
     shared::Shared,
     transport::{
@@ -123,7 +123,7 @@ async fn resolve(plan: &Plan) -> Result<SocketAddr, StartError> {
     }
 
     let unresolved = |source| StartError::Resolve { listen: options.listen.clone(), source };
-    let mut addresses = find_host(&options.listen).await.map_err(unresolved)?;
+    let mut addresses = find_own_host(&options.listen).await.map_err(unresolved)?;
     addresses.next().ok_or_else(|| unresolved(io::ErrorKind::NotFound.into()))
 }
 

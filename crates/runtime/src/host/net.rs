@@ -4,7 +4,7 @@ mod known_hosts;
 mod listener;
 mod stream;
 
-pub use known_hosts::{Hosts, KnownHosts, find_host, remember_hosts};
+pub use known_hosts::{Hosts, KnownHosts, find_host, find_own_host, remember_hosts};
 pub use listener::{Port, TcpListener};
 pub use stream::{SharedSocket, TcpStream};
 
@@ -17,7 +17,7 @@ use std::{
 /// Resolves `host:port`.
 pub async fn lookup_host(address: impl AsRef<str>) -> io::Result<vec::IntoIter<SocketAddr>> {
     let address = address.as_ref();
-    return_if_simulated!(process => process.lookup_host(address).map(Vec::into_iter));
+    return_if_simulated!(process => process.lookup_host(address).await.map(Vec::into_iter));
 
     let found: Vec<SocketAddr> = tokio::net::lookup_host(address).await?.collect();
     Ok(found.into_iter())

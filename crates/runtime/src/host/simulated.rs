@@ -28,7 +28,7 @@ pub trait Process: Send + Sync {
     fn wall_time(&self) -> SystemTime;
     fn random(&self) -> u64;
 
-    fn lookup_host(&self, address: &str) -> io::Result<Vec<SocketAddr>>;
+    fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
     fn known_hosts(&self) -> &KnownHosts;
     fn source_ip(&self, target: SocketAddr) -> Option<IpAddr>;
     fn listen(&self, address: SocketAddr) -> io::Result<Arc<dyn Listener>>;

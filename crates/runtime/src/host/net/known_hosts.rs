@@ -1,8 +1,8 @@
 //! Remembers the addresses of host names, so that an agent reaches its group while DNS fails.
 //!
-//! An old address is harmless: the handshake shows who answers there.
+//! Another machine may have taken an old address. So a caller has to check who answers, as with a listed IP address.
 
-use super::lookup_host;
+use super::{lookup_host, source_ip};
 use crate::sync::lock;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,16 +28,18 @@ pub type Hosts = BTreeMap<String, Vec<SocketAddr>>;
 #[derive(Debug, Default)]
 pub struct KnownHosts(OnceLock<Arc<Memory>>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Memory {
     hosts: watch::Sender<Hosts>,
     /// The known names whose lookups are under way. Each of those takes a thread for as long as DNS hangs.
     pending: Mutex<BTreeSet<String>>,
+    /// The names whose last lookup has failed. The log has a warning for each.
+    failing: Mutex<BTreeSet<String>>,
 }
 
 /// Makes this process remember its answers from now on, in addition to these. The receiver follows all of them.
 pub fn remember_hosts(saved: Hosts) -> watch::Receiver<Hosts> {
-    let memory = || Arc::new(Memory { hosts: watch::Sender::new(saved), pending: <_>::default() });
+    let memory = || Arc::new(Memory { hosts: watch::Sender::new(saved), ..Memory::default() });
     with_known_hosts(|known| known.0.get_or_init(memory).hosts.subscribe())
 }
 
@@ -49,6 +51,15 @@ pub async fn find_host(address: &str) -> io::Result<vec::IntoIter<SocketAddr>> {
         }
         _ => lookup_host(address).await,
     }
+}
+
+/// Like [`find_host`], for a name that may be this machine's. The machine may have moved, so an address that it lacks
+/// has to come from DNS.
+pub async fn find_own_host(address: &str) -> io::Result<vec::IntoIter<SocketAddr>> {
+    let found = find_host(address).await?;
+    let is_here = found.as_slice().iter().any(|it| source_ip(*it) == Some(it.ip()));
+
+    if is_here { Ok(found) } else { lookup_host(address).await }
 }
 
 fn with_known_hosts<T>(read: impl FnOnce(&KnownHosts) -> T) -> T {
@@ -70,12 +81,26 @@ impl Memory {
         let lookup = tokio::spawn(async move {
             let found = self.look_up(&address).await;
             lock(&self.pending).remove(&address);
+            self.report(address, found.as_ref().err());
             found
         });
 
         match timeout(PATIENCE, lookup).await {
             Ok(Ok(Ok(found))) => Ok(found),
             _ => Ok(last),
+        }
+    }
+
+    fn report(&self, address: String, error: Option<&io::Error>) {
+        let mut failing = lock(&self.failing);
+        let Some(error) = error else {
+            failing.remove(&address);
+            return;
+        };
+
+        if !failing.contains(&address) {
+            tracing::warn!(%error, "cannot resolve {address}; using its last address");
+            failing.insert(address);
         }
     }
 
