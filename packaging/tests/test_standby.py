@@ -46,6 +46,8 @@ def test_service_is_reloaded_and_fails_over(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
 
     with group(1) as (agent,), ExitStack() as stack:
+        # Under `nohup`, the service would inherit that SIGHUP is ignored.
+        stack.callback(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_DFL))
         monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
         first = start("first", 0)
         first.wait_for("serving")
