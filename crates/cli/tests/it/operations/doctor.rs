@@ -140,7 +140,7 @@ fn doctor_names_wrong_clock() {
     end_all([&mut web3], "TERM");
 
     // No member checks an observer, so its own metrics have to count the problem.
-    let line = group.agent_line(2, &format!("--observer --join {}", group.address(0)));
+    let line = format!("{line} --observer --output json");
     let mut observer = group.dir.start_with(&line, &[("LD_PRELOAD", "./fast.so")]);
     observer.wait_for("ready");
     wait_finding(&group, 2, "clocks", "problem");
