@@ -4,7 +4,7 @@ use crate::{
     testing::{soon, until},
     trio::{NAMES, all_leave, builders, group_of_three, read_positions, start},
 };
-use roundelay::{Delivered, Group, Limits};
+use roundelay::{Delivered, Group, Limits, MessageId};
 use std::time::Duration;
 
 #[tokio::test]
@@ -91,6 +91,28 @@ async fn all_members_deliver_the_same_order() {
     let history = nodes[0].history().await;
     assert_eq!(history.len(), 3 * EACH);
 
+    all_leave(nodes).await;
+}
+
+#[tokio::test]
+async fn each_message_of_a_batch_has_its_own_position_and_id() {
+    let nodes = group_of_three().await;
+    let mut deliveries = nodes[1].deliveries();
+
+    let payloads: Vec<_> = (0..600).map(|index| index.to_string().into()).collect();
+    let mut id = MessageId::new("lines", 1);
+    let multicast = nodes[0].multicast().with_id(id);
+    let positions = multicast.enqueue_all(payloads.clone()).await.unwrap().await;
+    assert_eq!(positions.len(), payloads.len());
+
+    for (payload, position) in payloads.into_iter().zip(positions) {
+        let delivery = soon("the next message", deliveries.next_message()).await.unwrap();
+        assert_eq!(
+            (delivery.position, deliveries.id(), delivery.payload),
+            (position.unwrap(), Some(id), payload)
+        );
+        id = id.next();
+    }
     all_leave(nodes).await;
 }
 
