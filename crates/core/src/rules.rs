@@ -21,7 +21,7 @@ use crate::id::{InstanceId, mix64};
 ///   In a large network, only the neighbours of a node react to its end.
 /// * 9: members exchange their values on request. Every node follows the group of its plan.
 ///   A loss keeps the messages that a survivor has delivered. A fixed member says that it has no log.
-///   A rumor can be a block of several messages.
+///   A rumor can be a block of several messages. A record names only instances that the group may know.
 pub const CURRENT: u8 = 9;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -72,6 +72,9 @@ pub(crate) const DISK_REPORTS: u8 = 9;
 
 /// The first rules under which rumors and ordered messages travel in blocks.
 pub const BLOCKS: u8 = 9;
+
+/// The first rules under which a record omits the instances that the group cannot know (V6).
+pub(crate) const KNOWN_INSTANCES: u8 = 9;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

@@ -21,8 +21,8 @@ use lock::{Mode, Placed, Placement};
 use lock_name::LockName;
 use order::{Cut, LogEntry, Report};
 
-/// The largest number of instances of a node in its record. If a node restarts more often without
-/// being admitted, its first instances count as members that do not answer.
+/// The largest number of instances of a node in its record. If more of them make themselves known
+/// without being admitted, the first ones count as members that do not answer.
 pub const INSTANCES_MAX: usize = 8;
 
 /// How far assigned positions may exceed the last saved one (V5).
@@ -106,8 +106,8 @@ pub struct Record {
     /// The group id: the number of its bootstrap, or a random number after a recovery without a
     /// quorum (V9).
     pub cluster: u64,
-    /// The instances of this node that the group may know, the oldest first: the one that saved
-    /// this record, and earlier ones that may have been admitted (V6).
+    /// The instances of this node that the group may know, the oldest first. A view may list
+    /// any of them (V6).
     pub lives: Vec<InstanceId>,
     /// The installed value.
     pub installed: Value,

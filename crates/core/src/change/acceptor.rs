@@ -25,7 +25,7 @@ impl MemberState {
         } else if let Some(refusal) = self.paxos.refusal(ballot) {
             self.send(ballot.by.into(), refusal, cx);
         } else if self.paxos.promised == Some(ballot) {
-            self.send_promise(node, cx);
+            self.repeat_promise(node, cx);
         } else {
             self.promise(ballot, node, cx);
         }
@@ -36,6 +36,9 @@ impl MemberState {
         if !self.paxos.promise(ballot) {
             return;
         }
+
+        // The report names this instance (V6). For an own ballot, nobody else sees it before the proposal.
+        node.is_known |= usize::from(ballot.by) != self.me;
 
         // The owner of each ballot gets the full patience before this member takes over.
         self.ending.turn = None;
@@ -49,6 +52,16 @@ impl MemberState {
         }
 
         self.save(node, cx);
+        self.send_promise(node, cx);
+    }
+
+    /// Repeats a promise. If an earlier instance made it, the report now names this one, which is saved first (V6).
+    fn repeat_promise(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        if !node.is_known {
+            node.is_known = true;
+            self.save(node, cx);
+        }
+
         self.send_promise(node, cx);
     }
 

@@ -147,6 +147,7 @@ impl ViewChange {
         let node = &mut self.node;
         let mut member = MemberState::new(value.clone(), me, node, cx.now());
         node.earlier.clear(); // No view lists one of them any more.
+        node.is_known = true;
         member.save(node, cx);
         cx.emit(Event::Installed { value: value.into(), joins });
 

@@ -86,6 +86,10 @@ impl MemberState {
         assert_eq!(saved.cluster, self.group_id, "the group is saved");
         assert_eq!(saved.installed.view.number, self.view().number, "the view is saved");
 
+        if node.is_known {
+            assert_eq!(saved.lives.last(), Some(&node.config.life), "a known instance is saved");
+        }
+
         let accepted = saved.accepted.as_ref().map(|(ballot, _)| *ballot);
         assert_eq!(accepted, self.paxos.accepted_ballot(), "the accepted value is saved");
 

@@ -161,6 +161,8 @@ impl Outside {
 impl Local {
     /// Adds this instance to the record, and keeps the view that the record may contain.
     fn save_instances(&mut self, cx: &mut Cx<'_>) {
+        self.is_known = true;
+
         let instances = self.instances();
         let record = match &self.saved {
             Some(saved) if saved.lives == instances => return,

@@ -188,6 +188,7 @@ impl MemberState {
         let phase = Phase::Proposing { value: value.clone().into(), accepted: 0 };
         let Some(ballot) = self.paxos.enter(phase) else { return };
         self.paxos.accepted = Some((ballot, value.clone()));
+        node.is_known = true;
         self.save(node, cx);
 
         cx.send_many(&self.peers, self.message(Body::Accept { ballot, value: value.into() }));

@@ -68,6 +68,9 @@ pub(super) struct Local {
     pub(super) saved: Option<Box<Record>>,
     /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
     pub(super) earlier: Vec<InstanceId>,
+    /// Whether a view may list this instance: it has been a member, has sent a promise or a proposal, or has asked to
+    /// join. Always true under earlier rules, so that a replay saves the recorded records.
+    pub(super) is_known: bool,
     /// The stored state of the total order in the view that is about to be restored (T9).
     pub(super) stored_order: Option<multicast::Report>,
     /// The value of the recovery that created this group, for members that have missed it (V9).
@@ -210,6 +213,7 @@ impl ViewChange {
         let node = Local {
             id: config.name.id(),
             places: Places::of(config.life),
+            is_known: rules::known_to(config.life) < rules::KNOWN_INSTANCES,
             config,
             group_id: 0,
             links: Links::default(),
@@ -240,9 +244,16 @@ impl ViewChange {
 }
 
 impl Local {
-    /// This instance and the earlier ones that the group may know.
+    /// The instances of this node that the group may know (V6).
     pub(super) fn instances(&self) -> Vec<InstanceId> {
-        instances_of(&self.earlier, self.config.life)
+        // A record has few entries. Suppose A promises, is cut off, and restarts again and again, while
+        // the next view lists the instance that promised. If each restart took an entry, A would forget
+        // that instance, and would never vote in a view that may need it.
+        if self.is_known {
+            instances_of(&self.earlier, self.config.life)
+        } else {
+            self.earlier.clone()
+        }
     }
 
     /// The position of this instance in the view of a value.

@@ -1,8 +1,9 @@
 //! Restarted members with the record of an earlier instance (V6), and their reports (V5).
 
 use super::*;
+use crate::rules;
 use crate::testing::view_with;
-use crate::view::{Record, Saved};
+use crate::view::{INSTANCES_MAX, Record, Saved};
 
 /// The record of instance 0 of p1, in a view of five.
 fn record() -> Record {
@@ -56,6 +57,43 @@ fn view_may_list_any_earlier_instance() {
 
     let event = effects.into_iter().find(|effect| matches!(effect, Effect::Emit(_)));
     assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
+}
+
+/// Runs an instance of p1 with the current rules until its patience ends, and returns its last record.
+fn run_instance(instance: u128, record: Record, inputs: &[InputOf<Idle>]) -> Record {
+    let config = Config { life: rules::current(instance_id(instance)), ..config(0, instance) };
+    let mut p1 = Driver::of(Idle { change: ViewChange::keeping_id(config), members: 0 });
+    p1.handle(Input::Start(Some(Saved::from(record).into())));
+    p1.feed(inputs);
+    p1.pass(3000 * MS);
+    p1.handle(Input::Timer(Timer::Grace));
+
+    *p1.machine.change.node.saved.unwrap()
+}
+
+/// Instances 7 and 8 answer the same ballot, so the next view may list either. Their successors hear nobody.
+#[test]
+fn crash_loop_keeps_the_instances_that_promised() {
+    let mut record = record();
+    for instance in [7, 8] {
+        record = run_instance(instance, record, &[prepare(1, 2)]);
+    }
+    for instance in (100..).take(2 * INSTANCES_MAX) {
+        record = run_instance(instance, record, &[]);
+    }
+
+    let [seventh, eighth] = [7, 8].map(|instance| rules::current(instance_id(instance)));
+    assert_eq!(record.lives, [instance_id(0), seventh, eighth]);
+}
+
+/// The first of two members is a quorum, so each of its instances starts a ballot. Without memory, it proposes nothing.
+#[test]
+fn unanswered_ballot_adds_no_instance() {
+    let record = Record { ceiling: 1, ..Record::of(GROUP_ID, [instance_id(0)].into(), first(2)) };
+    let record = run_instance(7, record, &[]);
+
+    assert_eq!(record.promised, Some(ballot(1, 0)));
+    assert_eq!(record.lives, [instance_id(0)]);
 }
 
 #[test]
