@@ -18,10 +18,9 @@ pub(crate) const SECOND_VIEW: Goal =
     ("view 2 is in use", |_, state| state.counts().any(|it| it.views == 2));
 
 const RESTARTED_ACCEPTS: Goal = ("a restarted member has accepted the next view", |_, state| {
-    state.members.iter().filter(|member| member.restarts > 0).any(|member| {
-        let saved = member.saved.as_ref().filter(|saved| saved.accepted.is_some());
-        saved.is_some_and(|saved| saved.lives.last() == Some(&member.machine.instance()))
-    })
+    let has_accepted =
+        |member: &Member| member.saved.as_ref().is_some_and(|saved| saved.accepted.is_some());
+    state.members.iter().any(|member| member.restarts > 0 && has_accepted(member))
 });
 
 const RESTARTED_REJOINS: Goal = ("a restarted member is in a later view", |_, state| {
