@@ -73,7 +73,7 @@ pub(crate) const DISK_REPORTS: u8 = 9;
 /// The first rules under which rumors and ordered messages travel in blocks.
 pub const BLOCKS: u8 = 9;
 
-/// The first rules under which a record omits the instances that the group cannot know (V6).
+/// The first rules under which a record omits the instances that no view can list (V6).
 pub(crate) const KNOWN_INSTANCES: u8 = 9;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.

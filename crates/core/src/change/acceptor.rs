@@ -37,7 +37,7 @@ impl MemberState {
             return;
         }
 
-        // The report names this instance (V6). For an own ballot, nobody else sees it before the proposal.
+        // The report names this instance (V6). The report for an own ballot stays here until `propose`.
         node.is_known |= usize::from(ballot.by) != self.me;
 
         // The owner of each ballot gets the full patience before this member takes over.

@@ -69,7 +69,7 @@ pub(super) struct Local {
     /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
     pub(super) earlier: Vec<InstanceId>,
     /// Whether a view may list this instance: it has been a member, has sent a promise or a proposal, or has asked to
-    /// join. Always true under earlier rules, so that a replay saves the recorded records.
+    /// join. Always true under earlier rules, so that old recordings replay unchanged.
     pub(super) is_known: bool,
     /// The stored state of the total order in the view that is about to be restored (T9).
     pub(super) stored_order: Option<multicast::Report>,
