@@ -169,6 +169,13 @@ impl Session {
         match input {
             Input::Granted { lease, advises_hold } => self.on_granted(lease, advises_hold),
             Input::Resumed { id, ttl, sent } => self.add_hold(id, ttl, sent),
+            // The member's timer has already delayed this deadline. If the session also waited for its own timer,
+            // the client could run out of time.
+            Input::GuardExtended => {
+                if let Some(guard) = &mut self.guard {
+                    guard.next_extension = self.now;
+                }
+            }
             Input::GuardLost(reason) => {
                 if let Some(guard) = &mut self.guard {
                     guard.loss = Some(Loss::Guard(reason));

@@ -254,6 +254,13 @@ fn take_from_before_the_exit_is_not_the_last_attempt() {
 }
 
 #[test]
+fn extension_of_a_member_reaches_the_client_at_once() {
+    let mut session = guarded();
+    assert_eq!(session.at(50, Input::Timer), []);
+    assert_eq!(session.at(60, Input::GuardExtended), [Extend(at(4060))]);
+}
+
+#[test]
 fn take_without_an_answer_is_abandoned() {
     const UNCERTAIN: Input = Input::NotTaken(NotTaken::Uncertain);
     assert_eq!(taking().at(200, UNCERTAIN), [Abandon(ID)]);

@@ -62,6 +62,8 @@ pub enum Input {
         /// When the request was sent.
         sent: Time,
     },
+    /// The member of an observer has extended the guard.
+    GuardExtended,
     /// The guard is no longer extended, for this reason.
     GuardLost(String),
     /// [`Effect::Take`] has succeeded.

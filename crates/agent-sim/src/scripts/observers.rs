@@ -1,16 +1,84 @@
-//! An observer or its member fails while a client of the observer uses both.
+//! A client of an observer depends on that observer and on its member.
 
-use super::on_fleet;
+use super::{before_start, on_fleet};
 use crate::{
-    fleet::{Setup, calls, connect},
+    fleet::{Fleet, Setup, calls, connect},
     millis, secs,
 };
-use roundelay_client::api::v1;
+use roundelay_client::{
+    api::v1,
+    boot,
+    link::Target,
+    locking::{Options, Request},
+};
+use std::{future::pending, time::Duration};
 
 const OBSERVER: usize = 3;
 
 fn observed() -> Setup {
     Setup { observers: 1, ..Setup::of(3) }
+}
+
+/// A deadline waits for the heartbeats of both members. The choice of the member and the pauses vary their phases.
+#[test]
+fn ordinary_lock_outlasts_a_short_lease() {
+    for unreachable in [0, 1] {
+        before_start(Setup { observers: 1, latency: millis(4), ..Setup::of(2) }, |fleet| {
+            start_without_holds(fleet, "--lease=3s");
+            fleet.cut_link(2, unreachable);
+            fleet.wait(secs(10));
+
+            for _ in 0..8 {
+                fleet.wait(millis(47));
+                let spare = fleet.run(2, least_time_to_spare(Duration::ZERO, secs(6)));
+                assert!(spare > millis(200), "a renewal came with only {spare:?} to spare");
+            }
+        });
+    }
+}
+
+/// A client with a grace period gets its renewals more often than a round trip takes here.
+#[test]
+fn renewals_do_not_pile_up_on_a_slow_link() {
+    before_start(Setup { observers: 1, latency: millis(200), ..Setup::of(2) }, |fleet| {
+        start_without_holds(fleet, "--lease=5s");
+
+        for _ in 0..4 {
+            let spare = fleet.run(2, least_time_to_spare(millis(100), secs(30)));
+            assert!(spare > millis(200), "a renewal came with only {spare:?} to spare");
+        }
+    });
+}
+
+/// Starts two members and an observer, whose locks stay ordinary ones.
+fn start_without_holds(fleet: &mut Fleet, lease: &str) {
+    (0..3).for_each(|at| fleet.start_with(at, &[lease]));
+    fleet.lock(2, "ready");
+
+    fleet.run(0, async {
+        let off = v1::SwitchHoldsRequest { on: false };
+        calls().await.unwrap().switch_holds(off).await.unwrap();
+    });
+}
+
+/// Holds a lock for some time. Returns how close the client has come to stopping its work.
+async fn least_time_to_spare(grace: Duration, time: Duration) -> Duration {
+    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
+    let grace_ms = grace.as_millis() as u64;
+    let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
+    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
+    let mut holder = request.until_granted().await.unwrap();
+
+    let end = boot::now() + time;
+    let mut least = Duration::MAX;
+    while boot::now() < end && !least.is_zero() {
+        let stop_at = holder.deadline.term_at();
+        holder.changed().await;
+        least = least.min(stop_at.saturating_sub(boot::now()));
+    }
+
+    holder.release(None, pending()).await;
+    least
 }
 
 #[test]

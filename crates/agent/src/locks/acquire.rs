@@ -82,6 +82,14 @@ impl Grant {
         }
     }
 
+    /// Waits until a member has extended the lock. Never returns for a guard of this node, which the session polls.
+    pub(crate) async fn extended(&self) {
+        match self {
+            Self::Own(..) => std::future::pending().await,
+            Self::Relayed(lock) => lock.extended.notified().await,
+        }
+    }
+
     /// Waits until the lock is lost, and returns the reason.
     pub(crate) async fn lost(&self) -> Loss {
         match self {

@@ -179,6 +179,7 @@ impl Driver<'_> {
                 self.is_grant_lost = true;
                 if let Loss::Guard(reason) = loss { Input::GuardLost(reason) } else { Input::Stop(loss) }
             }
+            Some(()) = OptionFuture::from(grant.map(Grant::extended)) => Input::GuardExtended,
             Some(renewed) = OptionFuture::from(self.hold.as_mut().map(RenewedHold::next)) => Input::Renewed(renewed),
             returned = maybe(&mut self.returning) => returned.map_or(Input::NotReturned, |grant| self.on_granted(grant, false)),
             _ = maybe(&mut self.releasing) => Input::GuardReleased,

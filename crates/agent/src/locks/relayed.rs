@@ -22,9 +22,9 @@ use roundelay_client::{
     connection::Client,
 };
 use roundelay_program::log::TARGET;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::{
-    sync::watch,
+    sync::{Notify, watch},
     time::{Instant, sleep, timeout},
 };
 use tonic::{Code, Response, Status, Streaming};
@@ -35,6 +35,8 @@ pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time of a member is not read again within this time. An older reading makes a deadline earlier, by a fifth of its age.
 const READING_AGE_MAX: Duration = Duration::from_millis(100);
+/// Renewals that have arrived during a reading are handled within this time after its answer.
+const BACKLOG_TIME: Duration = Duration::from_millis(5);
 
 const SILENT: &str = "no member of the group responds";
 
@@ -45,6 +47,8 @@ pub(crate) struct RelayedLock {
     pub(super) waited: Duration,
     /// Whether the member chooses the id of a hold itself.
     pub(super) ignores_ids: bool,
+    /// Signals each new deadline.
+    pub(super) extended: Arc<Notify>,
     calls: Client,
     /// A task updates this from the events of the member, until the lock is dropped.
     validity: watch::Receiver<Validity>,
@@ -202,8 +206,9 @@ impl RelayedLock {
         let deadline = to_local_time(&clock, granted.deadline_ns);
 
         let (updates, validity) = watch::channel(Validity { deadline, lost: None });
-        tokio::spawn(follow_renewals(events, calls.clone(), updates));
-        Ok(Self { granted, due, waited: Duration::ZERO, ignores_ids, calls, validity })
+        let extended = Arc::new(Notify::new());
+        tokio::spawn(follow_renewals(events, calls.clone(), clock, updates, extended.clone()));
+        Ok(Self { granted, due, waited: Duration::ZERO, ignores_ids, extended, calls, validity })
     }
 
     /// How long the lock stays valid without a renewal.
@@ -252,8 +257,11 @@ fn relayed_request(call: &LockCall) -> v1::LockRequest {
 async fn follow_renewals(
     mut events: Streaming<v1::LockEvent>,
     mut calls: Client,
+    mut clock: Timed<u64>,
     validity: watch::Sender<Validity>,
+    extended: Arc<Notify>,
 ) {
+    let mut last_answer = boot::now();
     let lost = loop {
         let event = tokio::select! {
             event = events.message() => event,
@@ -276,11 +284,18 @@ async fn follow_renewals(
             }
         };
 
-        // If this fails, the next message fails, too.
-        if let Ok(clock) = read_clock(&mut calls).await {
-            let deadline = to_local_time(&clock, renewed.deadline_ns);
-            validity.send_modify(|validity| validity.deadline = validity.deadline.max(deadline));
+        // Renewals that arrive during a reading share it, or they would pile up on a slow link. An older
+        // reading only makes a deadline earlier.
+        if boot::now() >= last_answer + BACKLOG_TIME {
+            // If this fails, the next message fails, too.
+            let Ok(reading) = read_clock(&mut calls).await else { continue };
+            clock = reading;
+            last_answer = boot::now();
         }
+
+        let deadline = to_local_time(&clock, renewed.deadline_ns);
+        validity.send_modify(|validity| validity.deadline = validity.deadline.max(deadline));
+        extended.notify_one();
     };
 
     validity.send_modify(|validity| validity.lost = Some(lost));
