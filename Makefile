@@ -209,7 +209,7 @@ check-arm64:                         ## checks the code for Linux on arm64
 lint-python: python-if-possible
 	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
-	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py packaging/release.py bench/*.py
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py packaging/licenses.py packaging/release.py bench/*.py
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -314,16 +314,17 @@ ifeq ($(PROGRAM),)
 endif
 	mkdir -p '$(DIST)'
 	strip -o '$(DIST)/roundelay' '$(or $(PROGRAM),$(TARGET_DIR)/$(TRIPLE)/release/roundelay)'
+	$(PYTHON) packaging/licenses.py roundelay-cli $(TRIPLE) >'$(DIST)/LICENSES.txt'
 
 wheel: program                       ## the Python wheel, with program and client (needs hatchling)
 	rm -f '$(DIST)'/roundelay-*.whl
 	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && \
-	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_PLATFORM=manylinux_$${glibc}_$$(uname -m) \
+	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_LICENSES="$$dist/LICENSES.txt" WHEEL_PLATFORM=manylinux_$${glibc}_$$(uname -m) \
 	  $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
 
 deb: program                         ## the Debian package
 	rm -f '$(DIST)'/roundelay_*.deb
-	packaging/debian/build.sh '$(DIST)/roundelay' '$(DIST)'
+	packaging/debian/build.sh '$(DIST)/roundelay' '$(DIST)/LICENSES.txt' '$(DIST)'
 
 image: program                       ## the container image (ENGINE=docker for Docker)
 	$(ENGINE) build --tag $(IMAGE) --file deploy/Containerfile '$(DIST)'

@@ -32,8 +32,10 @@ for target; do
     name=roundelay-$version-$target
     mkdir "$work/$name"
     cp -R "$program" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT deploy "$work/$name"
+    "$PYTHON" packaging/licenses.py roundelay-cli "$target" >"$work/$name/LICENSES.txt"
     tar -C "$work" --owner=0 --group=0 -czf "$dist/$name.tar.gz" "$name"
-    WHEEL_PROGRAM=$work/$name/roundelay WHEEL_PLATFORM=$platform "$PYTHON" -m hatchling build --target wheel --directory "$dist"
+    WHEEL_PROGRAM=$work/$name/roundelay WHEEL_LICENSES=$work/$name/LICENSES.txt WHEEL_PLATFORM=$platform \
+        "$PYTHON" -m hatchling build --target wheel --directory "$dist"
 done
 
 cd "$dist"

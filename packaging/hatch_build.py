@@ -1,7 +1,7 @@
 """Adds the program to the wheel.
 
 WHEEL_PROGRAM names a finished program, and WHEEL_PLATFORM its platform tag. Without them, Cargo builds one
-for this machine.
+for this machine. A wheel for others also needs WHEEL_LICENSES, a file with the output of licenses.py.
 """
 
 import json
@@ -44,3 +44,6 @@ class AddProgram(BuildHookInterface[Any]):
         build_data["shared_scripts"] = {program: "roundelay"}
         build_data["pure_python"] = False
         build_data["tag"] = "py3-none-" + platform.replace("-", "_").replace(".", "_")
+
+        if licenses := os.environ.get("WHEEL_LICENSES"):
+            build_data["extra_metadata"] = {licenses: "LICENSES.txt"}

@@ -164,6 +164,7 @@ jobs:
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
           rustup target add wasm32-unknown-unknown
           make lecture
+          python3 packaging/licenses.py roundelay-lecture-wasm wasm32-unknown-unknown >target/lecture/LICENSES.txt
       - uses: actions/upload-pages-artifact@v5
         with:
           name: ${{ env.ARTIFACT }}

@@ -1,9 +1,11 @@
 #!/bin/sh
 # Builds the Debian package of a program for this machine. `make deb` runs this in the root of the repository.
-# Usage: build.sh PROGRAM OUTPUT-DIRECTORY
+# Usage: build.sh PROGRAM LICENSES OUTPUT-DIRECTORY
 set -eu
 umask 022
 program=$1
+licenses=$2
+output=$3
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
@@ -14,10 +16,12 @@ install -D -m 644 -t "$root/lib/systemd/system" deploy/roundelay.service
 install -D -m 644 -t "$root/etc/roundelay" deploy/roundelay.toml
 install -D -m 644 -t "$share/roundelay" crates/client/proto/client.proto deploy/prometheus-rules.yaml deploy/grafana.json
 install -D -m 644 CHANGELOG.md "$share/doc/roundelay/changelog"
+install -m 644 "$licenses" "$share/doc/roundelay/LICENSES.txt"
 {
     printf 'Roundelay is licensed under the Apache License 2.0 (/usr/share/common-licenses/Apache-2.0)\n'
     printf 'or the following license, at your option.\n\n'
     cat LICENSE-MIT
+    printf '\nLICENSES.txt in this directory has the licenses of the libraries in the program.\n'
 } >"$share/doc/roundelay/copyright"
 
 "$program" man --dir "$share/man/man1" >/dev/null
@@ -46,4 +50,4 @@ Description: locks, publish/subscribe and ordered messages without a server
  machines see in the same order.
 END
 # Every version of dpkg reads gzip.
-dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$2"
+dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$output"

@@ -34,11 +34,23 @@ def deb(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return next(dist.glob("*.deb"))
 
 
+def test_licenses_are_those_of_the_linked_crates(tmp_path: Path) -> None:
+    build("program", tmp_path)
+    summary, *sections = (tmp_path / "LICENSES.txt").read_text().split("\n\n" + "=" * 80 + "\n")
+    listed = {line.split()[0] for line in summary.splitlines() if ": " in line}
+
+    assert {"roundelay-cli", "aws-lc-sys", "subtle"} <= listed
+    assert not {"stateright", "serde_derive", "cc", "windows-sys"} & listed
+    assert any(text.startswith("subtle:") and "Redistributions in binary form" in text for text in sections)
+    assert any(text.startswith("regex-syntax:") and "Unicode, Inc." in text for text in sections)
+
+
 def test_wheel_has_program_and_client(wheel: Path, tmp_path: Path) -> None:
     run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", tmp_path, wheel)
     run(sys.executable, "-c", "from roundelay import lock", cwd=tmp_path)
     assert (tmp_path / "roundelay/py.typed").exists()
     assert len(list(tmp_path.glob("*.dist-info/licenses/LICENSE-*"))) == 2
+    assert "rustls" in next(tmp_path.glob("*.dist-info/extra_metadata/LICENSES.txt")).read_text()
     walk(tmp_path / "bin/roundelay")
 
 
@@ -81,6 +93,7 @@ def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:
         "etc/roundelay/roundelay.toml",
         "lib/systemd/system/roundelay.service",
         "usr/share/bash-completion/completions/roundelay",
+        "usr/share/doc/roundelay/LICENSES.txt",
         "usr/share/doc/roundelay/copyright",
         "usr/share/man/man1/roundelay-agent.1.gz",
     ]:
