@@ -19,10 +19,16 @@ use crate::{
     secs, trace,
     trial::{STOP_MAX, Trial},
 };
-use roundelay_client::{Error, api::v1};
+use roundelay_client::{
+    Error,
+    api::v1,
+    link::Target,
+    locking::{Holder, Options, Request},
+};
 use std::{
     collections::BTreeSet,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    time::Duration,
 };
 
 fn with_trace(test: impl FnOnce()) {
@@ -60,6 +66,16 @@ fn under_load(setup: Setup, faults: impl FnOnce(&mut Trial)) -> BTreeSet<Excuse>
         excuses = trial.fleet.judge.outcome().excuses;
     });
     excuses
+}
+
+/// Takes the lock `service` at the local agent, as `roundelay lock` does.
+async fn acquire(grace: Duration) -> Holder {
+    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
+    let grace_ms = grace.as_millis() as u64;
+    let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
+
+    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
+    request.until_granted().await.unwrap()
 }
 
 /// The steps that scripts have in common. Each fails the test if it does not succeed.

@@ -1,15 +1,11 @@
 //! The holds of a machine whose agent stops.
 
-use super::on_fleet;
+use super::{acquire, on_fleet};
 use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs, trace,
 };
-use roundelay_client::{
-    api::v1,
-    link::Target,
-    locking::{Holder, Options, Request},
-};
+use roundelay_client::locking::Holder;
 use std::{future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -127,15 +123,6 @@ fn start_service(fleet: &mut Fleet, at: usize, time_to_stop: Duration) -> Progra
         assert_eq!(holder.release(None, pending()).await, None);
         stopped
     })
-}
-
-async fn acquire(grace: Duration) -> Holder {
-    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
-    let grace_ms = grace.as_millis() as u64;
-    let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
-
-    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
-    request.until_granted().await.unwrap()
 }
 
 async fn work_until(holder: &mut Holder, end: Instant) {

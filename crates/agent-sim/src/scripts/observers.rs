@@ -1,16 +1,11 @@
 //! A client of an observer depends on that observer and on its member.
 
-use super::{before_start, on_fleet};
+use super::{acquire, before_start, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, calls, connect},
     millis, secs,
 };
-use roundelay_client::{
-    api::v1,
-    boot,
-    link::Target,
-    locking::{Options, Request},
-};
+use roundelay_client::{api::v1, boot};
 use std::{future::pending, time::Duration};
 
 const OBSERVER: usize = 3;
@@ -63,11 +58,7 @@ fn start_without_holds(fleet: &mut Fleet, lease: &str) {
 
 /// Holds a lock for some time. Returns how close the client has come to stopping its work.
 async fn least_time_to_spare(grace: Duration, time: Duration) -> Duration {
-    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
-    let grace_ms = grace.as_millis() as u64;
-    let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
-    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
-    let mut holder = request.until_granted().await.unwrap();
+    let mut holder = acquire(grace).await;
 
     let end = boot::now() + time;
     let mut least = Duration::MAX;
