@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,11 @@ from walking import WALK, walk
 def build(target: str, dist: Path, *more: str) -> None:
     require("strip", "readelf")
     run("make", target, f"PROGRAM={PROGRAM}", f"DIST={dist}", f"PYTHON={sys.executable}", *more, MAKEFLAGS="")
+
+
+def oldest_dependencies(project: str) -> list[str]:
+    settings = tomllib.loads((ROOT / project / "pyproject.toml").read_text())
+    return [requirement.replace(">=", "==") for requirement in settings["project"]["dependencies"]]
 
 
 def skip_unless_works(*command: str) -> None:
@@ -54,10 +60,15 @@ def test_wheel_has_program_and_client(wheel: Path, tmp_path: Path) -> None:
     walk(tmp_path / "bin/roundelay")
 
 
+def test_both_projects_allow_the_same_versions() -> None:
+    assert oldest_dependencies(".") == oldest_dependencies("python")
+
+
 @pytest.mark.slow
-def test_wheel_brings_its_dependencies(wheel: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("pins", [[], oldest_dependencies(".")], ids=["newest", "oldest"])
+def test_wheel_brings_its_dependencies(pins: list[str], wheel: Path, tmp_path: Path) -> None:
     run(sys.executable, "-m", "venv", tmp_path)
-    run(tmp_path / "bin/pip", "install", wheel)
+    run(tmp_path / "bin/pip", "install", wheel, *pins)
     walk(tmp_path / "bin/roundelay")
     with group(1) as (agent,):
         sample = ROOT / "docs/clients/backup.py"
