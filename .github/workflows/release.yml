@@ -4,6 +4,8 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  # An old run cannot be repeated, so a job that is switched on later needs a new one.
+  workflow_dispatch:
 
 permissions:
   contents: read
