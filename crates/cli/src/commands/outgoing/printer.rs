@@ -32,8 +32,9 @@ impl Printer {
 
         let value = match retention {
             Retention::None => receipt.keeps_value.then_some(ValueEffect::Unchanged),
-            _ if repeated || receipt.had_no_value => Some(ValueEffect::Unchanged),
+            _ if repeated => Some(ValueEffect::Unchanged),
             Retention::Retain => Some(ValueEffect::Set),
+            // A removal also reaches a value that this agent has not received yet.
             Retention::Remove => Some(ValueEffect::Removed),
         };
         let reach = receipt.reach.clone().map(Reach::from);
@@ -52,8 +53,9 @@ impl Listener for Printer {
         if let Channel::Topic { topic, .. } = &self.channel
             && receipts.iter().any(|it| it.had_no_value)
         {
-            let text =
-                format!("warning: {topic} had no value; `roundelay get` lists the topics with one");
+            let text = format!(
+                "warning: {topic} had no value on this agent; `roundelay get` lists the topics with one"
+            );
             self.output.stderr_line(text).await;
         }
 
