@@ -389,7 +389,7 @@ Examples:
 An agent keeps the last 10,000 messages in memory and fetches them from the other members after a \
 restart. With --data-dir and --durable they are also on disk and survive a restart of all agents.")]
 pub(crate) struct Deliveries {
-    /// Start at this position, or at the oldest message that the agent still has [default: new messages only]
+    /// Start at this position, or at the oldest message that the agent still has [default: the next message; with --once, the oldest]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) from: Option<u64>,
 

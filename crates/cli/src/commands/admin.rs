@@ -144,7 +144,7 @@ fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
         "the last ordered messages may be missing, and anything that the lost members did after they were cut off".into()
     } else {
         format!(
-            "the group has the data of {former_member}, a former member. Later ordered messages, locks and runs of jobs \
+            "the group has the data of {former_member}, a former member. Later ordered messages, values, locks and runs of jobs \
              are missing, so a job may run again"
         )
     }];

@@ -159,7 +159,7 @@ impl<'a> Health<'a> {
                 Cause::Late => "was later than its --max-delay",
                 _ => "did not get the lock",
             };
-            format!("A call {cause}. {MAKE_UP}")
+            format!("A caller {cause}. {MAKE_UP}")
         } else {
             format!(
                 "The output of its callers may say why. If it has none any longer, retire it with {}",
