@@ -50,6 +50,24 @@ fn advice_works_if_the_last_member_returns_without_its_disk() {
     }
 }
 
+/// The port of a killed agent is closed, while a machine without power is silent. Each has its own finding.
+#[test]
+fn advice_after_force_warns_of_the_old_data() {
+    for fail in [Fleet::kill, Fleet::cut_power] {
+        on_fleet(Setup::of(3), |fleet| {
+            (1..3).for_each(|at| fail(fleet, at));
+            fleet.wait(secs(20));
+            fleet.follow_doctor(0);
+            fleet.wait(secs(20));
+
+            let mut advice = fleet.doctor(0).unwrap();
+            advice.retain(|line| line.contains("Start "));
+            assert!(!advice.is_empty());
+            assert!(advice.iter().all(|line| line.contains("old data directory")), "{advice:?}");
+        });
+    }
+}
+
 #[test]
 fn open_port_needs_anyway_even_right_after_a_start() {
     on_fleet(Setup::of(3), |fleet| {

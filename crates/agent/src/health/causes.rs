@@ -102,9 +102,10 @@ impl<'a> Causes<'a> {
 
     fn network(&self) -> Option<String> {
         if self.is_alone {
+            let start = self.evidence.advise_start("Start the others if they are down");
             return Some(format!(
-                "this machine reaches no other one. {CHECK_THIS_MACHINE}. Start the others if they are down. Only if \
-                 none of them is coming back: roundelay forget --dead"
+                "this machine reaches no other one. {CHECK_THIS_MACHINE}. {start}. Only if none of them is coming \
+                 back: roundelay forget --dead"
             ));
         }
 

@@ -5,6 +5,7 @@ use super::{
     probe::{Failure, Life, Probe},
     summary::is_observer,
 };
+use roundelay::core::view::EPOCH_VIEWS;
 use roundelay_client::api::v1::{self, member::State};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -139,6 +140,17 @@ impl Evidence<'_> {
 
     pub(super) fn is_observer(&self) -> bool {
         is_observer(self.status)
+    }
+
+    /// Words the advice to start absent machines. Those that `force` has named could bring their old group back, and
+    /// replace this one. Their names are not known, but `force` has moved the views to a later epoch.
+    pub(super) fn advise_start(&self, advice: &str) -> String {
+        if self.last_view < EPOCH_VIEWS {
+            return advice.into();
+        }
+        format!(
+            "{advice}. Never start a machine that `force` has named with its old data directory"
+        )
     }
 
     /// Says why the link to a node fails, if something answers at its address.

@@ -41,8 +41,10 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         Some(probe) => Some(reachability(node, probe, evidence)),
-        None if node.name != evidence.status.node && is_expected(node) => Some(outsider(node)),
-        None => dead_observer(node),
+        None if node.name != evidence.status.node && is_expected(node) => {
+            Some(outsider(node, evidence))
+        }
+        None => dead_observer(node, evidence),
     }
 }
 
@@ -119,12 +121,8 @@ fn reachability(
         )),
         (Err(why), refusal) if is_gone => {
             let why = refusal.unwrap_or(why);
-            let forget = forget_command(name);
             let effect = if status.quorum { "works without it" } else { "has removed it" };
-            Err(format!(
-                "gone; the group {effect} ({why}). Start it, or check the network. If it is not coming \
-                 back: {forget}"
-            ))
+            Err(format!("gone; the group {effect} ({why}). {}", remedy_for_absent(name, evidence)))
         }
         (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
         (Err(why), _) if address.is_empty() => Err(format!("not reachable: {why}")),
@@ -167,26 +165,27 @@ fn reachability(
 }
 
 /// Reports a node outside the view without a probe.
-fn outsider(node: &v1::Member) -> Finding {
+fn outsider(node: &v1::Member, evidence: &Evidence<'_>) -> Finding {
     let text = if node.state() == v1::member::State::Up {
         "running, but not in the group; its log shows why".into()
     } else {
-        let forget = forget_command(&node.name);
-        format!("not connected. Start it, or check the network. If it is not coming back: {forget}")
+        format!("not connected. {}", remedy_for_absent(&node.name, evidence))
     };
     finding(Check::Member, &node.name, Err(text))
 }
 
-fn dead_observer(member: &v1::Member) -> Option<Finding> {
+fn dead_observer(member: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
     let v1::Member { name, address, observer, dispensable, .. } = member;
     (*observer && !dispensable && member.state() == v1::member::State::Down).then(|| {
-        let forget = forget_command(name);
-        let text = format!(
-            "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
-             {forget}"
-        );
+        let remedy = remedy_for_absent(name, evidence);
+        let text = format!("gone; this observer was last at {address}. {remedy}");
         finding(Check::Member, name, Err(text))
     })
+}
+
+fn remedy_for_absent(name: &str, evidence: &Evidence<'_>) -> String {
+    let start = evidence.advise_start("Start it, or check the network");
+    format!("{start}. If it is not coming back: {}", forget_command(name))
 }
 
 /// The command that removes a node from the member list.
