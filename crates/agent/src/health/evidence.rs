@@ -143,13 +143,13 @@ impl Evidence<'_> {
     }
 
     /// Words the advice to start absent machines. Those that `force` has named could bring their old group back, and
-    /// replace this one. Their names are not known, but `force` has moved the views to a later epoch.
+    /// replace this one. The agent knows neither their names nor whether `force` was used. Only the first epoch rules it out.
     pub(super) fn advise_start(&self, advice: &str) -> String {
         if self.last_view < EPOCH_VIEWS {
             return advice.into();
         }
         format!(
-            "{advice}. Never start a machine that `force` has named with its old data directory"
+            "{advice}. If a machine has not returned since `force`, move its old data directory away first"
         )
     }
 
