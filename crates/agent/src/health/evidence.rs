@@ -143,13 +143,13 @@ impl Evidence<'_> {
     }
 
     /// Words the advice to start absent machines. Those that `force` has named could bring their old group back, and
-    /// replace this one. The agent knows neither their names nor whether `force` was used. Only the first epoch rules it out.
+    /// replace this one. The agent does not know their names. It knows only that `force` ends the first epoch.
     pub(super) fn advise_start(&self, advice: &str) -> String {
         if self.last_view < EPOCH_VIEWS {
             return advice.into();
         }
         format!(
-            "{advice}. If a machine has not returned since `force`, move its old data directory away first"
+            "{advice}. If `force` has named a machine that has not returned since, move its old data directory away first"
         )
     }
 
