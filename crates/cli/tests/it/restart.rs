@@ -1,7 +1,7 @@
 //! Processes that are killed at the same time and restarted with their disks.
 
 use crate::harness::{
-    cluster::{ALL, Cluster},
+    cluster::{ALL, Cluster, NAMES},
     fence,
     history::{Order, check_order},
     ms,
@@ -11,6 +11,28 @@ use crate::harness::{
 fn agree(cluster: &mut Cluster, label: &str) -> Order {
     cluster.exchange(label);
     check_order(cluster)
+}
+
+/// Checks that all members report the gap of one loss. Those in the view that began with it also
+/// announce the loss. That view lacks any member whose links were not up in time.
+fn check_loss(cluster: &mut Cluster) {
+    let witness = cluster.current().find(|process| !process.all("loss").is_empty());
+    let witness = witness.expect("a member announces the loss");
+    let before = witness.events().take_while(|event| event["event"] != "loss");
+    let view = before.filter(|event| event["event"] == "view").last().unwrap().clone();
+    let end = witness.all("missed").last().unwrap()["to"].clone();
+
+    for (name, process) in NAMES.into_iter().zip(cluster.current()) {
+        let is_listed = view["members"].as_array().unwrap().contains(&name.into());
+        let gap = *process.all("missed").last().expect("each member reports the gap");
+        let losses = process.all("loss");
+
+        assert_eq!(gap["to"], end, "{name}");
+        assert_eq!(losses.len(), usize::from(is_listed), "{name} and {view}");
+        for loss in losses {
+            assert_eq!(gap["from"], loss["after"].as_u64().unwrap() + 1, "{name}");
+        }
+    }
 }
 
 #[test]
@@ -59,11 +81,32 @@ fn loss_of_majority_is_reported() {
     cluster.wait_view(&ALL);
     agree(&mut cluster, "three");
     // Two of five remember, so messages that only the others had are lost.
-    for process in cluster.current() {
-        assert_eq!(process.all("loss").len(), 1);
-    }
-    let kept = cluster[3].all("loss")[0]["after"].as_u64().unwrap();
+    check_loss(&mut cluster);
+    let kept = cluster[3].first("missed")["from"].as_u64().unwrap() - 1;
     assert!(kept > all as u64, "{kept} and {all}");
+
+    cluster.stop_and_check();
+}
+
+#[test]
+fn absent_member_reports_the_gap_of_a_loss() {
+    let mut cluster = Cluster::new(5, "multicast");
+    let sent = agree(&mut cluster, "before").messages.len();
+
+    cluster.kill(&[0, 1, 2]);
+    cluster.cut_off(&[3], true);
+    cluster.start(&[0, 1, 2]);
+    cluster.wait_view(&[0, 1, 2, 4]);
+
+    cluster.heal();
+    cluster.wait_view(&ALL);
+    agree(&mut cluster, "after");
+
+    check_loss(&mut cluster);
+    assert!(cluster[3].all("loss").is_empty());
+    for survivor in [3, 4] {
+        assert_eq!(cluster[survivor].first("missed")["from"], sent + 1);
+    }
 
     cluster.stop_and_check();
 }
