@@ -132,7 +132,6 @@ impl Walk {
         let mut script = self.spawn("locks --watch --output json");
         script.wait("a current list", |list| list["may_be_old"] == false);
 
-        (0..2).for_each(|index| self.group[index].signal("STOP"));
         self.group.kill(&[0, 1]);
         script.wait("an old list", |list| list["may_be_old"] == true);
         for follower in &followers {

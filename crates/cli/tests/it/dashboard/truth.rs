@@ -233,8 +233,6 @@ fn lease_and_lost_majority(page: &mut Page) {
          return rows.some((row) => row.firstChild.textContent === 'own')",
     );
 
-    // Otherwise web1 and web3 could form a view between the two deaths.
-    group[2].signal("STOP");
     group.kill(&[1, 2]);
     page.browser.wait_health("No majority: locks and messages are waiting");
     let waiter = group.spawn(0, "lock other -- true");

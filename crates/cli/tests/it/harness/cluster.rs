@@ -2,7 +2,7 @@
 //! of their inputs are recorded, and checked in the end like a simulated run.
 
 use super::{
-    Dir, Process, all_receive, common_view, end_all, fence, free_ports, listen_all, ms,
+    Dir, Process, all_receive, common_view, end_all, fence, free_ports, kill_all, listen_all, ms,
     proxy::{Direction, Proxy},
     retry,
 };
@@ -121,9 +121,7 @@ impl Cluster {
 
     /// Kills these members at the same time and reads their remaining output.
     pub(crate) fn kill(&mut self, which: &[usize]) {
-        for index in which {
-            self[*index].signal("KILL");
-        }
+        kill_all(which.iter().map(|index| &self[*index]));
         for index in which {
             self[*index].finish();
         }

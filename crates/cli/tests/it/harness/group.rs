@@ -1,8 +1,8 @@
 //! Agents on the loopback interface, and the client commands that use them.
 
 use super::{
-    Dir, Ended, PROGRAM, Process, all_join, common_view, end_all, free_ports, retry, wait_until,
-    web,
+    Dir, Ended, PROGRAM, Process, all_join, common_view, end_all, free_ports, kill_all, retry,
+    wait_until, web,
 };
 use serde_json::Value;
 use std::{
@@ -132,9 +132,7 @@ impl Group {
     /// Kills these agents at the same time.
     pub(crate) fn kill(&mut self, which: &[usize]) {
         let killed: Vec<Process> = which.iter().map(|index| self.remove(*index)).collect();
-        for agent in &killed {
-            agent.signal("KILL");
-        }
+        kill_all(&killed);
     }
 
     /// Stops all agents at the same time, and expects clean exits.

@@ -501,6 +501,17 @@ pub(crate) fn end_all<'a>(processes: impl IntoIterator<Item = &'a mut Process>, 
     all_exit(processes);
 }
 
+/// Kills these processes at the same time. It stops them first, or the later ones could see a
+/// connection close, and agree on a view without the first one.
+pub(crate) fn kill_all<'a>(processes: impl IntoIterator<Item = &'a Process>) {
+    let processes = Vec::from_iter(processes);
+    for name in ["STOP", "KILL"] {
+        for process in &processes {
+            process.signal(name);
+        }
+    }
+}
+
 /// Types a line at all processes.
 pub(crate) fn say_all(processes: &mut [Process], line: &str) {
     for process in processes {

@@ -72,7 +72,6 @@ fn same_join_list_works_on_the_listed_machines() {
 fn majority_continues_after_a_power_failure() {
     let mut group = Group::joined(3, "");
     group.ok(0, "send hello");
-    group.nodes.values().for_each(|agent| agent.signal("STOP"));
     group.kill(&[0, 1, 2]);
 
     (0..2).for_each(|index| _ = group.start(index, "--data-dir $NAME"));

@@ -38,10 +38,6 @@ fn rejoin(group: &mut Group, indices: &[usize], contact: usize) {
 }
 
 fn lose_disks(group: &mut Group, indices: &[usize]) {
-    // All are suspended first, so that none helps to remove another.
-    for index in indices {
-        group[*index].signal("STOP");
-    }
     group.kill(indices);
     for index in indices {
         fs::remove_dir_all(group.dir.join(&Group::name(*index))).unwrap();

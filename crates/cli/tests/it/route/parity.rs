@@ -64,8 +64,6 @@ fn results_are_the_same_without_a_majority() {
     let mut group = start();
     let id = group.ok(MEMBER, "lock taken --ttl 1h --detach");
 
-    // Both are suspended first, so that neither helps to remove the other.
-    (1..3).for_each(|index| group[index].signal("STOP"));
     group.kill(&[1, 2]);
     wait_until("the state of the last member", || {
         let status = group.json(OBSERVER, "status");
