@@ -134,5 +134,6 @@ def test_image_runs_the_walk(tmp_path: Path) -> None:
         shell = [engine, "run", "--rm", "--network=none", "--entrypoint=sh", image]
         addresses = [f"127.0.0.1:{port}" for port in (7001, 7002, 7003)]
         assert run(*shell, "-c", WALK.read_text(), "walk", *addresses).count("saved\n") == 3
+        assert "rustls" in run(*shell, "-c", "cat /usr/share/doc/roundelay/LICENSES.txt")
     finally:
         run(engine, "rmi", image)
