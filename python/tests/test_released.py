@@ -9,6 +9,7 @@ import re
 import sys
 import tomllib
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import FunctionType, ModuleType
 
@@ -183,11 +184,17 @@ def test_subscriber_continues_after_its_journal(commit: str, tmp_path: Path) -> 
             assert [value.topic for value in values] == [unread]
 
 
-@pytest.mark.parametrize("commit", releases_with("python"))
-def test_released_client_passes_its_tests_with_this_agent(commit: str, tmp_path: Path) -> None:
-    release = unpack(commit, "python", tmp_path / "client")
+def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> None:
+    def run_tests(commit: str) -> None:
+        release = unpack(commit, "python", tmp_path / commit)
 
-    # The settings of the release put its own client first on the path.
-    tests = ["tests/test_lock.py", "tests/test_messages.py"]
-    output = run(sys.executable, "-m", "pytest", "--quiet", *tests, cwd=release, PROGRAM=str(PROGRAM))
-    assert "skipped" not in output
+        # The settings of the release put its own client first on the path.
+        tests = ["tests/test_lock.py", "tests/test_messages.py"]
+        output = run(sys.executable, "-m", "pytest", "--quiet", *tests, cwd=release, PROGRAM=str(PROGRAM))
+        assert "skipped" not in output
+
+    # The tests mostly wait, and the system assigns their ports.
+    with ThreadPoolExecutor(4) as pool:
+        runs = {commit: pool.submit(run_tests, commit) for commit in releases_with("python")}
+    failures = [f"{commit}: {each.exception()}" for commit, each in runs.items() if each.exception()]
+    assert not failures, "\n".join(failures)
