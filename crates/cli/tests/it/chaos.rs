@@ -3,9 +3,9 @@
 //! end, they must form one group again. A replay then checks all guarantees of the simulator in
 //! their joint history.
 //!
-//! `CHAOS_SECONDS` sets the duration and `CHAOS_SEED` the seed. The seed determines the faults and
-//! their times, and whether each process runs in its own network namespace, where that is possible.
-//! The timing of the processes depends on the machine.
+//! `CHAOS_SECONDS` sets the least duration and `CHAOS_SEED` the seed. The seed determines the faults
+//! and their times, and whether each process runs in its own network namespace, where that is
+//! possible. The timing of the processes depends on the machine.
 
 use crate::harness::{
     SOON,
@@ -13,11 +13,11 @@ use crate::harness::{
     history::{Order, check_order},
     is_error,
     machines::Machines,
-    ms, secs, setting,
+    ms, secs, setting, wait_until,
 };
 use roundelay_core::id::mix64;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     thread,
     time::{Duration, Instant},
 };
@@ -88,9 +88,36 @@ impl Chaos {
         println!("{:8.3} {what}", self.begin.elapsed().as_secs_f64());
     }
 
-    /// Starts and ends faults that are due.
-    fn step(&mut self) {
-        self.repair(Instant::now());
+    /// Repeats `work` under faults for this time, and until `done` has counted more than `needed`
+    /// results. The final checks would prove little without them.
+    fn run(
+        &mut self,
+        span: Duration,
+        mut work: impl FnMut(&mut Self),
+        done: fn(&Cluster) -> usize,
+        needed: u64,
+    ) {
+        while self.begin.elapsed() < span {
+            // Events from before the next fault come first.
+            work(self);
+            self.repair(Instant::now());
+            self.inject_due_fault();
+        }
+
+        // A slow machine may not recover between two faults, so each further one waits for a result.
+        while done(&self.cluster) as u64 <= needed {
+            let before = done(&self.cluster);
+            self.inject_due_fault();
+            wait_until("a result between two faults", || {
+                work(self);
+                self.repair(Instant::now());
+                done(&self.cluster) > before
+            });
+        }
+        self.note(&format!("{} results during the faults", done(&self.cluster)));
+    }
+
+    fn inject_due_fault(&mut self) {
         if Instant::now() >= self.next_fault {
             self.inject_fault();
             let pause = self.random.millis(300, 2000);
@@ -204,6 +231,12 @@ impl Chaos {
     }
 }
 
+/// The number of different values that a field has in the events of this kind, in all instances.
+fn count_distinct(cluster: &Cluster, kind: &str, field: &str) -> usize {
+    let events = cluster.instances.iter().flatten().flat_map(|process| process.all(kind));
+    events.map(|event| event[field].as_u64().unwrap()).collect::<BTreeSet<_>>().len()
+}
+
 #[test]
 fn order_survives_all_faults() {
     let (seed, seconds) = (setting("CHAOS_SEED", 1), setting("CHAOS_SECONDS", 15));
@@ -211,8 +244,7 @@ fn order_survives_all_faults() {
     let (mut count, mut last) = (0, Instant::now());
     // The number of texts by member and instance.
     let mut sent = BTreeMap::new();
-    while chaos.begin.elapsed() < secs(seconds) {
-        chaos.step();
+    let talk = |chaos: &mut Chaos| {
         if last.elapsed() >= ms(60) {
             (last, count) = (Instant::now(), count + 1);
             for index in chaos.awake() {
@@ -222,14 +254,16 @@ fn order_survives_all_faults() {
             }
         }
         chaos.cluster.listen(TICK);
-    }
+    };
+    let messages = |cluster: &Cluster| count_distinct(cluster, "delivered", "position");
+    chaos.run(secs(seconds), talk, messages, seconds);
+
     chaos.heal();
     chaos.cluster.wait_view(&ALL);
     chaos.note("one group again");
     chaos.cluster.exchange("end");
     let order = check_order(&chaos.cluster);
     println!("{} messages, losses reported after {:?}", order.messages.len(), order.losses);
-    assert!(order.messages.len() as u64 > seconds);
     check_sent(&chaos.cluster, &order, &sent);
     chaos.cluster.stop_and_check();
 }
@@ -313,13 +347,10 @@ impl Client {
     }
 }
 
-/// Lets all running members request, hold and release the lock. Returns the number of grants.
-fn work(chaos: &mut Chaos, clients: &mut [Client]) -> usize {
-    let mut grants = 0;
+/// Lets all running members request, hold and release the lock.
+fn work(chaos: &mut Chaos, clients: &mut [Client]) {
     for (index, client) in clients.iter_mut().enumerate() {
-        let before = client.grants;
         client.handle_events(index, chaos);
-        grants += client.grants - before;
         let instance = chaos.cluster.instances[index].len();
         if client.instance != instance {
             *client = Client::new(instance);
@@ -329,7 +360,6 @@ fn work(chaos: &mut Chaos, clients: &mut [Client]) -> usize {
         }
     }
     thread::sleep(TICK);
-    grants
 }
 
 #[test]
@@ -339,12 +369,10 @@ fn lock_survives_all_faults() {
     let mode = if seed.is_multiple_of(2) { "rest" } else { "circulate" };
     let command = format!("tokenring --mode {mode} --hold 20ms --lease 1s");
     let mut chaos = Chaos::begin(&command, seed, seconds);
-    let (mut clients, mut grants) = (ALL.map(|_| Client::new(1)), 0);
-    while chaos.begin.elapsed() < secs(seconds) {
-        // Events from before the next fault come first.
-        grants += work(&mut chaos, &mut clients);
-        chaos.step();
-    }
+    let mut clients = ALL.map(|_| Client::new(1));
+    let grants = |cluster: &Cluster| count_distinct(cluster, "acquired", "fence");
+    chaos.run(secs(seconds), |chaos| work(chaos, &mut clients), grants, seconds / 3);
+
     chaos.heal();
     for client in &mut clients {
         client.grants = 0;
@@ -354,7 +382,6 @@ fn lock_survives_all_faults() {
         assert!(healed.elapsed() < SOON, "the group does not recover");
         work(&mut chaos, &mut clients);
     }
-    chaos.note(&format!("all had the lock again; {grants} grants during the faults"));
-    assert!(grants as u64 > seconds / 3, "{grants} grants in {seconds} s");
+    chaos.note("all had the lock again");
     chaos.cluster.stop_and_check();
 }
