@@ -1,8 +1,8 @@
 //! Agents and the commands that use them, as real processes.
 
 use crate::harness::{
-    Dir, Group, PROGRAM, Process, STALL, all_exit, all_join, assert_contains, is_alive, json_lines,
-    ms, retry, secs, signal, wait_until,
+    Dir, Group, PROGRAM, Process, all_exit, all_join, assert_contains, is_alive, json_lines, ms,
+    retry, secs, signal, wait_until,
 };
 use serde_json::{Value, json};
 use std::{
@@ -183,7 +183,7 @@ fn shared_lock_excludes_writers() {
 fn nested_request_is_reported() {
     let group = agents("5s");
     let line = format!("lock nightly -- '{PROGRAM}' lock nightly --timeout 2500ms -- true");
-    group.run(0, &line).reports(75, "the command that started this one holds the same lock");
+    group.wait_report(0, &line, 75, "the command that started this one holds the same lock");
     leave(group);
 }
 
@@ -261,17 +261,16 @@ fn lost_lock_prevents_start() {
 
 #[test]
 fn killed_client_ends_its_command() {
-    let group = agents("30s");
+    // The next client must not wait for the lease.
+    let group = agents("1h");
     let mut holder = group.spawn(0, "lock nightly -- sh -c echo $$; exec sleep 1000");
     let command = holder.line();
     let mut next = group.enqueue(1, 1, "nightly -- echo mine");
     assert!(is_alive(&command) && next.is_running());
 
-    let killed = Instant::now();
     holder.kill();
-    let took = next.timed_line().0 - killed;
+    next.line();
     assert!(!is_alive(&command), "the command runs without the lock");
-    assert!(took < secs(10), "{took:?}: the next client waited for the lease");
     next.expect_exit(0);
 
     // Background processes of the command keep the lock while they run.
@@ -324,7 +323,7 @@ fn end_agent_of_holder(signal: &str, reason: &str) -> [Duration; 2] {
 
 #[test]
 fn leaving_agent_waits_for_commands() {
-    let mut group = agents("30s");
+    let mut group = agents("1h");
     let script = "trap 'echo over; exit 0' TERM; echo; while :; do sleep 0.01; done";
     let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
     holder.line();
@@ -332,7 +331,7 @@ fn leaving_agent_waits_for_commands() {
     holder.finish().prints(76, "over");
     all_exit([&mut group[0]]);
     // No lease has to expire first.
-    group.spawn(1, "lock nightly -- true").expect_exit_within(0, secs(15));
+    group.ok(1, "lock nightly -- true");
 }
 
 #[test]
@@ -344,8 +343,7 @@ fn stopped_client_keeps_its_lock() {
     holder.signal("STOP");
     signal(&holder.child(), "STOP");
     let since = Instant::now();
-    group[0].signal("TERM");
-    group[0].expect_exit_within(0, secs(5) + STALL);
+    group[0].stop();
     // The client cannot resume its hold, whose last deadline is more than a lease away.
     let took = next.timed_line().0 - since;
     assert!(took > secs(3), "the lock was free after {took:?}");
@@ -421,7 +419,7 @@ fn publish_waits_for_receivers() {
         let coverage = coverage.unwrap_or_default();
         json!([coverage["heard"], coverage["missing"]])
     };
-    assert_eq!(publish("--wait all --timeout 20s", 0), json!([3, []]));
+    assert_eq!(publish("--wait all --timeout 1m", 0), json!([3, []]));
     // On a busy machine, confirmations can arrive after these short time limits.
     wait_until("three receivers", || publish("--wait 4 --timeout 100ms", 4) == json!([3, []]));
     group[2].signal("STOP");
@@ -429,7 +427,7 @@ fn publish_waits_for_receivers() {
         publish("--wait all --timeout 500ms", 4) == json!([2, ["web3"]])
     });
     group[2].signal("CONT");
-    assert_eq!(publish("--wait 3 --timeout 20s", 0), json!([3, []]));
+    assert_eq!(publish("--wait 3 --timeout 1m", 0), json!([3, []]));
     leave(group);
 }
 

@@ -1,8 +1,13 @@
 //! The demo: it checks real processes, and stops them at the end.
 
-use crate::harness::{Dir, Process, STALL, children, is_alive, secs, signal, wait_until, web};
+use crate::harness::{
+    Dir, Process, best_round, children, is_alive, retry, secs, signal, wait_until, web,
+};
 use serde_json::Value;
-use std::{env, time::Instant};
+use std::{
+    env,
+    time::{Duration, Instant},
+};
 
 /// Starts a long demo, and returns it with the ids of its processes.
 fn start(dir: &Dir, nodes: usize) -> (Process, Vec<String>) {
@@ -22,12 +27,28 @@ fn summary(demo: &mut Process, code: i32) -> Value {
     summary.clone()
 }
 
-/// Presses Ctrl-C. The demo then waits up to 2 s for the last messages instead of 20 s, and up to
-/// 15 s for its processes.
-fn interrupt(demo: &mut Process) {
+/// Runs a demo with these flags for this time, and returns its directory and its summary. A slow
+/// machine repeats it for longer, until it has checked some grants, rumors and messages.
+pub(crate) fn run_with_work(flags: &str, mut span: Duration) -> (Dir, Value) {
+    retry("a demo with some work of each kind", || {
+        let (dir, since) = (Dir::new(), Instant::now());
+        let summary =
+            summary(&mut dir.start(&format!("demo --for {span:?} {flags} --output json")), 0);
+        assert!(since.elapsed() > span);
+
+        println!("{summary}");
+        span += secs(10);
+        let has_work = |what| summary[what].as_u64() > Some(5);
+        ["grants", "rumors", "messages"].into_iter().all(has_work).then_some((dir, summary))
+    })
+}
+
+/// Presses Ctrl-C, and returns the time until the exit.
+fn interrupt(demo: &mut Process) -> Duration {
+    let since = Instant::now();
     demo.signal("INT");
-    demo.exit_code_within(secs(2 + 15) + STALL);
     summary(demo, 0);
+    since.elapsed()
 }
 
 fn expect_gone(ids: &[String]) {
@@ -36,13 +57,8 @@ fn expect_gone(ids: &[String]) {
 
 #[test]
 fn demo_finds_no_violations() {
-    let (dir, since) = (Dir::new(), Instant::now());
-    let summary = summary(&mut dir.start("demo --for 10s --output json"), 0);
-    assert!(since.elapsed() > secs(10));
+    let (_dir, summary) = run_with_work("", secs(10));
     assert_eq!(summary["nodes"], 5);
-    for what in ["grants", "rumors", "messages"] {
-        assert!(summary[what].as_u64() > Some(5), "{summary}");
-    }
 }
 
 #[test]
@@ -61,10 +77,13 @@ fn dashboard_opens_on_request() {
 #[test]
 fn tour_continues_by_itself() {
     let dir = Dir::new();
-    let mut demo = dir.start("demo --tour --nodes 4 --output json");
-    demo.wait_count("chapter", 3);
-    // The network is cut at this moment.
-    interrupt(&mut demo);
+    // After Ctrl-C, the demo waits up to 2 s for the last messages instead of 20 s.
+    best_round("the exit", secs(20), || {
+        let mut demo = dir.start("demo --tour --nodes 4 --output json");
+        demo.wait_count("chapter", 3);
+        // The network is cut at this moment.
+        interrupt(&mut demo)
+    });
 }
 
 #[test]

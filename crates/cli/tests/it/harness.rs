@@ -3,9 +3,11 @@
 //! A [`Dir`] starts a [`Process`] from a command line. A [`Group`] runs agents and their clients.
 //! A [`cluster::Cluster`] runs the classic programs on a network with faults.
 //!
-//! A busy machine can stall any process for a second or more. So tests wait for conditions instead
-//! of times, and repeat measurements that load distorts. If a lock or a view has to last, the lease
-//! is at least 3 s, because members suspect each other after three quarters of a short lease.
+//! A busy machine can stall any process for a second or more. So a test waits for a condition, for
+//! up to [`SOON`], and asserts no rate. To show that the program does not wait for a timeout, it sets
+//! that timeout to an hour, or uses [`best_round`] if the timeout is fixed. If a lock or a view has to
+//! last, the lease is at least 3 s, because members suspect each other after three quarters of a
+//! short lease.
 
 pub(crate) mod calls;
 pub(crate) mod cluster;
@@ -39,8 +41,6 @@ use std::{
 
 /// The time limit for things that should happen soon.
 pub(crate) const SOON: Duration = Duration::from_mins(1);
-/// The time that tests add to the program's own time limits, because the machine may be busy.
-pub(crate) const STALL: Duration = secs(3);
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -92,6 +92,17 @@ pub(crate) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T 
 #[track_caller]
 pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     retry(what, || holds().then_some(()));
+}
+
+/// Repeats a round until the time that it measures is below the limit. A busy machine only adds to
+/// that time, and a program that waits too long does so in every round.
+#[track_caller]
+pub(crate) fn best_round(what: &str, limit: Duration, mut round: impl FnMut() -> Duration) {
+    wait_until(&format!("{what} within {limit:?}"), || {
+        let took = round();
+        println!("{what}: {took:?}");
+        took < limit
+    });
 }
 
 #[track_caller]

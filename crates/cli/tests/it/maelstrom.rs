@@ -90,11 +90,16 @@ fn set_contains_all_values() {
     check_growing_set("g-set", "add", "element", "value");
 }
 
-/// One client per node accesses a shared key. `faults` sets the faults before each step.
-fn use_map(bench: &mut Bench, steps: u64, pause: Duration, faults: impl Fn(u64) -> Faults) {
+/// One client per node accesses a shared key. `next` returns the faults of each step, or `None` at the end.
+fn use_map(
+    bench: &mut Bench,
+    pause: Duration,
+    mut next: impl FnMut(u64, &Bench) -> Option<Faults>,
+) {
     let mut last = [None; 3];
-    for step in 0..steps {
-        bench.faults = faults(step);
+    for step in 0.. {
+        let Some(faults) = next(step, bench) else { break };
+        bench.faults = faults;
         for (node, last) in last.iter_mut().enumerate() {
             let is_done = |id: usize| bench.operations[id].answer.is_some();
             if !last.is_none_or(is_done) {
@@ -122,7 +127,9 @@ fn map_is_linearizable_despite_loss() {
     let cut = |step| usize::from((20..40).contains(&step));
     // A busy machine completes fewer operations in each round.
     wait_until("ten successful operations", || {
-        use_map(&mut bench, 60, ms(20), |step| Faults { loss: 5, cut: cut(step) });
+        use_map(&mut bench, ms(20), |step, _| {
+            (step < 60).then_some(Faults { loss: 5, cut: cut(step) })
+        });
         let replies = (0..bench.operations.len()).map(|id| bench.reply(id));
         replies.filter(|reply| reply["type"] != "error").count() > 10
     });
@@ -133,14 +140,29 @@ fn map_survives_partition() {
     let mut bench = Bench::start("lin-kv", 3, HOP);
     bench.call(0, json!({"type": "write", "key": 7, "value": 0}));
     let begin = Instant::now();
-    use_map(&mut bench, 90, ms(100), |step| Faults { loss: 0, cut: usize::from(step < 70) });
-    let while_cut = |op: &&Operation| {
-        let answered = op.answer.as_ref().unwrap().0;
-        op.requested > begin + ms(500) && answered < begin + ms(7_000)
+    let is_executed = |op: &&Operation| {
+        // These codes mean that the operation has failed, or that its outcome is unknown.
+        let is_definite = |reply: &Value| !matches!(reply["code"].as_u64(), Some(11 | 13));
+        op.requested > begin && op.answer.as_ref().is_some_and(|(_, reply)| is_definite(reply))
     };
-    let done: BTreeSet<usize> =
-        bench.operations.iter().filter(while_cut).map(|op| op.node).collect();
-    assert_eq!(done, BTreeSet::from([1, 2]), "only the majority answers");
+
+    // The partition lasts for 70 steps, and until the majority has answered.
+    let mut healed_at = None;
+    use_map(&mut bench, ms(100), |step, bench| {
+        if let Some(healed_at) = healed_at {
+            return (step < healed_at + 20).then(Faults::default);
+        }
+
+        let done: BTreeSet<usize> =
+            bench.operations.iter().filter(is_executed).map(|op| op.node).collect();
+        assert!(!done.contains(&0), "the minority has answered");
+        assert!(begin.elapsed() < SOON, "of the majority, only {done:?} has answered");
+        if step >= 70 && done.len() == 2 {
+            healed_at = Some(step);
+        }
+        Some(Faults { loss: 0, cut: 1 })
+    });
+
     assert_eq!(bench.call(0, json!({"type": "write", "key": 7, "value": 1}))["type"], "write_ok");
     assert_eq!(bench.call(2, json!({"type": "read", "key": 7}))["value"], 1);
 }

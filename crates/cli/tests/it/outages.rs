@@ -1,6 +1,6 @@
 //! Walks the table of `docs/outages.md`, on a member and on an observer.
 
-use crate::harness::{Group, Process, children, is_available, secs, signal, wait_until};
+use crate::harness::{Group, Process, SOON, children, is_available, secs, signal, wait_until};
 use std::{fs, thread};
 
 const MEMBER: usize = 2;
@@ -173,7 +173,8 @@ impl Walk {
         thread::sleep(secs(1));
         pipe.say("not sent");
 
-        follower.expect_exit_within(3, secs(60));
+        // It allows the agent 30 s for a restart.
+        follower.expect_exit_within(3, secs(30) + SOON);
         pipe.finish().reports(3, "line 2");
         assert!(named.is_running());
     }

@@ -143,9 +143,7 @@ fn mute_member_is_left_out() {
 
     // One direction of one link fails: one of its two members must leave the view.
     cluster.net.cut(0, 1, true);
-    let cut = Instant::now();
     cluster.wait_view(&[0, 2, 3, 4]);
-    assert!(cut.elapsed() < secs(30), "{:?}", cut.elapsed());
     cluster.talk(&[0, 2, 3, 4], 40);
     cluster.heal();
     cluster.wait_view(&ALL);

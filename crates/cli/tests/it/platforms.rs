@@ -56,7 +56,7 @@ fn portable_search_keeps_the_lock_for_an_orphan() {
     let mut holder = lock_as_on_macos(&group, "echo $$; setsid sleep 60 >/dev/null 2>&1 & echo $!");
     let (script, orphan) = (holder.line(), holder.line());
     wait_until("the end of the script", || !is_alive(&script));
-    group.run(1, "lock nightly --timeout 2s -- true").reports(75, "held by web1");
+    group.wait_report(1, "lock nightly --timeout 2s -- true", 75, "held by web1");
 
     signal(&orphan, "TERM");
     holder.expect_exit(0);

@@ -1,6 +1,9 @@
 //! Records real nodes and replays them: the behavior of a node depends only on its inputs.
 
-use crate::harness::{Dir, Ended, SOON, end_all, json_lines, ms, wait_until};
+use crate::{
+    demo,
+    harness::{Dir, Ended, SOON, end_all, json_lines, ms, secs, wait_until},
+};
 use roundelay::{Group, Node};
 use roundelay_core::{
     protocol::Input,
@@ -61,10 +64,7 @@ fn check_export(dir: &Dir) {
 
 #[test]
 fn recorded_run_replays() {
-    let dir = Dir::new();
-    let summary =
-        json_lines(&dir.run("demo --for 8s --record runs --output json").ok()).pop().unwrap();
-    assert!(summary["grants"].as_u64() > Some(5), "{summary}");
+    let (dir, _) = demo::run_with_work("--record runs", secs(8));
 
     let (nodes, history) = replays(&dir, FIVE);
     assert!(nodes.iter().all(|node| node["torn"] == false), "{nodes:?}");

@@ -39,6 +39,7 @@ fn check_loss(cluster: &mut Cluster) {
 fn positions_continue_after_power_loss() {
     let mut cluster = Cluster::new(5, "multicast");
     cluster.talk(&ALL, 80);
+    cluster[0].first("delivered");
     let mut last = 0;
     for round in 1..=2 {
         // They are killed under load.

@@ -314,7 +314,6 @@ fn ring_survives_killed_holder() {
         println!("{mode}: the next grant came {took:?} after the holder was killed");
         assert!(second > first, "{mode}: {second} after {first}");
         assert!(took > LEASE, "{mode}: {took:?}: the lease was running");
-        assert!(took < 3 * LEASE, "{mode}: {took:?}");
         peers[2].say("unlock");
 
         contend(&mut peers, 2);

@@ -1,6 +1,6 @@
 //! Running processes, their output and their exit.
 
-use super::{SOON, STALL, json_lines, ms, secs, wait_until};
+use super::{SOON, json_lines, ms, secs, wait_until};
 use serde_json::Value;
 use std::{
     fs,
@@ -266,6 +266,16 @@ impl Process {
         self.status(field).parse().unwrap()
     }
 
+    /// How long the threads of the process have waited for a core, or zero if the kernel does not say.
+    pub(crate) fn time_without_core(&self) -> Duration {
+        let waited = |thread: fs::DirEntry| {
+            let times = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            times.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
+        };
+        let threads = fs::read_dir(format!("/proc/{}/task", self.id())).unwrap();
+        threads.flatten().filter_map(waited).sum()
+    }
+
     /// Waits until the process handles SIGINT and SIGTERM. Before that, they would kill it.
     pub(crate) fn wait_handlers(&self) {
         const INT_AND_TERM: u64 = 0x4002;
@@ -480,14 +490,14 @@ pub(crate) fn is_alive(pid: &str) -> bool {
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
 }
 
-/// Expects all processes to exit with code 0. The program allows itself 5 s to leave.
+/// Expects all processes to exit with code 0.
 pub(crate) fn all_exit<'a>(processes: impl IntoIterator<Item = &'a mut Process>) {
     for process in processes {
-        process.expect_exit_within(0, secs(5) + STALL);
+        process.expect_exit(0);
     }
 }
 
-/// Ends all processes at the same time, and expects them to exit promptly with code 0. `how` is
+/// Ends all processes at the same time, and expects them to exit with code 0. `how` is
 /// `INT`, `TERM`, `EOF`, or a command to type.
 pub(crate) fn end_all<'a>(processes: impl IntoIterator<Item = &'a mut Process>, how: &str) {
     let mut processes = Vec::from_iter(processes);

@@ -49,7 +49,7 @@ fn shutdown_frees_the_lock_after_the_last_process() {
     group[1].signal("TERM");
     group.dir.write("go", "");
 
-    assert_eq!(group.ok(0, "lock service --timeout 30s -- cat cleaned"), "yes\n");
+    assert_eq!(group.ok(0, "lock service -- cat cleaned"), "yes\n");
     service.expect_exit(0);
     group[1].expect_exit(0);
 

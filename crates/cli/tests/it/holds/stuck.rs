@@ -1,7 +1,7 @@
 //! A lock that does not become free says why.
 
 use super::{holders, start_again, start_held};
-use crate::harness::{Group, is_alive, secs, signal, wait_until};
+use crate::harness::{Group, assert_contains, is_alive, signal, wait_until};
 use std::fs;
 
 #[test]
@@ -15,7 +15,7 @@ fn process_that_keeps_a_lock_is_named() {
     call.wait_stderr(&named);
     group.wait_output(1, "locks", &named);
     group.wait_output(1, "doctor", &named);
-    group.run(1, "lock deploy --try -- true").reports(75, "held by web2").reports(75, &named);
+    assert_contains(&group.wait_report(1, "lock deploy --try -- true", 75, &named), "held by web2");
 
     signal(&daemon, "TERM");
     call.expect_exit(0);
@@ -34,7 +34,7 @@ fn holder_that_no_longer_renews_is_shown() {
     group[1].stop();
     group.wait_output(0, "locks", "no longer renewed, expires in");
     group.wait_output(0, "doctor", "lock backup");
-    group.run(0, "lock backup --try -- true").reports(75, "no longer renewed");
+    group.wait_report(0, "lock backup --try -- true", 75, "no longer renewed");
 
     group[0].wait_stderr("it was not renewed in time");
     group[0].signal("TERM");
@@ -56,7 +56,7 @@ fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
     start_again(&mut group, 2);
 
     // The hold would have expired within this time.
-    group.spawn(0, "lock backup --timeout 15s -- true").expect_exit_within(75, secs(60));
+    group.spawn(0, "lock backup --timeout 15s -- true").expect_exit(75);
     assert!(is_alive(&command));
     group.wait_output(2, "locks", &format!("sh (process {command})"));
 

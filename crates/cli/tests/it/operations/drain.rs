@@ -11,7 +11,7 @@ fn restart_does_not_wait_for_a_hold() {
     group[2].signal("TERM");
     rejoin(&mut group, 2);
 
-    group.run(0, "lock backup --try -- true").reports(75, "web3");
+    group.wait_report(0, "lock backup --try -- true", 75, "web3");
     backup.release();
 }
 

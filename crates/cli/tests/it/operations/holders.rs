@@ -29,7 +29,7 @@ fn waits_and_refusals_name_the_holder() {
         terminal
     });
     let nested = format!("lock y -- '{PROGRAM}' lock z -- '{PROGRAM}' lock y --try -- true");
-    group.run(0, &nested).reports(75, "the command that started this one holds");
+    group.wait_report(0, &nested, 75, "the command that started this one holds");
     holder.release();
     waiter.expect_exit(0);
 }

@@ -18,7 +18,7 @@ fn deliveries_end_after_lone_restart() {
     }
     group.stop();
     group.join(0, "--data-dir $NAME");
-    let missed = group.json(0, "deliveries --once --timeout 20s");
+    let missed = group.json(0, "deliveries --once --timeout 1m");
     assert_eq!([&missed["from"], &missed["to"]], [1, 3], "{missed}");
     group.stop();
 }

@@ -35,7 +35,7 @@ fn observer_switches_members() {
     group.spawn(0, "lock nightly --try -- true").expect_exit(75);
     holder.release();
     assert!(group.fence(1, "nightly --try") > fence);
-    group.spawn(OBSERVER, "lock nightly --timeout=5s -- sh -c exit 7").expect_exit(7);
+    group.spawn(OBSERVER, "lock nightly --timeout=1m -- sh -c exit 7").expect_exit(7);
 
     // The observer does not appear in the view.
     let list = group.json(OBSERVER, "members");

@@ -104,19 +104,27 @@ fn repeating_callers_run_each_time_once() {
     let mut callers = [0, 1, 3].map(|index| group.spawn(index, line));
     wait_until("four runs", || runs(&group) >= 4);
 
+    // A busy machine may miss some times.
+    wait_until("successes at two consecutive times", || {
+        let times = successful_times(&group);
+        times.len() >= 3 && times.array_windows().any(|[one, next]| next - one == 2000)
+    });
+
     for caller in &mut callers {
         caller.signal("TERM");
         caller.exit_code();
     }
+    let times = successful_times(&group);
+    assert!(times.iter().all(|time| time % 2000 == 0), "{times:?}");
+    assert_eq!(BTreeSet::from_iter(&times).len(), times.len(), "{times:?}");
+}
+
+/// The scheduled times at which the job `tick` has succeeded.
+fn successful_times(group: &Group) -> Vec<u64> {
     let listed = group.json(2, "jobs tick");
     let history = listed["jobs"][0]["history"].as_array().unwrap().iter();
-    let times: Vec<u64> = history
-        .filter(|run| run["exit_code"] == 0)
-        .map(|run| run["scheduled_ms"].as_u64().unwrap())
-        .collect();
-    assert!(times.len() >= 3 && times.iter().all(|time| time % 2000 == 0), "{listed}");
-    assert_eq!(BTreeSet::from_iter(&times).len(), times.len(), "{listed}");
-    assert!(times.array_windows().any(|[one, next]| next - one == 2000), "{listed}");
+    let successes = history.filter(|run| run["exit_code"] == 0);
+    successes.map(|run| run["scheduled_ms"].as_u64().unwrap()).collect()
 }
 
 #[test]
@@ -281,10 +289,10 @@ fn leftover_process_is_named_with_the_remedy() {
     let child = group.dir.read("child");
     let named = format!("sleep (process {}) still holds the lock", child.trim());
     group.wait_output(0, "jobs", &named);
-    group.run(0, &format!("{YEARLY} --timeout 100ms -- true")).reports(75, &named);
+    group.wait_report(0, &format!("{YEARLY} --timeout 100ms -- true"), 75, &named);
 
     let blocked = format!("{YEARLY} --job blocked --timeout 100ms");
-    group.run(0, &format!("{blocked} -- true")).reports(75, &named);
+    group.wait_report(0, &format!("{blocked} -- true"), 75, &named);
     group.wait_output(0, "jobs blocked", "dropped: lock was busy");
     group.spawn(0, &format!("{blocked} --repeat -- true")).wait_stderr("dropped blocked for");
 

@@ -2,8 +2,11 @@
 
 mod grace;
 
-use crate::harness::{Group, is_alive, ms, secs, signal, wait_until};
-use std::thread;
+use crate::harness::{Group, best_round, is_alive, ms, secs, signal, wait_until};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 #[test]
 fn stopped_command_ends_with_its_lock() {
@@ -29,6 +32,11 @@ fn stopped_command_ends_with_its_lock() {
 /// New clients give up a frozen agent. One that has been waiting allows it the time of a restart.
 #[test]
 fn stopped_agent_is_reported() {
+    best_round("the exit of all new clients", secs(20), call_stopped_agent);
+}
+
+/// Returns the time until the last new client has given up.
+fn call_stopped_agent() -> Duration {
     let group = Group::joined(2, "");
     let _holder = group.hold(0, "nightly");
     let mut waiter = group.enqueue(0, 1, "nightly -- true");
@@ -41,12 +49,13 @@ fn stopped_agent_is_reported() {
         "publish topic text",
         "status",
     ];
+    let since = Instant::now();
     for mut client in lines.map(|line| group.spawn(0, line)) {
-        client.expect_exit_within(3, secs(20));
         let ended = client.finish().reports(3, "does not respond");
         assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
     }
     assert!(waiter.is_running());
+    since.elapsed()
 }
 
 #[test]
