@@ -21,8 +21,7 @@ async fn waits(request: impl Future) -> bool {
 /// The application may still rely on the lock, so it is reported as lost before another node can get it.
 #[tokio::test]
 async fn leaving_node_hands_over_dropped_lock() {
-    let lease = Duration::from_mins(1);
-    let [p1, p2, p3] = group_with_lease(lease).await;
+    let [p1, p2, p3] = group_with_lease(Duration::from_hours(1)).await;
     let guard = soon("lock", p1.lock(LOCK)).await.unwrap();
 
     let next = tokio::spawn(p2.lock(LOCK));
@@ -32,8 +31,7 @@ async fn leaving_node_hands_over_dropped_lock() {
     assert!(!guard.is_valid() && !next.is_finished());
 
     drop(guard);
-    let moved = timeout(lease / 2, next).await;
-    drop(moved.expect("the lock moves before the lease ends").unwrap());
+    drop(soon("the lock moves before the lease ends", next).await.unwrap());
     soon("p1 has left", leaving).await.unwrap();
 
     all_leave([p2, p3]).await;

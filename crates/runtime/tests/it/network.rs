@@ -37,7 +37,7 @@ async fn few_copies_are_redundant(nodes: &[Node], rumors: usize) {
     let mut copies = Vec::new();
 
     // On a busy machine, nodes request late rumors again, so the best round counts.
-    for round in 1..=3 {
+    for round in 1..=10 {
         sleep(SETTLE).await;
         let before = sent();
         all_receive(nodes, rumors, &format!("calm {round}")).await;

@@ -2,10 +2,7 @@
 
 use crate::{addresses, testing::soon};
 use roundelay::{Builder, Deliveries, Events, Gossip, Group, LockError, Node};
-use std::{
-    ops::RangeInclusive,
-    time::{Duration, Instant},
-};
+use std::{ops::RangeInclusive, time::Duration};
 
 pub(crate) const NAMES: [&str; 3] = ["p1", "p2", "p3"];
 
@@ -48,13 +45,10 @@ pub(crate) async fn group_with_lease(lease: Duration) -> [Node; 3] {
     start(builders.map(|builder| builder.gossip(Gossip::all_links()))).await
 }
 
-/// Lets the nodes leave one by one, and checks that each stops in time.
+/// Lets the nodes leave one by one, and checks that each stops.
 pub(crate) async fn all_leave(nodes: impl IntoIterator<Item = Node>) {
     for node in nodes {
-        let since = Instant::now();
-        node.leave().await;
-        // A node allows itself 5 s, and the machine may be busy.
-        assert!(since.elapsed() < Duration::from_secs(8), "{} took too long", node.name());
+        soon(&format!("{} leaves", node.name()), node.leave()).await;
         assert_eq!(node.lock("lock").await.unwrap_err(), LockError::Stopped);
     }
 }

@@ -38,13 +38,13 @@ fn late_write_is_refused() {
     let stopped = Instant::now();
     old.signal("STOP");
 
-    // The process does not know yet that it has lost the lock.
-    old.input("write late");
-
     new.input("lock\nwrite new");
     let second = fence(&new.next());
     assert!(second > first, "{second} after {first}");
     assert_eq!(new.next(), format!("written with fence {second}"));
+
+    // All its threads have stopped by now, and it does not know that it has lost the lock.
+    old.input("write late");
 
     thread::sleep((3 * LEASE).saturating_sub(stopped.elapsed()));
     old.signal("CONT");

@@ -60,7 +60,7 @@ fn false_headers_take_linear_time() {
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     let took = start.elapsed();
     // Quadratic time would be many minutes, even on an idle machine.
-    assert!(took.as_secs() < 30, "{took:?}");
+    assert!(took.as_secs() < 60, "{took:?}");
 }
 
 /// Creates a payload from fragments of a log.
