@@ -1,3 +1,4 @@
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -27,6 +28,17 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeAgent]:
     with closing(FakeAgent()) as agent:
         monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
         yield agent
+
+
+@pytest.fixture
+def _endless_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Raises the client's own time limits to an hour, so that a call hangs if it waits for one of them."""
+    modules = [module for name, module in list(sys.modules.items()) if name.startswith("roundelay.")]
+    for limit in ("ANSWER_TIMEOUT", "RESTART_MAX", "SETTLE_TIMEOUT"):
+        for module in modules:
+            if limit in vars(module):
+                monkeypatch.setattr(module, limit, 3600)
+    monkeypatch.setattr("roundelay._question.Question.repeat.__defaults__", (3600,))
 
 
 @pytest.fixture

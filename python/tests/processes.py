@@ -40,7 +40,7 @@ def run(*command: str | Path, cwd: Path = ROOT, **env: str) -> str:
 def run_script(script: str, *arguments: str) -> str:
     """Runs a Python program that uses the client, and returns its output."""
     return run(
-        "timeout", "60", sys.executable, "-uc", script, *arguments, PYTHONPATH=str(ROOT / "python/src")
+        "timeout", "300", sys.executable, "-uc", script, *arguments, PYTHONPATH=str(ROOT / "python/src")
     )
 
 

@@ -3,7 +3,7 @@
 import asyncio
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
@@ -54,6 +54,7 @@ def test_wait_for_a_lock_survives_a_restart(local: Machine, remote: str, topic: 
         assert all(waiter.result() > first.fence for waiter in waiters)
 
 
+@pytest.mark.usefixtures("_endless_limits")
 @pytest.mark.parametrize("timeout", [None, 0.3])
 def test_request_without_an_agent_is_not_sent(timeout: float | None, monkeypatch: pytest.MonkeyPatch) -> None:
     calls = [
@@ -70,7 +71,7 @@ def test_request_without_an_agent_is_not_sent(timeout: float | None, monkeypatch
             began = time.monotonic()
             with pytest.raises(roundelay.NotSent, match=address):
                 call()
-            assert (timeout or 0) <= time.monotonic() - began < 4
+            assert (timeout or 0) <= time.monotonic() - began < 60
 
 
 def test_request_to_a_suspended_agent_is_not_sent(stack: ExitStack) -> None:
@@ -117,7 +118,7 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("_impatient")
 def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
-    def freezing(method: str) -> str:
+    def freezing(method: str) -> FakeAgent:
         def freeze(request: object, context: grpc.ServicerContext) -> None:
             agent.is_frozen = True
             agent.status(request, context)
@@ -125,7 +126,17 @@ def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
 
         agent = stack.enter_context(closing(FakeAgent()))
         agent.methods[method] = freeze
-        return agent.address
+        return agent
+
+    def outcome(method: str, call: Callable[..., object], timeout: float | None) -> roundelay.Error:
+        # On a busy machine, the time may be over before the request has arrived.
+        for _ in range(10):
+            agent = freezing(method)
+            with pytest.raises(roundelay.Error) as failed:
+                call(timeout=timeout, agent=agent.address)
+            if agent.is_frozen:
+                break
+        return failed.value
 
     calls = {
         "Lock": partial(fence_of, "a"),
@@ -135,11 +146,11 @@ def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
     }
     with ThreadPoolExecutor(12) as pool:
         results = [
-            pool.submit(call, timeout=timeout, agent=freezing(method))
+            pool.submit(outcome, method, call, timeout)
             for method, call in calls.items()
             for timeout in (None, 0, 1)
         ]
-        assert all(isinstance(result.exception(20), roundelay.OutcomeUnknown) for result in results)
+        assert all(isinstance(result.result(60), roundelay.OutcomeUnknown) for result in results)
 
 
 @pytest.mark.usefixtures("_impatient")

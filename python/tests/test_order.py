@@ -20,7 +20,7 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "TOLERANCE", 0.1)
     monkeypatch.setattr(history, "LAG_MAX", 0.3)
     monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
-    monkeypatch.setattr(_question, "SETTLE_TIMEOUT", 0.5)
+    monkeypatch.setattr(_question.Question.repeat, "__defaults__", (0.5,))
 
 
 def read_once(agent: str) -> list[tuple[str, bool]]:

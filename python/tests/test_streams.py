@@ -195,8 +195,8 @@ def test_only_named_streams_wait_without_a_limit(stack: ExitStack, monkeypatch: 
 
     threading.Timer(0.5, machine.start, [False]).start()
     with roundelay.subscribe("news", name="reader") as named, roundelay.subscribe("news") as plain:
-        machine.kill()
         killed = time.monotonic()
+        machine.kill()
         with pytest.raises(roundelay.NoAgent):
             next(plain)
         assert time.monotonic() - killed > 0.1

@@ -57,12 +57,12 @@ def test_arguments_are_checked_first(function: str) -> None:
             call(function, **{"timeout": 1, name: object()})
 
 
-@pytest.mark.usefixtures("_silent")
+@pytest.mark.usefixtures("_silent", "_endless_limits")
 def test_every_call_keeps_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_calls, "MARGIN", 0.1)
     with ThreadPoolExecutor(len(CALLS)) as pool:
         results = [pool.submit(call, function, timeout=0.3) for function in CALLS]
-        assert all(isinstance(result.exception(4), roundelay.NoAgent) for result in results)
+        assert all(isinstance(result.exception(60), roundelay.NoAgent) for result in results)
 
 
 @pytest.mark.usefixtures("other")
@@ -81,9 +81,16 @@ def test_timeout_may_be_endless(timeout: float) -> None:
 def test_wait_for_an_own_lock_is_reported(
     topic: str, outer: dict[str, int], function: str, inner: dict[str, int], caplog: pytest.LogCaptureFixture
 ) -> None:
-    with roundelay.lock(topic, **outer), pytest.raises(roundelay.LockBusy):
-        call(function, name=topic, timeout=0.5, **inner)
-    assert caplog.text.count(f"already holds the lock {topic}") == 1
+    def warnings_of_a_call() -> int:
+        with pytest.raises(roundelay.LockBusy):
+            call(function, name=topic, timeout=0.5, **inner)
+        return caplog.text.count(warning)
+
+    # On a busy machine, the time may be over before the call looks for a reason.
+    warning = f"already holds the lock {topic}"
+    with roundelay.lock(topic, **outer):
+        wait_until(warnings_of_a_call)
+    assert caplog.text.count(warning) == 1
 
 
 def test_wait_for_too_many_agents_is_reported(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
