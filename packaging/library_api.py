@@ -61,8 +61,8 @@ class Package:
     #: Its crates, by the name that the output uses for them.
     crates: dict[str, str]
     imports: str = ""
-    #: Whether hidden items are checked, too. In the library, they include former names.
-    has_hidden_api: bool = False
+    #: The names of the hidden items that belong to the API. The others only serve Roundelay's own crates.
+    hidden_api: frozenset[str] = frozenset()
 
 
 PACKAGES = [
@@ -70,9 +70,14 @@ PACKAGES = [
         "crates/runtime",
         {"core": "roundelay_core", "roundelay": "roundelay"},
         imports="use roundelay::core;\n\n",
-        has_hidden_api=True,
+        # Releases up to 0.1.3 have promised all of their hidden items.
+        hidden_api=frozenset({"Life", "file", "holds_where", "next_job_change", "os", "wait_any_hold"}),
     ),
-    Package("crates/client", {"roundelay_client": "roundelay_client"}),
+    Package(
+        "crates/client",
+        {"roundelay_client": "roundelay_client"},
+        imports="use futures_util as futures_core;\n\n",
+    ),
 ]
 
 
@@ -81,15 +86,20 @@ class Crate:
     """The documentation of one crate."""
 
     json: Json
-    has_hidden_api: bool
+    hidden_api: frozenset[str]
 
     def item(self, number: int) -> Json:
         return dict(self.json["index"][str(number)])
 
     def released(self, numbers: list[int]) -> list[int]:
         """Returns those of the items that belong to the API."""
-        hidden = {"other": "#[doc(hidden)]"}
-        return [each for each in numbers if self.has_hidden_api or hidden not in self.item(each)["attrs"]]
+        return [each for each in numbers if self.is_released(self.item(each))]
+
+    def is_released(self, item: Json) -> bool:
+        is_hidden = {"other": "#[doc(hidden)]"} in item["attrs"]
+        is_former_name = item["deprecation"] is not None
+        name = item["inner"].get("use", item)["name"]
+        return not is_hidden or is_former_name or name in self.hidden_api
 
     def definition(self, number: int) -> Definition:
         return tuple(self.json["paths"][str(number)]["path"])
@@ -404,7 +414,7 @@ def read(home: Path, crate: str) -> Json:
 
 
 def check_package(home: Path, package: Package) -> Iterator[str]:
-    crates = {name: Crate(read(home, it), package.has_hidden_api) for name, it in package.crates.items()}
+    crates = {name: Crate(read(home, it), package.hidden_api) for name, it in package.crates.items()}
     exports: dict[Definition, set[str]] = {}
     for name, crate in crates.items():
         for definition, path in crate.exports(crate.item(crate.json["root"]), name):
