@@ -6,12 +6,15 @@
 mod commands;
 mod events;
 mod fleet;
+mod hosts;
 mod ids;
 mod interfaces;
 mod journals;
 mod lists;
 mod local_holds;
 mod make;
+mod marks;
+mod out_of_turn;
 mod progress;
 mod proto;
 mod samples;

@@ -1,14 +1,28 @@
-//! The public API of release 05075c56. `make released` writes this file: do not edit it.
+//! The public API of release c76209a8. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
+use futures_util as futures_core;
+
 fn is_send<T: Send>(future: T) -> T { future }
+
+fn roundelay_client__AcquireBuilder() where roundelay_client::AcquireBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<roundelay_client::Hold, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::AcquireBuilder as std::future::IntoFuture>::Output> + Send)>>> {
+    type It = roundelay_client::AcquireBuilder;
+}
+fn roundelay_client__AcquireBuilder__shared(a0: roundelay_client::AcquireBuilder) -> roundelay_client::AcquireBuilder { roundelay_client::AcquireBuilder::shared(a0) }
+fn roundelay_client__AcquireBuilder__permits(a0: roundelay_client::AcquireBuilder, a1: u16) -> roundelay_client::AcquireBuilder { roundelay_client::AcquireBuilder::permits(a0, a1) }
+fn roundelay_client__AcquireBuilder__note(a0: roundelay_client::AcquireBuilder, a1: &str) -> roundelay_client::AcquireBuilder { roundelay_client::AcquireBuilder::note(a0, a1) }
 
 fn roundelay_client__Audience() where roundelay_client::Audience: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay_client::Audience;
     let _: It = It::All;
     let _ = |a0: u64| -> It { It::Nodes(a0) };
 }
+
+fn roundelay_client__BreakBuilder() where roundelay_client::BreakBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<Vec<roundelay_client::Holder>, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::BreakBuilder as std::future::IntoFuture>::Output> + Send)>>> {
+    type It = roundelay_client::BreakBuilder;
+}
+fn roundelay_client__BreakBuilder__by(a0: roundelay_client::BreakBuilder, a1: &str) -> roundelay_client::BreakBuilder { roundelay_client::BreakBuilder::by(a0, a1) }
 
 fn roundelay_client__Client() where roundelay_client::Client: Clone + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay_client::Client;
@@ -17,6 +31,11 @@ async fn roundelay_client__Client__connect() -> Result<roundelay_client::Client,
 async fn roundelay_client__Client__connect_to(a0: &str) -> Result<roundelay_client::Client, roundelay_client::Error> { is_send(roundelay_client::Client::connect_to(a0)).await }
 fn roundelay_client__Client__with_timeout(a0: &roundelay_client::Client, a1: std::time::Duration) -> roundelay_client::Client { roundelay_client::Client::with_timeout(a0, a1) }
 fn roundelay_client__Client__lock(a0: &roundelay_client::Client, a1: &str) -> roundelay_client::LockBuilder { roundelay_client::Client::lock(a0, a1) }
+fn roundelay_client__Client__acquire(a0: &roundelay_client::Client, a1: &str, a2: std::time::Duration) -> roundelay_client::AcquireBuilder { roundelay_client::Client::acquire(a0, a1, a2) }
+async fn roundelay_client__Client__renew(a0: &roundelay_client::Client, a1: &str, a2: &str) -> Result<roundelay_client::Hold, roundelay_client::Error> { is_send(roundelay_client::Client::renew(a0, a1, a2)).await }
+async fn roundelay_client__Client__release(a0: &roundelay_client::Client, a1: &str, a2: &str) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Client::release(a0, a1, a2)).await }
+fn roundelay_client__Client__break_lock(a0: &roundelay_client::Client, a1: &str) -> roundelay_client::BreakBuilder { roundelay_client::Client::break_lock(a0, a1) }
+async fn roundelay_client__Client__members(a0: &roundelay_client::Client) -> Result<Vec<roundelay_client::Member>, roundelay_client::Error> { is_send(roundelay_client::Client::members(a0)).await }
 fn roundelay_client__Client__job(a0: &roundelay_client::Client, a1: &str, a2: roundelay_client::Schedule) -> roundelay_client::JobBuilder { roundelay_client::Client::job(a0, a1, a2) }
 async fn roundelay_client__Client__jobs(a0: &roundelay_client::Client) -> Result<Vec<roundelay_client::Job>, roundelay_client::Error> { is_send(roundelay_client::Client::jobs(a0)).await }
 async fn roundelay_client__Client__history(a0: &roundelay_client::Client, a1: &str) -> Result<Vec<roundelay_client::Run>, roundelay_client::Error> { is_send(roundelay_client::Client::history(a0, a1)).await }
@@ -78,10 +97,28 @@ fn roundelay_client__Guard__fence(a0: &roundelay_client::Guard) -> u64 { roundel
 fn roundelay_client__Guard__slot(a0: &roundelay_client::Guard) -> Option<u32> { roundelay_client::Guard::slot(a0) }
 fn roundelay_client__Guard__scheduled(a0: &roundelay_client::Guard) -> Option<std::time::SystemTime> { roundelay_client::Guard::scheduled(a0) }
 fn roundelay_client__Guard__attempt(a0: &roundelay_client::Guard) -> Option<u32> { roundelay_client::Guard::attempt(a0) }
+fn roundelay_client__Guard__previous(a0: &roundelay_client::Guard) -> Option<roundelay_client::Run> { roundelay_client::Guard::previous(a0) }
 fn roundelay_client__Guard__check(a0: &roundelay_client::Guard) -> Result<(), roundelay_client::Error> { roundelay_client::Guard::check(a0) }
 async fn roundelay_client__Guard__lost(a0: &roundelay_client::Guard) -> roundelay_client::Error { is_send(roundelay_client::Guard::lost(a0)).await }
 async fn roundelay_client__Guard__release(a0: roundelay_client::Guard) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Guard::release(a0)).await }
 async fn roundelay_client__Guard__finish(a0: roundelay_client::Guard, a1: u8) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Guard::finish(a0, a1)).await }
+
+fn roundelay_client__Hold() where roundelay_client::Hold: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay_client::Hold;
+    let _ = |it: &mut It, new: String| if let roundelay_client::Hold { name: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: String| if let roundelay_client::Hold { id: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let roundelay_client::Hold { fence: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<u32>| if let roundelay_client::Hold { slot: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::time::Duration| if let roundelay_client::Hold { ttl: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::time::Duration| if let roundelay_client::Hold { valid_for: old, .. } = it { *old = new };
+}
+
+fn roundelay_client__Holder() where roundelay_client::Holder: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay_client::Holder;
+    let _ = |it: &mut It, new: String| if let roundelay_client::Holder { machine: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let roundelay_client::Holder { fence: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Holder { note: old, .. } = it { *old = new };
+}
 
 fn roundelay_client__Job() where roundelay_client::Job: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay_client::Job;
@@ -91,6 +128,10 @@ fn roundelay_client__Job() where roundelay_client::Job: Clone + Eq + PartialEq +
     let _ = |it: &mut It, new: bool| if let roundelay_client::Job { running: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Job { paused: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<std::time::SystemTime>| if let roundelay_client::Job { next: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay_client::Run>| if let roundelay_client::Job { success: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Job { schedule: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Job { timezone: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<std::time::SystemTime>| if let roundelay_client::Job { overdue: old, .. } = it { *old = new };
 }
 
 fn roundelay_client__JobBuilder() where roundelay_client::JobBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<roundelay_client::Turn, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::JobBuilder as std::future::IntoFuture>::Output> + Send)>>> {
@@ -113,6 +154,24 @@ fn roundelay_client__LockBuilder__ttl(a0: roundelay_client::LockBuilder, a1: std
 fn roundelay_client__LockBuilder__grace(a0: roundelay_client::LockBuilder, a1: std::time::Duration) -> roundelay_client::LockBuilder { roundelay_client::LockBuilder::grace(a0, a1) }
 fn roundelay_client__LockBuilder__note(a0: roundelay_client::LockBuilder, a1: &str) -> roundelay_client::LockBuilder { roundelay_client::LockBuilder::note(a0, a1) }
 
+fn roundelay_client__Member() where roundelay_client::Member: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = roundelay_client::Member;
+    let _ = |it: &mut It, new: String| if let roundelay_client::Member { name: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: roundelay_client::Role| if let roundelay_client::Member { role: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: roundelay_client::MemberState| if let roundelay_client::Member { state: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Member { address: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Member { zone: old, .. } = it { *old = new };
+}
+
+fn roundelay_client__MemberState() where roundelay_client::MemberState: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = roundelay_client::MemberState;
+    let _: It = It::Up;
+    let _: It = It::Suspect;
+    let _: It = It::Down;
+    let _: It = It::Left;
+    let _: It = It::Unknown;
+}
+
 fn roundelay_client__Message() where roundelay_client::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay_client::Message;
     let _ = |it: &mut It, new: String| if let roundelay_client::Message { topic: old, .. } = it { *old = new };
@@ -134,6 +193,14 @@ fn roundelay_client__Published() where roundelay_client::Published: Clone + Eq +
     let _ = |it: &mut It, new: u64| if let roundelay_client::Published { sequence: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Published { repeated: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Published { keeps_value: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<u64>| if let roundelay_client::Published { reached: old, .. } = it { *old = new };
+}
+
+fn roundelay_client__Role() where roundelay_client::Role: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = roundelay_client::Role;
+    let _: It = It::Member;
+    let _: It = It::Observer;
+    let _: It = It::Outside;
 }
 
 fn roundelay_client__Run() where roundelay_client::Run: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
@@ -142,6 +209,12 @@ fn roundelay_client__Run() where roundelay_client::Run: Clone + Eq + PartialEq +
     let _ = |it: &mut It, new: std::time::SystemTime| if let roundelay_client::Run { called: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<std::time::Duration>| if let roundelay_client::Run { duration: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<u32>| if let roundelay_client::Run { exit_code: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let roundelay_client::Run { fence: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: std::time::Duration| if let roundelay_client::Run { every: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<std::time::SystemTime>| if let roundelay_client::Run { scheduled: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<std::time::SystemTime>| if let roundelay_client::Run { next_due: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let roundelay_client::Run { out_of_turn: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let roundelay_client::Run { broken: old, .. } = it { *old = new };
 }
 
 fn roundelay_client__Schedule() where roundelay_client::Schedule: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
@@ -162,7 +235,7 @@ fn roundelay_client__Sent() where roundelay_client::Sent: Clone + Eq + PartialEq
     let _ = |it: &mut It, new: bool| if let roundelay_client::Sent { repeated: old, .. } = it { *old = new };
 }
 
-fn roundelay_client__Stream() where roundelay_client::Stream<u8>: Send + Sync + Unpin + std::fmt::Debug {
+fn roundelay_client__Stream() where roundelay_client::Stream<u8>: Send + Sync + Unpin + futures_core::stream::FusedStream + futures_core::stream::Stream<Item = Result<roundelay_client::Event<u8>, roundelay_client::Error>> + std::fmt::Debug {
     type It = roundelay_client::Stream<u8>;
 }
 async fn roundelay_client__Stream__next<T>(a0: &mut roundelay_client::Stream<T>) -> Result<Option<roundelay_client::Event<T>>, roundelay_client::Error> where T: Send { is_send(roundelay_client::Stream::next(a0)).await }

@@ -1,4 +1,4 @@
-//! The public API of release 05075c56. `make released` writes this file: do not edit it.
+//! The public API of release c76209a8. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -350,6 +350,16 @@ fn core__detector__Timer() where core::detector::Timer: Clone + Copy + Eq + Ord 
     let _ = |it: It| match it { It::Tick { .. } => {} };
 }
 
+fn core__disk__Event() where core::disk::Event: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::disk::Event> {
+    type It = core::disk::Event;
+    let _: It = It::TestWanted;
+    let _ = |probation: std::time::Duration| -> It { It::Resting { probation } };
+    let _: It = It::Recovered;
+    let _ = |a0: core::id::NodeId| -> It { It::SlowMember(a0) };
+}
+
+const _: std::time::Duration = core::disk::SLOW;
+
 fn core__gossip__Command() where core::gossip::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::gossip::Command;
     let _ = |ticket: core::gossip::Ticket, topic: core::gossip::Topic, payload: bytes::Bytes| -> It { It::Publish { ticket, topic, payload } };
@@ -411,6 +421,7 @@ fn core__gossip__Gossip() where core::gossip::Gossip: Clone + Eq + PartialEq + S
 fn core__gossip__Gossip__new(a0: core::gossip::Config) -> core::gossip::Gossip { core::gossip::Gossip::new(a0) }
 fn core__gossip__Gossip__within(a0: core::gossip::Config, a1: &core::gossip::Roster, a2: std::time::Duration) -> core::gossip::Gossip { core::gossip::Gossip::within(a0, a1, a2) }
 fn core__gossip__Gossip__accepts_rumors(a0: &core::gossip::Gossip) -> bool { core::gossip::Gossip::accepts_rumors(a0) }
+fn core__gossip__Gossip__unconfirmed_span(a0: &core::gossip::Gossip) -> std::ops::Range<u64> { core::gossip::Gossip::unconfirmed_span(a0) }
 fn core__gossip__Gossip__settled(a0: &core::gossip::Gossip) -> impl Iterator<Item = (core::gossip::Origin, u64)> { core::gossip::Gossip::settled(a0) }
 fn core__gossip__Gossip__retained<'this>(a0: &'this core::gossip::Gossip) -> impl Iterator<Item = &'this core::gossip::Rumor> { core::gossip::Gossip::retained(a0) }
 fn core__gossip__Gossip__brought_by(a0: &core::gossip::Gossip, a1: core::gossip::Origin, a2: u64) -> Option<core::id::NodeId> { core::gossip::Gossip::brought_by(a0, a1, a2) }
@@ -834,6 +845,7 @@ fn core__id__MessageId() where core::id::MessageId: Clone + Copy + Eq + Ord + Pa
 fn core__id__MessageId__new(a0: &str, a1: u64) -> core::id::MessageId { core::id::MessageId::new(a0, a1) }
 const fn core__id__MessageId__from_raw(a0: u64, a1: u64) -> core::id::MessageId { core::id::MessageId::from_raw(a0, a1) }
 const fn core__id__MessageId__next(a0: core::id::MessageId) -> core::id::MessageId { core::id::MessageId::next(a0) }
+const fn core__id__MessageId__after(a0: core::id::MessageId, a1: u64) -> core::id::MessageId { core::id::MessageId::after(a0, a1) }
 
 const _: usize = core::id::NAME_BYTES_MAX;
 
@@ -978,6 +990,20 @@ fn core__link__Underway__admits(a0: &mut core::link::Underway, a1: core::link::S
 fn core__link__Underway__on_queued(a0: &mut core::link::Underway, a1: u64) { core::link::Underway::on_queued(a0, a1) }
 fn core__link__Underway__on_sent(a0: &mut core::link::Underway, a1: u64, a2: std::time::Duration, a3: core::time::Time) { core::link::Underway::on_sent(a0, a1, a2, a3) }
 
+fn core__multicast__Block() where core::multicast::Block: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::multicast::Block;
+    let _ = |it: &mut It, new: u64| if let core::multicast::Block { view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::multicast::Block { sequence: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::multicast::Block { time: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::multicast::Block { collects: old, .. } = it { *old = new };
+}
+const _: usize = core::multicast::Block::MESSAGES_MAX;
+const _: usize = core::multicast::Block::BYTES_MAX;
+fn core__multicast__Block__new(a0: u64, a1: u64, a2: u64, a3: bool, a4: Vec<bytes::Bytes>) -> Option<core::multicast::Block> { core::multicast::Block::new(a0, a1, a2, a3, a4) }
+fn core__multicast__Block__payloads<'this>(a0: &'this core::multicast::Block) -> &'this [bytes::Bytes] { core::multicast::Block::payloads(a0) }
+fn core__multicast__Block__keys(a0: &core::multicast::Block) -> impl Iterator<Item = (u64, u64)> + use<> { core::multicast::Block::keys(a0) }
+fn core__multicast__Block__into_messages(a0: core::multicast::Block) -> impl Iterator<Item = core::multicast::Message> { core::multicast::Block::into_messages(a0) }
+
 fn core__multicast__Body() where core::multicast::Body: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::multicast::Body;
     let _ = |sequence: u64, time: u64, index: u32, count: u32, payload: bytes::Bytes, collects: bool| -> It { It::Data { sequence, time, index, count, payload, collects } };
@@ -1087,6 +1113,7 @@ fn core__multicast__Multicast() where core::multicast::Multicast: Clone + Eq + P
 }
 fn core__multicast__Multicast__new(a0: core::multicast::Config) -> core::multicast::Multicast { core::multicast::Multicast::new(a0) }
 fn core__multicast__Multicast__accepts_sends(a0: &core::multicast::Multicast) -> bool { core::multicast::Multicast::accepts_sends(a0) }
+fn core__multicast__Multicast__room(a0: &core::multicast::Multicast) -> core::multicast::Room { core::multicast::Multicast::room(a0) }
 fn core__multicast__Multicast__report(a0: &core::multicast::Multicast) -> Option<core::multicast::Report> { core::multicast::Multicast::report(a0) }
 fn core__multicast__Multicast__pace(a0: &core::multicast::Multicast) -> core::multicast::Pace { core::multicast::Multicast::pace(a0) }
 fn core__multicast__Multicast__is_behind(a0: &core::multicast::Multicast) -> bool { core::multicast::Multicast::is_behind(a0) }
@@ -1123,6 +1150,11 @@ fn core__multicast__Report() where core::multicast::Report: Clone + Default + Eq
     type It = core::multicast::Report;
     let _ = |received: Vec<u64>, clock: u64| -> It { core::multicast::Report { received, clock } };
 }
+
+fn core__multicast__Room() where core::multicast::Room: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::multicast::Room;
+}
+fn core__multicast__Room__take(a0: &mut core::multicast::Room, a1: usize) -> bool { core::multicast::Room::take(a0, a1) }
 
 use roundelay::SNAPSHOT_BYTES_MAX as _;
 const _: usize = core::multicast::SNAPSHOT_BYTES_MAX;
@@ -1207,6 +1239,9 @@ fn core__mutation__RestartMutation() where core::mutation::RestartMutation: Clon
     let _: It = It::LeavesOneByOne;
     let _: It = It::StopsAtOwnEnd;
     let _: It = It::SkipsNoEpoch;
+    let _: It = It::GuessesOrder;
+    let _: It = It::ForgetsPosition;
+    let _: It = It::KeepsOwnOrder;
 }
 
 fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Command: From<core::node::Command> {
@@ -1419,6 +1454,7 @@ fn core__roles__Command() where core::roles::Command: Clone + Eq + PartialEq + S
     let _: It = It::HandOver;
     let _ = |a0: bool| -> It { It::AcceptsConnections(a0) };
     let _ = |a0: Vec<core::id::Name>| -> It { It::Expect(a0) };
+    let _: It = It::KeepStorage;
 }
 
 fn core__roles__Event() where core::roles::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::roles::Event> {
@@ -1431,12 +1467,15 @@ fn core__roles__Event() where core::roles::Event: Clone + Eq + PartialEq + Send 
 use roundelay::roles::HAND_OVER_TIMEOUT as _;
 const _: std::time::Duration = core::roles::HAND_OVER_TIMEOUT;
 
+const _: std::time::Duration = core::roles::LEAVE_PATIENCE;
+
 fn core__roles__Message() where core::roles::Message: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Message: From<core::roles::Message> {
     type It = core::roles::Message;
     let _ = |a0: std::sync::Arc<core::roles::Plan>| -> It { It::Plan(a0) };
     let _ = |a0: core::id::Name| -> It { It::Zone(a0) };
     let _ = |a0: Vec<core::id::InstanceId>| -> It { It::Leaving(a0) };
     let _ = |view: u64, position: u64| -> It { It::Stopping { view, position } };
+    let _ = |a0: std::time::Duration| -> It { It::SlowDisk(a0) };
 }
 
 fn core__roles__Plan() where core::roles::Plan: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1495,8 +1534,14 @@ fn core__roles__Voter__new(a0: core::id::Name, a1: core::id::InstanceId, a2: Opt
 
 const fn core__roles__automatic(a0: core::id::InstanceId, a1: core::roles::Storage) -> core::id::InstanceId { core::roles::automatic(a0, a1) }
 
+const fn core__roles__fixed(a0: core::id::InstanceId, a1: core::roles::Storage) -> core::id::InstanceId { core::roles::fixed(a0, a1) }
+
+fn core__roles__lacks_log(a0: core::id::InstanceId) -> bool { core::roles::lacks_log(a0) }
+
 use roundelay::roles::storage_of as _;
 const fn core__roles__storage_of(a0: core::id::InstanceId) -> Option<core::roles::Storage> { core::roles::storage_of(a0) }
+
+const _: u8 = core::rules::BLOCKS;
 
 const _: u8 = core::rules::BRANCHES;
 
@@ -1508,6 +1553,8 @@ const _: u8 = core::rules::DEPARTURES;
 
 const _: u8 = core::rules::EARLY_LOSS;
 
+const _: u8 = core::rules::EXCHANGES;
+
 const _: u8 = core::rules::FIRST_BEAT;
 
 const _: u8 = core::rules::HOLDS;
@@ -1515,6 +1562,8 @@ const _: u8 = core::rules::HOLDS;
 const _: u8 = core::rules::HOLD_TIMERS;
 
 const _: u8 = core::rules::JOBS;
+
+const _: u8 = core::rules::KEPT_ORDER;
 
 const _: u8 = core::rules::LAST_FETCH;
 
@@ -1562,6 +1611,7 @@ fn core__scheduler__Attempt() where core::scheduler::Attempt: Clone + Eq + Parti
     let _ = |it: &mut It, new: bool| if let core::scheduler::Attempt { is_out_of_turn: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::scheduler::Attempt { is_broken: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<core::holds::Note>| if let core::scheduler::Attempt { leftover: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::scheduler::Attempt { waited_ms: old, .. } = it { *old = new };
 }
 fn core__scheduler__Attempt__new(a0: core::jobs::Run) -> core::scheduler::Attempt { core::scheduler::Attempt::new(a0) }
 fn core__scheduler__Attempt__has_succeeded(a0: &core::scheduler::Attempt) -> bool { core::scheduler::Attempt::has_succeeded(a0) }
@@ -1672,6 +1722,7 @@ fn core__scheduler__Job__lock<'this>(a0: &'this core::scheduler::Job) -> &'this 
 fn core__scheduler__Job__allows(a0: &core::scheduler::Job, a1: &core::tokenring::LockName) -> bool { core::scheduler::Job::allows(a0, a1) }
 fn core__scheduler__Job__to_record(a0: &core::scheduler::Job) -> core::jobs::Record { core::scheduler::Job::to_record(a0) }
 fn core__scheduler__Job__merge(a0: &mut core::scheduler::Job, a1: core::scheduler::Job) { core::scheduler::Job::merge(a0, a1) }
+fn core__scheduler__Job__made_up_ms(a0: &core::scheduler::Job, a1: u64) -> Option<u64> { core::scheduler::Job::made_up_ms(a0, a1) }
 fn core__scheduler__Job__settled_ms(a0: &core::scheduler::Job, a1: u64) -> Option<u64> { core::scheduler::Job::settled_ms(a0, a1) }
 fn core__scheduler__Job__settled_by(a0: &core::scheduler::Job, a1: u64, a2: u64) -> Option<core::scheduler::Cause> { core::scheduler::Job::settled_by(a0, a1, a2) }
 
@@ -1805,6 +1856,10 @@ fn core__stack__Command() where core::stack::Command: Clone + Eq + From<core::no
     let _ = |a0: core::values::Command| -> It { It::Values(a0) };
     let _ = |a0: core::scheduler::Command| -> It { It::Scheduler(a0) };
     let _ = |dead: Vec<core::id::Name>, fence_above: u64| -> It { It::Recover { dead, fence_above } };
+    let _: It = It::Halt;
+    let _: It = It::HasDisk;
+    let _ = |a0: std::time::Duration| -> It { It::DiskTested(a0) };
+    let _ = |a0: Vec<(core::multicast::Ticket, bytes::Bytes)>| -> It { It::SendAll(a0) };
 }
 
 fn core__stack__Config() where core::stack::Config: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1813,7 +1868,7 @@ fn core__stack__Config() where core::stack::Config: Clone + Eq + PartialEq + Sen
     let _ = |name: core::id::Name, life: core::id::InstanceId, detector: core::detector::Config, group: Option<core::stack::GroupConfig>, gossip: Option<core::gossip::Config>| -> It { core::stack::Config { name, life, detector, group, gossip } };
 }
 
-fn core__stack__Event() where core::node::Event: TryFrom<core::stack::Event, Error = core::stack::Event>, core::stack::Event: Clone + Eq + From<core::bootstrap::Event> + From<core::change::Event> + From<core::detector::Event> + From<core::gossip::Event> + From<core::holds::Event> + From<core::jobs::Event> + From<core::multicast::Event> + From<core::roles::Event> + From<core::scheduler::Event> + From<core::tokenring::Event> + From<core::values::Event> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+fn core__stack__Event() where core::node::Event: TryFrom<core::stack::Event, Error = core::stack::Event>, core::stack::Event: Clone + Eq + From<core::bootstrap::Event> + From<core::change::Event> + From<core::detector::Event> + From<core::disk::Event> + From<core::gossip::Event> + From<core::holds::Event> + From<core::jobs::Event> + From<core::multicast::Event> + From<core::roles::Event> + From<core::scheduler::Event> + From<core::tokenring::Event> + From<core::values::Event> + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::stack::Event;
     let _ = |peer: core::id::NodeId, state: core::detector::State| -> It { It::Peer { peer, state } };
     let _ = |a0: core::bootstrap::Event| -> It { It::Bootstrap(a0) };
@@ -1830,6 +1885,7 @@ fn core__stack__Event() where core::node::Event: TryFrom<core::stack::Event, Err
     let _ = |a0: core::roles::Event| -> It { It::Roles(a0) };
     let _ = |a0: core::values::Event| -> It { It::Values(a0) };
     let _ = |a0: core::scheduler::Event| -> It { It::Scheduler(a0) };
+    let _ = |a0: core::disk::Event| -> It { It::Disk(a0) };
 }
 
 fn core__stack__GroupConfig() where core::stack::GroupConfig: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1861,13 +1917,17 @@ fn core__stack__Message() where core::node::Message: TryFrom<core::stack::Messag
     let _ = |a0: core::roles::Message| -> It { It::Roles(a0) };
     let _ = |a0: core::values::Message| -> It { It::Values(a0) };
     let _ = |a0: core::scheduler::Message| -> It { It::Scheduler(a0) };
+    let _ = |a0: core::multicast::Block| -> It { It::OrderBlock(a0) };
 }
+fn core__stack__Message__count(a0: &core::stack::Message) -> usize { core::stack::Message::count(a0) }
+fn core__stack__Message__without_blocks(a0: &core::stack::Message) -> Vec<core::stack::Message> { core::stack::Message::without_blocks(a0) }
 
 fn core__stack__Progress() where core::stack::Progress: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = core::stack::Progress;
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { is_informed: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_member_without_values: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_compared: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_source: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { is_isolated: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<core::time::Time>| if let core::stack::Progress { lacks_since: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { misses_values: old, .. } = it { *old = new };
@@ -1878,6 +1938,12 @@ fn core__stack__Progress() where core::stack::Progress: Clone + Copy + Default +
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { owes_values: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { owes_jobs: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_receiver: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { owes_rumors: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_listener: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::stack::Progress { handed_over: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { has_steady_view: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let core::stack::Progress { view_position: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::stack::Progress { knows_members: old, .. } = it { *old = new };
 }
 
 fn core__stack__Stack() where core::stack::Stack: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::stack::Message, Timer = core::stack::Timer, Command = core::stack::Command, Event = core::stack::Event> + std::fmt::Debug + std::hash::Hash {
@@ -1907,6 +1973,7 @@ fn core__stack__Stack__jobs<'this>(a0: &'this core::stack::Stack) -> Option<&'th
 fn core__stack__Stack__scheduler<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::scheduler::Scheduler> { core::stack::Stack::scheduler(a0) }
 fn core__stack__Stack__holds<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::holds::Holds> { core::stack::Stack::holds(a0) }
 fn core__stack__Stack__plan<'this>(a0: &'this core::stack::Stack) -> Option<&'this std::sync::Arc<core::roles::Plan>> { core::stack::Stack::plan(a0) }
+fn core__stack__Stack__knows_running_member(a0: &core::stack::Stack) -> bool { core::stack::Stack::knows_running_member(a0) }
 fn core__stack__Stack__observes(a0: &core::stack::Stack) -> bool { core::stack::Stack::observes(a0) }
 fn core__stack__Stack__gossip<'this>(a0: &'this core::stack::Stack) -> Option<&'this core::gossip::Gossip> { core::stack::Stack::gossip(a0) }
 fn core__stack__Stack__accepts_sends(a0: &core::stack::Stack) -> bool { core::stack::Stack::accepts_sends(a0) }
@@ -2239,6 +2306,8 @@ fn core__values__Command() where core::values::Command: Clone + Eq + PartialEq +
     let _: It = It::HandOver;
     let _: It = It::Stay;
     let _ = |a0: u64| -> It { It::Saved(a0) };
+    let _ = |a0: u64| -> It { It::Exchange(a0) };
+    let _ = |a0: bool| -> It { It::Stale(a0) };
 }
 
 fn core__values__Event() where core::stack::Event: From<core::values::Event>, core::values::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -2247,6 +2316,7 @@ fn core__values__Event() where core::stack::Event: From<core::values::Event>, co
     let _ = |a0: core::gossip::Topic| -> It { It::Forgotten(a0) };
     let _ = |ticket: core::gossip::Ticket, reason: core::values::Refusal| -> It { It::Refused { ticket, reason } };
     let _ = |ticket: core::gossip::Ticket, topic: core::gossip::Topic, payload: bytes::Bytes| -> It { It::Publish { ticket, topic, payload } };
+    let _ = |a0: u64| -> It { It::Exchanged(a0) };
 }
 
 const _: usize = core::values::LIST_MAX;
@@ -2261,6 +2331,9 @@ fn core__values__Message() where core::stack::Message: From<core::values::Messag
     let _ = |request: u64, covered: u64, values: Vec<std::sync::Arc<core::values::Value>>| -> It { It::Values { request, covered, values } };
     let _ = |a0: core::values::Summary| -> It { It::Leaving(a0) };
     let _ = |a0: core::values::Summary| -> It { It::Kept(a0) };
+    let _ = |request: u64, view: u64, summary: core::values::Summary| -> It { It::Exchange { request, view, summary } };
+    let _ = |request: u64, summary: Option<core::values::Summary>, is_saved: bool, is_complete: bool| -> It { It::Exchanged { request, summary, is_saved, is_complete } };
+    let _ = |summary: core::values::Summary, answer: bool| -> It { It::Stale { summary, answer } };
 }
 
 const _: usize = core::values::REMOVALS_MAX;
@@ -2301,6 +2374,7 @@ fn core__values__Timer() where core::stack::Timer: From<core::values::Timer>, co
     type It = core::values::Timer;
     let _: It = It::Announce;
     let _: It = It::Fetch;
+    let _: It = It::Exchange;
 }
 
 use roundelay::values::VALUE_BYTES_MAX as _;
@@ -2676,6 +2750,7 @@ async fn roundelay__Node__enqueue_rumor(a0: &roundelay::Node, a1: core::gossip::
 fn roundelay__Node__publisher<'this>(a0: &'this roundelay::Node, a1: core::gossip::Topic) -> roundelay::Publisher<'this> { roundelay::Node::publisher(a0, a1) }
 async fn roundelay__Node__spread(a0: &roundelay::Node, a1: u64) -> Option<roundelay::Spread> { is_send(roundelay::Node::spread(a0, a1)).await }
 async fn roundelay__Node__unconfirmed(a0: &roundelay::Node) -> usize { is_send(roundelay::Node::unconfirmed(a0)).await }
+async fn roundelay__Node__unconfirmed_span(a0: &roundelay::Node) -> Option<std::ops::Range<u64>> { is_send(roundelay::Node::unconfirmed_span(a0)).await }
 async fn roundelay__Node__settled_rumors(a0: &roundelay::Node) -> Vec<(core::gossip::Origin, u64)> { is_send(roundelay::Node::settled_rumors(a0)).await }
 async fn roundelay__Node__former_members(a0: &roundelay::Node) -> Vec<core::gossip::Member> { is_send(roundelay::Node::former_members(a0)).await }
 async fn roundelay__Node__node_without_stamps(a0: &roundelay::Node) -> Option<core::id::Name> { is_send(roundelay::Node::node_without_stamps(a0)).await }
@@ -2768,6 +2843,7 @@ fn roundelay__Node__value_changes(a0: &roundelay::Node) -> roundelay::values::Va
 async fn roundelay__Node__has_caught_up(a0: &roundelay::Node) -> bool { is_send(roundelay::Node::has_caught_up(a0)).await }
 async fn roundelay__Node__progress(a0: &roundelay::Node) -> core::stack::Progress { is_send(roundelay::Node::progress(a0)).await }
 fn roundelay__Node__compare_values(a0: &roundelay::Node) { roundelay::Node::compare_values(a0) }
+async fn roundelay__Node__exchange_values(a0: &roundelay::Node) { is_send(roundelay::Node::exchange_values(a0)).await }
 fn roundelay__Node__hand_over_values(a0: &roundelay::Node, a1: bool) { roundelay::Node::hand_over_values(a0, a1) }
 async fn roundelay__Node__unkept_topics(a0: &roundelay::Node) -> Vec<core::gossip::Topic> { is_send(roundelay::Node::unkept_topics(a0)).await }
 

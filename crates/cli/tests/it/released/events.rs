@@ -326,6 +326,9 @@ fn faults(program: &Path) -> Output {
     // The creator of a group breaks ties, so the first agent loses its majority.
     group.kill(&[1]);
     output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
+    for line in ["get config", "locks unused", "jobs"] {
+        output.push(wait_as(&group, "old", line, r#""may_be_old":true"#));
+    }
     output.extend(run_until(
         &group,
         0,

@@ -46,9 +46,25 @@ fn pair(program: &Path) -> Group {
     group
 }
 
+/// An agent that waits for a second one to create its group.
+fn waiting(program: &Path) -> Group {
+    let mut group = Group { program: program.into(), ..Group::new(1) };
+    group.start(0, &format!("--join dns:localhost:{} --expect 2", group.ports[0]));
+    group.wait_output(0, "status", "not in a group");
+    group
+}
+
 /// The types and labels of the metrics.
 pub(crate) fn metrics(program: &Path) -> List {
-    let text = pair(program).all_metrics(0);
+    let mut metrics = metrics_in(&pair(program).all_metrics(0));
+
+    // Other agents read these before they create a group.
+    let early = metrics_in(&waiting(program).get(0, "/metrics"));
+    metrics.extend(early.into_iter().map(|(name, kind)| (format!("{name}, while waiting"), kind)));
+    metrics
+}
+
+fn metrics_in(text: &str) -> List {
     let label = Regex::new(r#"(\w+)="([^"]*)"#).unwrap();
     let mut metrics = List::new();
     for line in text.lines() {
@@ -73,6 +89,11 @@ pub(crate) fn metrics(program: &Path) -> List {
 /// The status and content type of each HTTP path.
 pub(crate) fn http(program: &Path) -> List {
     let pair = pair(program);
+    let answer = |group: &Group, line: &str, body: &str| {
+        let answer = request(group.ports[0], line, &[JSON], body);
+        let kind = answer.headers.lines().find_map(|line| line.strip_prefix("content-type: "));
+        format!("{} {}", answer.status, kind.unwrap_or_default())
+    };
 
     let answers = [
         ("GET /", ""),
@@ -85,12 +106,12 @@ pub(crate) fn http(program: &Path) -> List {
         ("POST /api/send", r#"{"text": "hello"}"#),
         ("POST /api/publish", r#"{"text": "hello"}"#),
     ]
-    .map(|(line, body)| {
-        let answer = request(pair.ports[0], line, &[JSON], body);
-        let kind = answer.headers.lines().find_map(|line| line.strip_prefix("content-type: "));
-        (line.to_owned(), format!("{} {}", answer.status, kind.unwrap_or_default()))
-    });
-    answers.into()
+    .map(|(line, body)| (line.to_owned(), answer(&pair, line, body)));
+
+    let waiting = waiting(program);
+    let early = ["GET /livez", "GET /readyz", "GET /metrics"]
+        .map(|line| (format!("{line}, while waiting"), answer(&waiting, line, "")));
+    answers.into_iter().chain(early).collect()
 }
 
 /// The commands whose exit codes are compared in a working group. They run in this order.
@@ -136,14 +157,19 @@ const COMMANDS: &[&str] = &[
     "unlock taken --break --fence 1000000",
     "set config other",
     "publish news late --wait 3 --timeout 100ms --unknown-exit-code 9",
+    "publish unknown --remove",
+    "sim sweep --seeds 0..1 --keep-going",
 ];
 
 pub(crate) fn exit_codes(program: &Path) -> List {
     let mut pair = pair(program);
-    let run = |pair: &Group, line: &str| (line.into(), pair.run(1, line).code.unwrap().to_string());
+    let run =
+        |pair: &Group, line: &str| (line.to_owned(), pair.run(1, line).code.unwrap().to_string());
     let locks = ["taken", "gpu --permits 2 --lost-exit-code 8"];
     let holders = locks.map(|lock| pair.hold(1, lock));
     let mut codes: List = COMMANDS.iter().map(|line| run(&pair, line)).collect();
+    codes.extend(["set config locked", "get config"].map(|line| under_lock(&pair, line)));
+    codes.extend([on_full_disk(&pair, "status")]);
 
     // The second agent has no majority by itself.
     pair.kill(&[0]);
@@ -153,6 +179,7 @@ pub(crate) fn exit_codes(program: &Path) -> List {
     }
     let lines = ["doctor --output json", "lock deploy --renew 0123456789abcdef --timeout 1s"];
     codes.extend(lines.map(|line| run(&pair, line)));
+    codes.extend([under_lock(&pair, "get config --timeout 5s")]);
 
     pair.kill(&[1]);
     codes.extend(["members", "doctor --timeout 100ms", "holds"].map(|line| run(&pair, line)));
@@ -162,7 +189,25 @@ pub(crate) fn exit_codes(program: &Path) -> List {
     pair.wait_view();
     pair.ok(1, "send later");
     codes.extend([run(&pair, "deliveries --from 1 --once")]);
+
+    let mut pair = Trio::pair(program, "--lease 3s").group;
+    pair.kill(&[0]);
+    pair.wait_output(1, "status", "no majority");
+    codes.insert("leave, without a majority".into(), run(&pair, "leave").1);
     codes
+}
+
+/// The exit code of a command that runs under a lock at the second agent.
+fn under_lock(pair: &Group, line: &str) -> (String, String) {
+    let ended = Process::spawn(pair.command(1, line).env("ROUNDELAY_LOCK", "state")).pipe("");
+    (format!("{line}, under a lock"), ended.code.unwrap().to_string())
+}
+
+/// The exit code of a command that cannot write its output.
+fn on_full_disk(pair: &Group, line: &str) -> (String, String) {
+    let full = fs::File::options().write(true).open("/dev/full").unwrap();
+    let ended = pair.command(1, line).stdout(full).output().unwrap();
+    (format!("{line} >/dev/full"), ended.status.code().unwrap().to_string())
 }
 
 /// The settings that the program shows with these environment variables.

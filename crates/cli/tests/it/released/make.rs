@@ -1,7 +1,9 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    build_dir, fleet, home, ids, interfaces, journals, local_holds, progress,
+    build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds, marks, out_of_turn,
+    progress,
+    samples::has_block,
     trio::{Kind, NAMES, Trio},
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
@@ -81,6 +83,9 @@ fn samples() {
     journals::write(&program, &samples.join("journals"));
     local_holds::write(&program, &samples.join("local-holds"));
     ids::write(&program, &samples.join("ids"));
+    hosts::write(&program, &samples.join("hosts"));
+    marks::write(&program, &samples.join("marks"));
+    out_of_turn::write(&program, &samples.join("out-of-turn"));
     recordings(&program, &samples.join("recordings"));
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);
@@ -122,9 +127,14 @@ fn recordings(program: &Path, name: &Path) {
         trio.start(&[2]);
         trio.group.wait_view();
         work(&mut trio, 2, &mut values);
+        if kind == Kind::Multicast {
+            send_burst(&mut trio);
+        }
         trio.stop();
         move_recordings(&trio.group.dir, &all.join(kind.name()));
     }
+    assert!(has_block(&all.join("multicast")), "the burst has travelled as single messages");
+
     let names = ["a", "b", "c"];
     let ((dir, _), mut nodes) = (Dir::listing(names), Vec::<Process>::new());
     for name in names {
@@ -152,6 +162,13 @@ fn recordings(program: &Path, name: &Path) {
     }
     pack(all.path(), &histories, name);
     fs::write(name.with_extension("toml"), text).unwrap();
+}
+
+/// Sends so many lines at once that they travel in blocks.
+fn send_burst(trio: &mut Trio) {
+    let lines: Vec<String> = (1..=100).map(|number| format!("line {number}")).collect();
+    trio.group[0].say(&lines.join("\n"));
+    all_receive(trio.group.nodes.values_mut(), "line 100");
 }
 
 fn move_recordings(from: &Dir, to: &Path) {

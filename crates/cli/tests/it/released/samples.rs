@@ -8,7 +8,7 @@ use crate::{
     harness::{Dir, PROGRAM},
     replay::entries,
 };
-use roundelay_core::Input;
+use roundelay_core::{Input, stack::Message};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::{
@@ -180,6 +180,21 @@ fn recordings_are_exported_whole() {
             assert_eq!(log.contains("effects unknown"), has_warned, "{shown}");
         }
     }
+}
+
+/// The tests above cover blocks of ordered messages, which came with 0.1.4.
+#[test]
+fn recordings_have_blocks() {
+    let samples = open::<Histories>("recordings");
+    assert!(samples.iter().any(|(_, _, dir)| has_block(&dir.join("multicast"))));
+}
+
+/// Whether a recording in this directory has received a block of ordered messages.
+pub(super) fn has_block(history: &Path) -> bool {
+    let files = fs::read_dir(history).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap());
+    files.flat_map(|bytes| entries(&bytes)).any(|(_, entry)| {
+        matches!(entry.input, Input::Message { message: Message::OrderBlock(_), .. })
+    })
 }
 
 /// The files of a history, as arguments of a command.
