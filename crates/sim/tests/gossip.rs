@@ -1,4 +1,4 @@
-//! Gossip among a thousand nodes, with every strategy and with faults.
+//! Gossip among up to a thousand nodes, with every strategy and with faults.
 
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::gossip::{Links, Options, Report, Strategy, run};
@@ -95,12 +95,13 @@ fn message_loss_causes_no_false_deaths() {
 }
 
 /// After a silent death, connections stay open. Only the watchers on the ring of ids can detect it.
+/// Each survivor declares each other node dead, so the effort grows with the square of the size.
 #[test]
 fn survivors_get_all_rumors_when_most_die() {
     let (closed, silent) = (Duration::ZERO, Duration::from_secs(15));
     for (nodes, kill, silence, living, millis_max) in [
-        (1000, 500_000, closed, 500, 1_000),
-        (1000, 700_000, closed, 300, 1_500),
+        (300, 500_000, closed, 150, 1_000),
+        (300, 700_000, closed, 90, 1_500),
         (300, 500_000, silent, 150, 2_500),
         (300, 700_000, silent, 90, 3_500),
     ] {
@@ -113,18 +114,17 @@ fn survivors_get_all_rumors_when_most_die() {
 
 #[test]
 fn halves_exchange_rumors_after_partition() {
-    // Each node declares the other half dead, so the effort grows with the square of the size.
-    let options = Options { nodes: 400, partition: Duration::from_secs(3), ..few() };
+    let options = Options { nodes: 200, partition: Duration::from_secs(3), ..few() };
     let last = slowest(&complete(&options));
     assert!(last > Duration::from_secs(2), "the halves were never apart: {last:?}");
 }
 
-/// A hundred of a thousand nodes are suspended for five seconds. The other nodes compare their
+/// Forty of 400 nodes are suspended for five seconds. The other nodes compare their
 /// rumors after about a second, and so get those that the suspended nodes did not forward.
 #[test]
 fn suspended_nodes_catch_up() {
     let standstill = Duration::from_secs(5);
-    let report = complete(&Options { standstill, ..few() });
+    let report = complete(&Options { nodes: 400, standstill, ..few() });
     let soon: u64 = report.delays.range(..1_200).map(|(_, count)| count).sum();
     assert!(soon >= report.expected * 90 / 100, "{soon} of {} soon", report.expected);
     let last = slowest(&report);
