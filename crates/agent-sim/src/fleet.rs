@@ -5,14 +5,15 @@
 mod agent;
 mod commands;
 mod setup;
+mod steps;
 
 pub(crate) use commands::{Program, calls, connect};
 pub(crate) use setup::{List, Setup, Storage};
 
 use crate::{
     dice::Dice,
-    judge::{Fact, Judge},
-    trace,
+    judge::{Fact, Impairment, Judge},
+    secs, trace,
     world::{Ending, Machine, Process, World, lock},
 };
 use roundelay::{Credentials, file};
@@ -24,6 +25,8 @@ use std::{
 };
 
 pub(crate) const DNS_NAME: &str = "fleet.test";
+/// The time that the files in `deploy/` give an agent to stop.
+pub(crate) const STOP_MAX: Duration = secs(90);
 
 /// The steps of a stop that can wait, as an agent logs them.
 pub(crate) const STOP_STEPS: [&str; 5] = [
@@ -189,7 +192,7 @@ impl Fleet {
 
     pub(crate) fn freeze(&mut self, at: usize) {
         if let Some(agent) = self.agent(at) {
-            self.impair(at, "SIGSTOP");
+            self.impair(at, "SIGSTOP", Impairment::Frozen);
             agent.set_frozen(true);
         }
     }
@@ -229,17 +232,17 @@ impl Fleet {
     /// Separates these machines from all others.
     pub(crate) fn cut_off(&mut self, side: &[usize]) {
         for &at in side {
-            self.impair(at, "cut off");
+            self.impair(at, "cut off", Impairment::CutOff);
             for other in (0..self.hosts.len()).filter(|other| !side.contains(other)) {
-                self.world.network().cut(self.hosts[at].machine.ip, self.hosts[other].machine.ip);
+                self.cut(at, other);
             }
         }
     }
 
     pub(crate) fn cut_link(&mut self, one: usize, other: usize) {
-        self.impair(one, "broken link");
-        self.impair(other, "broken link");
-        self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
+        self.impair(one, "broken link", Impairment::CutOff);
+        self.impair(other, "broken link", Impairment::FarEnd);
+        self.cut(one, other);
     }
 
     /// Replaces a file in the data directory of a machine.
@@ -259,17 +262,17 @@ impl Fleet {
     }
 
     pub(crate) fn throttle(&mut self, at: usize, bytes_per_second: u32) {
-        self.impair(at, "slow uplink");
+        self.impair(at, "slow uplink", Impairment::SlowUplink);
         self.world.network().throttle(self.hosts[at].machine.ip, bytes_per_second);
     }
 
     pub(crate) fn slow_down_disk(&mut self, at: usize, delay: Duration) {
-        self.impair(at, "slow disk");
+        self.impair(at, "slow disk", Impairment::SlowDisk);
         self.hosts[at].machine.disk().delay = delay;
     }
 
     pub(crate) fn fill_disk(&mut self, at: usize) {
-        self.impair(at, "full disk");
+        self.impair(at, "full disk", Impairment::FullDisk);
         self.hosts[at].machine.disk().is_full = true;
         self.expect_failure(at);
     }
@@ -423,12 +426,18 @@ impl Fleet {
 
     fn ask(&mut self, at: usize, request: Request) {
         self.hosts[at].request = request.max(self.hosts[at].request);
-        self.judge.record(self.name(at), Fact::AskedToStop);
+        let fact = if request == Request::Leave { Fact::AskedToLeave } else { Fact::AskedToStop };
+        self.judge.record(self.name(at), fact);
     }
 
-    fn impair(&self, at: usize, fault: &str) {
+    fn impair(&self, at: usize, fault: &str, impairment: Impairment) {
         self.note(at, fault);
-        self.judge.record(self.name(at), Fact::Impaired);
+        self.judge.record(self.name(at), Fact::Impaired(impairment));
+    }
+
+    fn cut(&self, one: usize, other: usize) {
+        self.world.network().cut(self.hosts[one].machine.ip, self.hosts[other].machine.ip);
+        self.judge.record_cut(self.name(one), self.name(other));
     }
 
     fn note_signal(&self, at: usize, signal: &str) {

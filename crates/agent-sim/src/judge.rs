@@ -4,9 +4,13 @@
 //! and the losses that they admit.
 
 mod excuse;
+mod fact;
+mod machines;
 mod members;
+pub(crate) mod testing;
 
 pub(crate) use excuse::Excuse;
+pub(crate) use fact::{Fact, Impairment};
 
 use crate::trace;
 use members::Members;
@@ -18,33 +22,8 @@ use std::{
     time::Duration,
 };
 
-/// Something that has happened to one machine, or through it to the group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fact {
-    Started,
-    /// Its agent has ended in order.
-    Stopped,
-    /// Its agent was killed, or has ended with an error.
-    Crashed,
-    /// It was cut off or frozen, or its disk was slow or full.
-    Impaired,
-    /// Its disk is gone, or its agent has ended without one.
-    LostData,
-    AskedToStop,
-    Forced,
-    WarnedOfValues,
-    WarnedOfPublished,
-    /// Its agent has reported that ordered messages after this position may be lost.
-    AnnouncedLoss(u64),
-
-    /// Half of the members or more have ended, are stopping or are impaired.
-    HalfAway,
-    HalfLostData,
-    /// All members have lost their data.
-    MembersLostData,
-    /// All former members have, too.
-    Forgotten,
-}
+/// Stands for the machine in a fact about the whole group.
+const GROUP: &str = "group";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
@@ -66,6 +45,8 @@ pub(crate) struct Outcome {
 pub(crate) struct Judge {
     members: RefCell<Members>,
     entries: RefCell<Vec<Entry>>,
+    /// The machines that have reached the majority, from each time on.
+    connected: RefCell<Vec<(Duration, BTreeSet<String>)>>,
     /// The last time when the fleet was whole, and all machines had all data.
     round_began: Cell<Duration>,
     outcome: RefCell<Outcome>,
@@ -74,20 +55,29 @@ pub(crate) struct Judge {
 impl Judge {
     pub(crate) fn record(&self, machine: &str, fact: Fact) {
         self.members.borrow_mut().on_fact(machine, fact);
-        self.add(machine, [fact]);
-        self.add(machine, self.members.borrow().facts());
+        self.add(machine, fact);
+        self.note_consequences();
     }
 
     pub(crate) fn record_view(&self, machine: &str, view: u64, names: BTreeSet<String>) {
-        self.members.borrow_mut().on_view(machine, view, names);
-        self.add(machine, self.members.borrow().facts());
+        for removed in self.members.borrow_mut().on_view(machine, view, names) {
+            self.add(&removed, Fact::Removed);
+        }
+        self.note_consequences();
+    }
+
+    pub(crate) fn record_cut(&self, one: &str, other: &str) {
+        self.members.borrow_mut().machines.on_cut(one, other);
+        self.note_consequences();
     }
 
     pub(crate) fn record_heal(&self) {
-        self.members.borrow_mut().on_heal();
+        self.members.borrow_mut().machines.on_heal();
+        self.note_consequences();
     }
 
     pub(crate) fn begin_round(&self) {
+        self.members.borrow_mut().begin_round();
         self.round_began.set(trace::now());
     }
 
@@ -113,6 +103,59 @@ impl Judge {
         self.entries.borrow().iter().any(|entry| entry.time >= time && entry.fact == fact)
     }
 
+    /// Whether one of these facts has hit a machine since a time.
+    pub(crate) fn has_hit(&self, machine: &str, time: Duration, facts: &[Fact]) -> bool {
+        self.since(time).iter().any(|it| it.machine == machine && facts.contains(&it.fact))
+    }
+
+    pub(crate) fn is_member(&self, machine: &str) -> bool {
+        self.members.borrow().names.contains(machine)
+    }
+
+    /// Whether an agent has run since this time, and has been in reach during the whole round.
+    pub(crate) fn has_connected_agent(&self, since: Duration) -> bool {
+        use Impairment::{CutOff, FarEnd, Frozen};
+
+        let unreachable = self.machines(&[CutOff, FarEnd, Frozen].map(Fact::Impaired));
+        !self.members.borrow().machines.running_since(since).is_subset(&unreachable)
+    }
+
+    /// Returns for how long the agent of a machine has reached no member of a majority, since this time.
+    pub(crate) fn time_cut_off(&self, machine: &str, since: Duration) -> Duration {
+        let mut total = Duration::ZERO;
+        let mut end = trace::now();
+
+        for (start, connected) in self.connected.borrow().iter().rev() {
+            if !connected.contains(machine) {
+                total += end.saturating_sub(since.max(*start));
+            }
+            end = *start;
+        }
+        total
+    }
+
+    /// Returns the machines on which the group has to work now, whatever has hit the others.
+    pub(crate) fn with_majority(&self) -> BTreeSet<String> {
+        if self.has(Fact::Forgotten) {
+            BTreeSet::new()
+        } else {
+            self.members.borrow().with_majority()
+        }
+    }
+
+    /// Returns the excuse of a group that waits beside a majority.
+    pub(crate) fn excuse_standstill(&self, is_durable: bool) -> Option<Excuse> {
+        self.members.borrow().excuse_standstill(is_durable)
+    }
+
+    /// Returns the excuse of a repaired group that waits for `force`.
+    pub(crate) fn excuse_force(&self, is_durable: bool) -> Option<Excuse> {
+        match self.members.borrow().excuse_lost_data() {
+            Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
+            excuse => excuse.or(self.excuse_standstill(is_durable)),
+        }
+    }
+
     /// Returns the members that have lost their data, if the others cannot be sure to outvote them.
     pub(crate) fn missed_members(&self) -> BTreeSet<String> {
         if self.has(Fact::HalfAway) { self.members.borrow().blank() } else { BTreeSet::new() }
@@ -120,6 +163,11 @@ impl Judge {
 
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {
         self.has(Fact::Forgotten).then_some(Excuse::GroupForgotten)
+    }
+
+    /// Returns the excuse for a second holder. An agent cannot tell an emptied data directory from that of a first start.
+    pub(crate) fn if_holder_forgotten(&self, granted: Duration, has_disks: bool) -> Option<Excuse> {
+        (has_disks && self.has_since(granted, Fact::Forgotten)).then_some(Excuse::HolderForgotten)
     }
 
     /// Returns the members, if all of them work.
@@ -146,9 +194,11 @@ impl Judge {
 
     /// Returns the excuse for the loss of something that a majority has stored after this time.
     pub(crate) fn if_disks_lost(&self, written: Duration) -> Option<Excuse> {
-        let are_lost =
-            self.has_since(written, Fact::HalfLostData) || self.has_since(written, Fact::Forced);
-        self.if_forgotten().or(are_lost.then_some(Excuse::DisksLost))
+        let last = self.since(written).into_iter().rev().find_map(|entry| match entry.fact {
+            Fact::HalfLostData(excuse) => Some(excuse),
+            _ => None,
+        });
+        self.if_forgotten().or(last)
     }
 
     pub(crate) fn count(&self, what: &str) {
@@ -174,8 +224,74 @@ impl Judge {
         self.outcome.borrow().clone()
     }
 
-    fn add(&self, machine: &str, facts: impl IntoIterator<Item = Fact>) {
-        let entry = |fact| Entry { time: trace::now(), machine: machine.into(), fact };
-        self.entries.borrow_mut().extend(facts.into_iter().map(entry));
+    /// Notes what the last change means for the whole group.
+    fn note_consequences(&self) {
+        let members = self.members.borrow();
+        for fact in members.facts() {
+            self.add(GROUP, fact);
+        }
+        self.connected.borrow_mut().push((trace::now(), members.connected()));
+    }
+
+    fn add(&self, machine: &str, fact: Fact) {
+        self.entries.borrow_mut().push(Entry { time: trace::now(), machine: machine.into(), fact });
+    }
+}
+
+mod tests {
+    use super::*;
+    use crate::secs;
+
+    #[test]
+    fn one_lost_disk_of_three_excuses_nothing() {
+        let judge = Judge::of_three();
+        judge.lose_disk("n0");
+
+        assert_eq!(judge.if_disks_lost(Duration::ZERO), None);
+        assert_eq!(judge.excuse_force(false), None);
+    }
+
+    #[test]
+    fn two_lost_disks_of_three_need_force() {
+        let judge = Judge::of_three();
+        judge.lose_disk("n0");
+        judge.lose_disk("n1");
+
+        assert_eq!(judge.if_disks_lost(Duration::ZERO), Some(Excuse::DisksLost));
+        assert_eq!(judge.excuse_force(false), Some(Excuse::NeedsForce));
+    }
+
+    #[test]
+    fn force_beside_most_disks_has_its_own_excuses() {
+        for (ending, excuse) in
+            [(Fact::Crashed, Excuse::ViewOfTwo), (Fact::AskedToStop, Excuse::ViewHadShrunk)]
+        {
+            let judge = Judge::of_three();
+            judge.record("n2", ending);
+            judge.view(2, &["n0", "n1"]);
+            judge.record("n1", ending);
+            judge.view(3, &["n0"]);
+
+            judge.lose_disk("n0");
+            assert_eq!(judge.excuse_force(false), Some(excuse));
+        }
+    }
+
+    #[test]
+    fn majority_is_the_larger_side_of_a_partition() {
+        let judge = Judge::of_three();
+        let began = trace::now();
+        judge.record_cut("n0", "n1");
+        assert_eq!(Vec::from_iter(judge.with_majority()), ["n2"]);
+
+        trace::advance(secs(1));
+        judge.record_cut("n0", "n2");
+        assert_eq!(Vec::from_iter(judge.with_majority()), ["n1", "n2"]);
+        assert_eq!(judge.excuse_standstill(false), None);
+
+        trace::advance(secs(2));
+        judge.record_heal();
+        trace::advance(secs(4));
+        assert_eq!(["n0", "n1"].map(|it| judge.time_cut_off(it, began)), [secs(2), secs(0)]);
     }
 }

@@ -91,6 +91,9 @@ impl Scenario {
         if self.dice.one_in(3) {
             self.trial.fleet.wait(secs(15));
         }
+        if self.dice.one_in(2) {
+            self.trial.require_majority();
+        }
         self.trial.recover()
     }
 

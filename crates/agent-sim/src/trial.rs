@@ -2,7 +2,7 @@
 
 use crate::{
     dice::Dice,
-    fleet::{Fleet, Program, Setup},
+    fleet::{Fleet, List, Program, STOP_MAX, Setup},
     judge::{Excuse, Fact},
     secs, trace,
     workload::Workload,
@@ -13,8 +13,6 @@ use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
 const PROGRESS_MAX: Duration = secs(120);
 /// An operator who has lost disks asks `doctor` after this time.
 const PATIENCE: Duration = secs(25);
-/// The time that the files in `deploy/` give an agent to stop.
-pub(crate) const STOP_MAX: Duration = secs(90);
 
 pub(crate) struct Trial {
     pub(crate) fleet: Fleet,
@@ -44,13 +42,37 @@ impl Trial {
         }
     }
 
+    /// Requires that the group works on the machines that the faults have left a majority, before anything is repaired.
+    pub(crate) fn require_majority(&mut self) {
+        let judge = Rc::clone(&self.fleet.judge);
+        let is_durable = self.fleet.setup.is_durable();
+        let names = judge.with_majority();
+        let mut machines = self.fleet.present();
+        machines.retain(|at| names.contains(self.fleet.name(*at)));
+
+        trace::note(format!("the group has to work on {names:?}"));
+        let probes = self.spawn_on(&machines, Workload::await_progress);
+        let have_ended = |_: &Fleet| !probes.iter().any(Program::is_running);
+
+        if !self.fleet.run_until(PATIENCE, have_ended)
+            && judge.excuse_standstill(is_durable).is_none()
+        {
+            self.fleet.run_until(PROGRESS_MAX, have_ended);
+        }
+        for (at, probe) in machines.into_iter().zip(probes) {
+            judge.count("checked: majority during a fault");
+            if probe.is_running() {
+                let text = format!("no progress on {} beside a majority", self.fleet.name(at));
+                judge.fail_unless(judge.excuse_standstill(is_durable), text);
+            }
+        }
+    }
+
     /// Ends the round: repairs and starts all machines, and checks them. Returns whether another round can follow.
     pub(crate) fn recover(&mut self) -> bool {
         let judge = Rc::clone(&self.fleet.judge);
         self.fleet.heal();
-        if !self.fleet.run_until(STOP_MAX, |fleet| !fleet.is_any_stopping()) {
-            judge.fail("an agent does not stop");
-        }
+        self.require_stops();
 
         if judge.has_failed() || !self.require_progress() {
             return false;
@@ -61,7 +83,7 @@ impl Trial {
         }
 
         trace::note("audit");
-        for audit in self.spawn_everywhere(Workload::audit) {
+        for audit in self.spawn_on(&self.fleet.present(), Workload::audit) {
             self.fleet.join(audit);
         }
         self.workload.end_round();
@@ -69,19 +91,26 @@ impl Trial {
         !judge.has_failed()
     }
 
+    fn require_stops(&mut self) {
+        if !self.fleet.run_until(STOP_MAX, |fleet| !fleet.is_any_stopping()) {
+            self.fleet.judge.fail("an agent does not stop");
+        }
+    }
+
     fn require_progress(&mut self) -> bool {
         let judge = Rc::clone(&self.fleet.judge);
-        let probes = self.spawn_everywhere(Workload::await_progress);
+        let probes = self.spawn_on(&self.fleet.present(), Workload::await_progress);
         let end = trace::now() + PROGRESS_MAX;
 
         while trace::now() < end {
             if self.await_programs(&probes) {
                 return true;
             }
-            if judge.if_forgotten().is_some() {
+            if self.excuse_no_group().is_some() {
                 break;
             }
-            if !judge.missed_members().is_empty() && !self.force() {
+            let needs_force = judge.if_forgotten().is_none() && !judge.missed_members().is_empty();
+            if needs_force && !self.force() {
                 return false;
             }
         }
@@ -94,8 +123,13 @@ impl Trial {
                 waiting.push(self.fleet.name(at).to_owned());
             }
         }
-        judge.fail_unless(judge.if_forgotten(), format!("no progress on {}", waiting.join(", ")));
+        judge.fail_unless(self.excuse_no_group(), format!("no progress on {}", waiting.join(", ")));
         false
+    }
+
+    /// Agents that have lost all data create a new group, unless each of them was told to join the others.
+    fn excuse_no_group(&self) -> Option<Excuse> {
+        self.fleet.judge.if_forgotten().filter(|_| self.fleet.setup.list == List::Addresses)
     }
 
     /// Keeps all agents running until the programs end. Returns false if the patience of the operator ends first.
@@ -119,8 +153,8 @@ impl Trial {
         };
 
         let lost = judge.machines(&[Fact::LostData]);
-        let excuse =
-            request.dead.iter().all(|name| lost.contains(name)).then_some(Excuse::NeedsForce);
+        let are_lost = request.dead.iter().all(|name| lost.contains(name));
+        let excuse = judge.excuse_force(self.fleet.setup.is_durable()).filter(|_| are_lost);
         judge.fail_unless(excuse, format!("the group waits for {}", request.dead.join(", ")));
 
         let Err(error) = self.fleet.force(at, request) else { return true };
@@ -128,16 +162,73 @@ impl Trial {
         false
     }
 
-    fn spawn_everywhere<F: Future<Output = ()> + 'static>(
+    fn spawn_on<F: Future<Output = ()> + 'static>(
         &mut self,
+        machines: &[usize],
         main: impl Fn(Rc<Workload>, String, Dice) -> F,
     ) -> Vec<Program<()>> {
-        let present = self.fleet.present();
         let spawn = |at| {
             let main =
                 main(Rc::clone(&self.workload), self.fleet.name(at).into(), self.dice.fork());
             self.fleet.spawn(at, main)
         };
-        present.into_iter().map(spawn).collect()
+        machines.iter().copied().map(spawn).collect()
+    }
+}
+
+mod tests {
+    use super::*;
+
+    fn trial(machines: usize) -> Trial {
+        Trial::new(Setup { has_records: false, ..Setup::of(machines) }, Dice::new(0))
+    }
+
+    #[test]
+    fn majority_that_waits_fails() {
+        let mut trial = trial(1);
+        let _blocker = trial.fleet.hold(0, "counter");
+
+        trial.require_majority();
+        trial.fleet.judge.expect_violation("no progress on n0 beside a majority");
+    }
+
+    #[test]
+    fn repaired_group_that_waits_fails() {
+        let mut trial = trial(1);
+        let _blocker = trial.fleet.hold(0, "counter");
+
+        assert!(!trial.recover());
+        trial.fleet.judge.expect_violation("no progress on n0");
+    }
+
+    #[test]
+    fn agent_that_does_not_stop_fails() {
+        let mut trial = trial(1);
+        trial.fleet.freeze(0);
+        trial.fleet.terminate(0);
+
+        trial.require_stops();
+        trial.fleet.judge.expect_violation("an agent does not stop");
+    }
+
+    #[test]
+    fn agent_that_ends_by_itself_fails() {
+        let mut trial = trial(1);
+        trial.fleet.kill(0);
+        trial.fleet.write_data(0, "view.redb", "damaged");
+
+        trial.start(0);
+        trial.fleet.wait(secs(5));
+        trial.fleet.judge.expect_violation("n0 has ended with");
+    }
+
+    #[test]
+    fn force_against_members_with_data_fails() {
+        let mut trial = trial(3);
+        (1..3).for_each(|at| trial.fleet.cut_power(at));
+        trial.fleet.wait(PATIENCE);
+
+        trial.force();
+        trial.fleet.judge.expect_violation("the group waits for");
     }
 }

@@ -1,6 +1,7 @@
 //! The programs that use the agents. Each compares its answers with what all of them have done and seen.
 
 mod counter;
+mod detached;
 mod gossip;
 mod jobs;
 mod locks;
@@ -8,6 +9,7 @@ mod order;
 mod user;
 
 use crate::{dice::Dice, fleet::Setup, judge::Judge};
+use detached::Detached;
 use gossip::{Gossip, Kind};
 use jobs::Jobs;
 use locks::Locks;
@@ -19,6 +21,7 @@ use user::User;
 pub(crate) struct Workload {
     setup: Setup,
     locks: Locks,
+    detached: Detached,
     jobs: Jobs,
     order: Order,
     published: Gossip,
@@ -30,7 +33,8 @@ impl Workload {
         Self {
             setup,
             locks: Locks::new(Rc::clone(judge), setup),
-            jobs: Jobs::new(Rc::clone(judge)),
+            detached: Detached::new(Rc::clone(judge)),
+            jobs: Jobs::new(Rc::clone(judge), setup.has_disks()),
             order: Order::new(Rc::clone(judge), setup),
             published: Gossip::new(Rc::clone(judge), Kind::Message, setup.has_wrong_clocks),
             values: Gossip::new(Rc::clone(judge), Kind::Value, setup.has_wrong_clocks),
@@ -53,13 +57,22 @@ impl Workload {
             self.repeat(&machine, dice, async |all, user| all.values.write(user).await);
             self.repeat(&machine, dice, async |all, user| all.values.follow(user).await);
         }
+        if self.setup.has_records && self.setup.has_disks() {
+            self.repeat(&machine, dice, async |all, user| all.detached.compete(user).await);
+        }
         pending().await
     }
 
-    /// Returns once a lock and an ordered message have worked on this machine.
+    /// Returns once an ordered message, a lock and a job have worked on this machine.
     pub(crate) async fn await_progress(self: Rc<Self>, machine: String, dice: Dice) {
         let mut user = User::connect(machine, self.setup, dice).await;
-        while self.order.send_new(&mut user).await.is_none() || !self.locks.count(&mut user).await {
+        while self.order.send_new(&mut user).await.is_none() {
+            user.pause().await;
+        }
+        while !self.locks.count(&mut user).await {
+            user.pause().await;
+        }
+        while self.setup.has_records && !self.jobs.run_new(&mut user).await {
             user.pause().await;
         }
     }

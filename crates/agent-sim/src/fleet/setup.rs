@@ -53,7 +53,8 @@ impl Setup {
         }
     }
 
-    /// Draws three to twelve machines. Most fleets are small, because those run fastest.
+    /// Draws three to twelve machines. Most fleets are small, because those run fastest. Few have no data directories,
+    /// because the first restart of all ends such a run.
     pub(crate) fn draw(dice: &mut Dice) -> Self {
         use Storage::{DataDir, Durable, Memory};
 
@@ -62,7 +63,7 @@ impl Setup {
         Self {
             machines,
             observers,
-            storage: dice.pick(&[Memory, DataDir, DataDir, Durable, Durable]),
+            storage: if dice.one_in(10) { Memory } else { dice.pick(&[DataDir, Durable]) },
             list: dice.pick(&[List::File, List::Dns, List::Addresses]),
             has_key: observers > 0 || machines >= PLACES || !dice.one_in(6),
             has_wrong_clocks: dice.one_in(3),
@@ -70,6 +71,14 @@ impl Setup {
             disk_delay: millis(dice.pick(&[0, 10, 50])),
             has_records: !dice.one_in(3),
         }
+    }
+
+    pub(crate) fn has_disks(&self) -> bool {
+        self.storage != Storage::Memory
+    }
+
+    pub(crate) fn is_durable(&self) -> bool {
+        self.storage == Storage::Durable
     }
 
     /// Draws a clock that is as wrong as the guarantees permit.

@@ -1,35 +1,49 @@
 //! The reasons why a failed check does not fail its run.
 
-/// A limit that the manual states. It counts only if a check has failed because of it.
+/// An exception in `docs/guarantees.md`. It counts only if a check has failed because of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.
     GroupForgotten,
     /// A new group with empty data directories has not waited for the holders of the former one.
     HolderForgotten,
-    /// The group has lost the data of members that it needs, and waits for `force`.
+    /// Half of the machines have lost their data, and the others wait for `force`.
     NeedsForce,
-    /// A holder has lost its lock, because its own machine or half of the members have failed.
+    /// Half of the machines have lost their data, and with it locks, values, job records or durable messages.
+    DisksLost,
+    /// The view had shrunk to two members, and one of them has failed. Two of the last three could have continued.
+    ViewOfTwo,
+    /// Half of the view has lost its data, although most machines still have theirs: they had left the view before.
+    ViewHadShrunk,
+    /// A majority waits for an absent member that may have the only copy of an ordered message.
+    OnlyCopyAbsent,
+
+    /// A holder has lost its lock, because its agent has reached no majority for most of the time to live.
     HolderCutOff,
-    /// A healthy holder has lost a lock that it had got around the failure of another machine.
+    /// A holder was stopped, because its agent was asked to leave.
+    AgentLeft,
+    /// A holder has lost a lock that it had got around a failure, together with the member that had granted it.
     NotYetAHold,
-    /// A healthy holder has lost its lock, because two other machines have failed within its time to live.
+    /// A holder has lost its lock, because two machines have failed within its time to live.
     SecondFailure,
+    /// A holder has lost a lock that it had got while the disk of its machine was slow or full.
+    HolderOnBadDisk,
+    /// A holder has lost its lock, because its agent was removed, and cannot observe without a key.
+    CannotObserve,
+
     /// A crash has cost ordered messages or their ids, and the group has announced that.
     AnnouncedLoss,
     /// Without a key, restarted members cannot ask each other for the ids of earlier messages.
     IdsNeedKey,
-    /// Messages were only in memory, and half of the members or more were away.
+    /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
-    /// Values, job records or durable messages were on disks that are lost.
-    DisksLost,
     /// A machine has failed before another one had its value or published message.
     OnlyCopyLost,
     /// An agent has stopped, and has warned that the others lack a value or a published message.
     WarnedAtStop,
     /// A `set` has failed, and has later replaced one that had succeeded.
     FailedSetCameLate,
-    /// A subscriber has got a message again after a restart of its agent.
+    /// A subscriber has got the repetition of a `publish`, whose first copy no running agent has.
     FirstCopyForgotten,
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
     StartByWrongClock,
@@ -39,13 +53,13 @@ impl Excuse {
     /// The share of the runs of a sweep that may need this excuse, in percent.
     pub(crate) fn budget(self) -> usize {
         match self {
-            Self::HolderCutOff => 70,
-            Self::MessagesNotOnDisk => 45,
-            Self::GroupForgotten => 25,
-            Self::NeedsForce | Self::DisksLost | Self::AnnouncedLoss => 20,
-            Self::OnlyCopyLost | Self::WarnedAtStop => 8,
-            Self::NotYetAHold => 4,
-            Self::SecondFailure
+            Self::HolderCutOff | Self::MessagesNotOnDisk => 48,
+            Self::AnnouncedLoss => 20,
+            Self::GroupForgotten | Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
+            Self::DisksLost | Self::ViewOfTwo | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
+            Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
+            Self::ViewHadShrunk
+            | Self::CannotObserve
             | Self::IdsNeedKey
             | Self::HolderForgotten
             | Self::StartByWrongClock

@@ -1,8 +1,8 @@
 //! The holds of a machine whose agent stops.
 
-use super::{acquire, on_fleet};
+use super::{OBSERVER, acquire, observed, on_fleet};
 use crate::{
-    fleet::{Fleet, Program, Setup, connect},
+    fleet::{Fleet, Program, Setup},
     millis, secs, trace,
 };
 use roundelay_client::locking::Holder;
@@ -10,7 +10,6 @@ use std::{future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 
 const MEMBER: usize = 2;
-const OBSERVER: usize = 3;
 /// This is longer than the default time to live.
 const GRACE: Duration = secs(20);
 /// The time from the start of a service to its signal.
@@ -20,7 +19,7 @@ const SIGNAL_AFTER: Duration = secs(3);
 fn shutdown_frees_a_lock_when_its_holder_has_stopped() {
     for at in [MEMBER, OBSERVER] {
         for agent_signal_after in [millis(2700), SIGNAL_AFTER, millis(3300)] {
-            on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+            on_fleet(observed(), |fleet| {
                 let service = start_service(fleet, at, secs(5));
                 fleet.wait(agent_signal_after);
                 fleet.terminate(at);
@@ -99,10 +98,7 @@ fn orphan_lasts_as_long_as_its_command() {
 
 /// Checks that another machine gets the lock of a service right after its work has ended.
 fn expect_take_over(fleet: &mut Fleet, service: Program<Duration>) {
-    let standby = fleet.spawn(0, async {
-        let _guard = connect().await.lock("service").await.unwrap();
-        trace::now()
-    });
+    let standby = fleet.wait_for_lock(0, "service");
 
     let stopped = fleet.join(service);
     let granted = fleet.join(standby);

@@ -1,18 +1,12 @@
 //! A client of an observer depends on that observer and on its member.
 
-use super::{acquire, before_start, on_fleet};
+use super::{OBSERVER, acquire, before_start, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, calls, connect},
     millis, secs,
 };
 use roundelay_client::{api::v1, boot};
 use std::{future::pending, time::Duration};
-
-const OBSERVER: usize = 3;
-
-fn observed() -> Setup {
-    Setup { observers: 1, ..Setup::of(3) }
-}
 
 /// A deadline waits for the heartbeats of both members. The choice of the member and the pauses vary their phases.
 #[test]

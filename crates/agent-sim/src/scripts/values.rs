@@ -1,6 +1,6 @@
 //! A value outlasts the machine that has set it, and an old one says so.
 
-use super::on_fleet;
+use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, connect},
     millis, secs,
@@ -29,7 +29,7 @@ async fn first_without_warning() -> Value {
 
 #[test]
 fn agent_stops_only_when_another_one_has_saved_its_value() {
-    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+    on_fleet(observed(), |fleet| {
         (0..3).for_each(|at| fleet.slow_down_disk(at, secs(15)));
         set(fleet, 3, "new");
         fleet.stop(&[3]);
@@ -59,7 +59,7 @@ fn value_under_a_lock_is_on_a_majority_of_the_disks() {
 
 #[test]
 fn minority_admits_that_its_value_may_be_old() {
-    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+    on_fleet(observed(), |fleet| {
         set(fleet, 0, "old");
         fleet.wait(secs(1));
         fleet.cut_off(&[2, 3]);
@@ -98,7 +98,7 @@ fn observers_do_not_vouch_for_each_other_after_a_partition() {
 /// TCP repeats the rumor of the change only after a pause, and a call on a new connection overtakes it.
 #[test]
 fn holder_reads_a_value_whose_rumor_is_late() {
-    on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
+    on_fleet(observed(), |fleet| {
         set(fleet, 0, "old");
         fleet.wait(secs(2));
         fleet.cut_off(&[3]);
@@ -111,5 +111,27 @@ fn holder_reads_a_value_whose_rumor_is_late() {
             client.get("motd").await.unwrap().unwrap()
         });
         assert_eq!(value.payload, "new");
+    });
+}
+
+/// The same pause holds back the rumor of an observer's own change, while its calls reach a member.
+#[test]
+fn value_under_a_lock_outlasts_the_observer_that_has_set_it() {
+    on_fleet(observed(), |fleet| {
+        set(fleet, 0, "old");
+        fleet.wait(secs(2));
+        fleet.cut_off(&[OBSERVER]);
+        fleet.call(OBSERVER, async |client| client.publish("news", "stalled").await.unwrap());
+        fleet.wait(millis(1600));
+
+        fleet.heal();
+        fleet.call(OBSERVER, async |client| {
+            let guard = client.lock("motd").await.unwrap();
+            client.set("motd", "new").await.unwrap();
+            guard.release().await.unwrap();
+        });
+
+        fleet.discard(OBSERVER);
+        assert_eq!(get(fleet, 0).payload, "new");
     });
 }

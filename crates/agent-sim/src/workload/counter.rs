@@ -1,7 +1,8 @@
-//! Under a lock, `get` sees every earlier `set`. Without the lock, it admits that its value may be old.
+//! Under a lock, `get` sees every earlier change. Without the lock, it admits that its value may be old.
 
 use super::user::{Answer, User, index_of};
 use crate::{
+    dice::Dice,
     judge::{Excuse, Judge},
     secs, trace,
 };
@@ -15,8 +16,14 @@ const TIME_TO_NOTICE: Duration = secs(10);
 pub(super) struct Counter {
     judge: Rc<Judge>,
     has_wrong_clocks: bool,
-    /// The start and the answer of each write, in the order of their holders.
-    writes: RefCell<Vec<(Duration, Answer)>>,
+    /// The changes, in the order of their holders.
+    writes: RefCell<Vec<Write>>,
+}
+
+struct Write {
+    began: Duration,
+    answer: Answer,
+    is_removal: bool,
 }
 
 impl Counter {
@@ -24,21 +31,24 @@ impl Counter {
         Self { judge, has_wrong_clocks, writes: RefCell::default() }
     }
 
-    /// Reads the value, and writes the next one. The client holds the lock.
-    pub(super) async fn advance(&self, client: &Client) -> bool {
-        let began = trace::now();
-        let read = client.get(TOPIC).await;
-        let Ok(value) = read.inspect_err(|error| _ = trace::note(format!("get counter: {error}")))
-        else {
+    /// Writes the next value or removes the last one, and usually reads that before. The client holds the lock.
+    pub(super) async fn advance(&self, client: &Client, mut dice: Dice) -> bool {
+        let is_blind = dice.one_in(4);
+        if !is_blind && !self.read(client).await {
             return false;
+        }
+
+        let is_removal = dice.one_in(8);
+        let index = self.begin(is_removal);
+        let (verb, call) = if is_removal {
+            ("remove", client.remove(TOPIC))
+        } else {
+            ("set", client.set(TOPIC, index.to_string()))
         };
-        self.check("get under a lock", value, began);
 
-        let index = self.writes.borrow().len();
-        self.writes.borrow_mut().push((trace::now(), Answer::Unknown));
-
-        let written = client.set(TOPIC, index.to_string()).await.map(drop);
-        self.writes.borrow_mut()[index].1 = Answer::of(&format!("set counter {index}"), &written);
+        let written = call.await.map(drop);
+        let answer = Answer::of(&format!("{verb} counter {index}"), &written);
+        self.writes.borrow_mut()[index].answer = answer;
         written.is_ok()
     }
 
@@ -48,29 +58,94 @@ impl Counter {
         let Ok(value) = user.limited().get(TOPIC).await else { return };
 
         if !value.as_ref().is_some_and(|value| value.may_be_old) {
-            self.check("get without a warning", value, long_ago);
+            self.check("get without a warning", index_in(value), long_ago);
         }
     }
 
-    /// Checks that a value is at least as new as all that were confirmed by a time.
-    fn check(&self, call: &str, value: Option<Value>, time: Duration) {
+    async fn read(&self, client: &Client) -> bool {
+        let began = trace::now();
+        match client.get(TOPIC).await {
+            Ok(value) => {
+                self.check("get under a lock", index_in(value), began);
+                true
+            }
+            Err(error) => {
+                trace::note(format!("get counter: {error}"));
+                false
+            }
+        }
+    }
+
+    fn begin(&self, is_removal: bool) -> usize {
+        let mut writes = self.writes.borrow_mut();
+        writes.push(Write { began: trace::now(), answer: Answer::Unknown, is_removal });
+        writes.len() - 1
+    }
+
+    /// Checks that a value is at least as new as all changes that were confirmed by a time.
+    fn check(&self, call: &str, value: Option<usize>, time: Duration) {
         self.judge.count(&format!("checked: {call}"));
         let writes = self.writes.borrow();
-        let read = value.map(|value| index_of(&value.payload));
-        let expected = writes.iter().rposition(|(_, answer)| answer.is_confirmed_by(time));
+        let expected = writes.iter().rposition(|write| write.answer.is_confirmed_by(time));
 
-        let answer = read.map(|index| writes[index].1);
+        // An absent value does not say which removal it stems from.
+        let may_remove = |write: &Write| write.is_removal && write.answer != Answer::Refused;
+        let read = value.or_else(|| writes.iter().rposition(may_remove));
+
+        let answer = read.map(|index| writes[index].answer);
         if answer == Some(Answer::Refused) {
-            self.judge.fail(format!("{call} returns the refused counter {read:?}"));
+            self.judge.fail(format!("{call} returns the refused counter {value:?}"));
         } else if let Some(expected) = expected
             && read < Some(expected)
         {
             let came_late = (answer == Some(Answer::Unknown) && self.has_wrong_clocks)
                 .then_some(Excuse::FailedSetCameLate);
+            let excuse = came_late.or(self.judge.if_disks_lost(writes[expected].began));
+
             let text =
-                format!("{call} returns the counter {read:?}, although {expected} is confirmed");
-            self.judge
-                .fail_unless(came_late.or(self.judge.if_disks_lost(writes[expected].0)), text);
+                format!("{call} returns the counter {value:?}, although {expected} is confirmed");
+            self.judge.fail_unless(excuse, text);
         }
+    }
+}
+
+fn index_in(value: Option<Value>) -> Option<usize> {
+    value.map(|value| index_of(&value.payload))
+}
+
+mod tests {
+    use super::*;
+
+    const SET: bool = false;
+    const REMOVAL: bool = true;
+
+    /// Returns the judge of a `get` after changes that have all got the same answer.
+    fn get_after(changes: &[bool], answer: Answer, value: Option<usize>) -> Rc<Judge> {
+        let counter = Counter::new(Judge::of_three(), false);
+        for is_removal in changes {
+            let index = counter.begin(*is_removal);
+            counter.writes.borrow_mut()[index].answer = answer;
+        }
+
+        counter.check("get", value, trace::now());
+        counter.judge
+    }
+
+    #[test]
+    fn only_the_last_confirmed_change_passes() {
+        let confirmed = Answer::Confirmed(Duration::ZERO);
+        get_after(&[SET, SET], confirmed, Some(1)).expect_excuses(&[]);
+        get_after(&[SET, REMOVAL], confirmed, None).expect_excuses(&[]);
+
+        for (changes, value) in
+            [([SET, SET], Some(0)), ([SET, REMOVAL], Some(0)), ([REMOVAL, SET], None)]
+        {
+            get_after(&changes, confirmed, value).expect_violation("although 1 is confirmed");
+        }
+    }
+
+    #[test]
+    fn refused_value_fails() {
+        get_after(&[SET], Answer::Refused, Some(0)).expect_violation("the refused counter");
     }
 }

@@ -13,13 +13,15 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
     rc::{Rc, Weak},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 use tokio::time::{sleep, timeout};
 
 /// The time that a machine gets to catch up in an audit. It is shorter if only excused writes are missing.
 const AUDIT_MAX: Duration = secs(40);
 const AUDIT_MIN: Duration = secs(3);
+/// A client hears of its agent a moment late.
+const CLIENT_DELAY: Duration = secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -40,8 +42,8 @@ pub(super) struct Gossip {
 struct Subscription {
     /// It has to get the writes after this time: its start, or its last notice of missed messages.
     complete_since: Duration,
-    /// The arrival time of each topic.
-    seen: BTreeMap<String, Duration>,
+    /// The copy that it has got of each topic. The time of its publication identifies a copy.
+    seen: BTreeMap<String, SystemTime>,
 }
 
 struct Write {
@@ -50,6 +52,8 @@ struct Write {
     answer: Answer,
     /// The machines whose clients have read it, each with the last time.
     readers: BTreeMap<String, Duration>,
+    /// The machines whose subscribers have got each copy, with the last time.
+    copies: BTreeMap<SystemTime, BTreeMap<String, Duration>>,
     /// Whether an audit has already missed it.
     is_missed: bool,
 }
@@ -66,13 +70,14 @@ impl Gossip {
     }
 
     /// Returns the index of a new write.
-    fn begin(&self, user: &User) -> usize {
+    fn begin(&self, machine: &str) -> usize {
         let index = self.writes.borrow().len();
         self.writes.borrow_mut().push(Write {
-            origin: user.machine.clone(),
+            origin: machine.into(),
             began: trace::now(),
             answer: Answer::Unknown,
             readers: BTreeMap::new(),
+            copies: BTreeMap::new(),
             is_missed: false,
         });
         index
@@ -83,7 +88,7 @@ impl Gossip {
             return self.write_batch(user).await;
         }
 
-        let index = self.begin(user);
+        let index = self.begin(&user.machine);
         let topic = self.topic(index);
         let written = match self.kind {
             Kind::Message => user.limited().publish(&topic, index.to_string()).await,
@@ -98,7 +103,7 @@ impl Gossip {
     async fn write_batch(&self, user: &mut User) {
         let first = self.writes.borrow().len();
         let batch = first..first + user.batch_size();
-        batch.clone().for_each(|_| _ = self.begin(user));
+        batch.clone().for_each(|_| _ = self.begin(&user.machine));
 
         for (indexes, id) in user.calls_for(batch) {
             let published = self.publish_all(self.topic(first), indexes.clone(), id);
@@ -134,31 +139,44 @@ impl Gossip {
 
         while let Some(event) = stream.next().await? {
             let Subscription { complete_since, seen } = &mut *subscription.borrow_mut();
-            if let Event::Missed(text) = &event {
-                let has_ended = self.judge.has(Fact::Stopped) || self.judge.has(Fact::Crashed);
-                self.judge.fail_unless(has_ended.then_some(Excuse::OnlyCopyLost), text);
-                *complete_since = trace::now();
-            }
-
-            let Event::Message(message) = event else { continue };
-            if message.removed {
+            match event {
+                Event::Missed(text) => {
+                    self.check_missed(&text);
+                    *complete_since = trace::now();
+                }
                 // The group has lost the value, which the audit judges.
-                seen.remove(&message.topic);
-                continue;
-            }
-
-            let index = index_of(&message.payload);
-            self.note_read(index, user);
-            if let Some(first) = seen.insert(self.topic(index), trace::now()) {
-                // It may come again if no running agent has the first copy.
-                let has_ended =
-                    self.has_since(first, &user.machine, &[Fact::Stopped, Fact::Crashed]);
-                let excuse = has_ended.then_some(Excuse::FirstCopyForgotten);
-                self.judge
-                    .fail_unless(excuse, format!("a subscriber gets {} twice", self.topic(index)));
+                Event::Message(message) if message.removed => _ = seen.remove(&message.topic),
+                Event::Message(message) => {
+                    let index = index_of(&message.payload);
+                    let earlier = seen.insert(self.topic(index), message.time);
+                    self.on_copy(&user.machine, index, message.time, earlier);
+                }
+                _ => {}
             }
         }
         Ok(())
+    }
+
+    /// Checks that the agent which a notice names can have taken messages with it.
+    fn check_missed(&self, notice: &str) {
+        let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
+        let is_named = ended.iter().any(|it| notice.contains(&format!("published by {it} ")));
+        self.judge.fail_unless(is_named.then_some(Excuse::OnlyCopyLost), notice);
+    }
+
+    /// Checks a copy of a write, whose subscriber may have got an earlier one.
+    fn on_copy(&self, machine: &str, index: usize, copy: SystemTime, earlier: Option<SystemTime>) {
+        self.note_read(index, machine);
+        let copies = &mut self.writes.borrow_mut()[index].copies;
+        copies.entry(copy).or_default().insert(machine.into(), trace::now());
+
+        let Some(earlier) = earlier else { return };
+        let ends = [Fact::Stopped, Fact::Crashed];
+        let is_forgotten =
+            copies[&earlier].iter().all(|(machine, time)| self.has_since(*time, machine, &ends));
+
+        let excuse = (copy != earlier && is_forgotten).then_some(Excuse::FirstCopyForgotten);
+        self.judge.fail_unless(excuse, format!("a subscriber gets {} twice", self.topic(index)));
     }
 
     pub(super) async fn audit(&self, user: &User) {
@@ -226,18 +244,18 @@ impl Gossip {
         }
 
         for index in &stored {
-            self.note_read(*index, user);
+            self.note_read(*index, &user.machine);
         }
         Ok(stored)
     }
 
-    fn note_read(&self, index: usize, user: &User) {
+    fn note_read(&self, index: usize, machine: &str) {
         self.judge.count(if self.kind == Kind::Value {
             "checked: value"
         } else {
             "checked: published message"
         });
-        self.writes.borrow_mut()[index].readers.insert(user.machine.clone(), trace::now());
+        self.writes.borrow_mut()[index].readers.insert(machine.into(), trace::now());
         self.check_refusal(index);
     }
 
@@ -270,7 +288,8 @@ impl Gossip {
         let has = |fact| self.judge.has_since(write.began, fact);
         let mut keepers = write.readers.keys().chain([&write.origin]);
         let is_warned = keepers.any(|machine| self.has_since(write.began, machine, &[warning]));
-        if self.kind == Kind::Message && has(Fact::HalfAway) {
+        let have_all_ended = has(Fact::HalfAway) && !self.judge.has_connected_agent(write.began);
+        if self.kind == Kind::Message && have_all_ended {
             Some(Excuse::MessagesNotOnDisk)
         } else if is_warned {
             Some(Excuse::WarnedAtStop)
@@ -294,10 +313,9 @@ impl Gossip {
         is_excused.then_some(Excuse::StartByWrongClock)
     }
 
-    /// Whether one of these facts has hit a machine since a time. A client hears of its agent a moment late.
+    /// Whether one of these facts has hit a machine since one of its clients has seen something.
     fn has_since(&self, time: Duration, machine: &str, facts: &[Fact]) -> bool {
-        let since = self.judge.since(time.saturating_sub(secs(1)));
-        since.iter().any(|entry| entry.machine == machine && facts.contains(&entry.fact))
+        self.judge.has_hit(machine, time.saturating_sub(CLIENT_DELAY), facts)
     }
 
     fn topic(&self, index: usize) -> String {
@@ -308,3 +326,5 @@ impl Gossip {
         format!("{:?}/*", self.kind)
     }
 }
+
+mod tests;

@@ -1,10 +1,12 @@
 //! Holders exclude each other, and their fencing tokens grow.
 
+mod loss;
+
 use super::{counter::Counter, user::User};
 use crate::{
-    fleet::{Setup, Storage},
+    fleet::Setup,
     judge::{Excuse, Fact, Judge},
-    millis, trace,
+    millis, secs, trace,
 };
 use roundelay_client::{Error, Guard};
 use std::{
@@ -17,14 +19,9 @@ use tokio::time::sleep;
 
 /// A holder goes on for this time after the loss of its lock. The manual grants it about a sixth of the lease.
 const TIME_TO_STOP: Duration = millis(700);
-/// The default time to live, by the slowest clock.
-const TIME_TO_LIVE: Duration = millis(11_200);
+/// This time to live outlasts most faults, including a restart of all members.
+const LONG_TTL: Duration = secs(40);
 const PERMITS: u16 = 2;
-
-const FAILURES: [Fact; 4] = [Fact::AskedToStop, Fact::Stopped, Fact::Crashed, Fact::Impaired];
-/// A lock stays ordinary if it is granted this close to a failure.
-const BEFORE_FAILURE: Duration = millis(500);
-const AFTER_FAILURE: Duration = millis(2000);
 
 pub(super) struct Locks {
     judge: Rc<Judge>,
@@ -42,12 +39,11 @@ struct Lock {
     exclusive_fence: u64,
 }
 
-#[derive(Debug)]
-struct Holder {
-    machine: String,
-    granted: Duration,
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    name: &'static str,
     access: Access,
-    slot: Option<u32>,
+    ttl: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +52,22 @@ enum Access {
     Shared,
     Permit,
 }
+
+#[derive(Debug)]
+struct Holder {
+    machine: String,
+    request: Request,
+    granted: Duration,
+    /// Whether its own agent has granted the lock.
+    is_on_member: bool,
+    slot: Option<u32>,
+}
+
+const WRITER: Request = Request { name: "file", access: Access::Exclusive, ttl: None };
+const READER: Request = Request { access: Access::Shared, ..WRITER };
+const WORKER: Request = Request { name: "pool", access: Access::Permit, ttl: None };
+const SERVICE: Request = Request { name: "service", ttl: Some(LONG_TTL), ..WRITER };
+const COUNTER: Request = Request { name: "counter", ..WRITER };
 
 impl Locks {
     pub(super) fn new(judge: Rc<Judge>, setup: Setup) -> Self {
@@ -67,45 +79,43 @@ impl Locks {
         }
     }
 
-    /// Holds a lock for a moment, or for longer than its time to live.
+    /// Holds a lock for a moment, or for longer than the default time to live.
     pub(super) async fn hold(&self, user: &mut User) {
-        let access =
-            user.dice.pick(&[Access::Exclusive, Access::Exclusive, Access::Shared, Access::Permit]);
-        let name = if access == Access::Permit { "pool" } else { "file" };
+        // A long time to live needs data directories.
+        let service = if self.setup.has_disks() { SERVICE } else { WRITER };
+        let request = user.dice.pick(&[WRITER, WRITER, READER, WORKER, service]);
         let time = user.dice.time(&[100, 2_000, 30_000]);
 
-        self.run(user, name, access, async { sleep(time).await }).await;
+        self.run(user, request, async { sleep(time).await }).await;
     }
 
     /// Takes the lock of the counter, and advances that if the fleet has values. Returns whether that has succeeded.
     pub(super) async fn count(&self, user: &mut User) -> bool {
         let client = user.limited();
-        let work = async { !self.setup.has_records || self.counter.advance(&client).await };
-        self.run(user, "counter", Access::Exclusive, work).await == Some(true)
+        let dice = user.dice.fork();
+
+        let work = async { !self.setup.has_records || self.counter.advance(&client, dice).await };
+        self.run(user, COUNTER, work).await == Some(true)
     }
 
     /// Runs `work` under a lock, and stops it if the lock is lost.
     async fn run<T>(
         &self,
         user: &mut User,
-        name: &'static str,
-        access: Access,
+        request: Request,
         work: impl Future<Output = T>,
     ) -> Option<T> {
-        let acquired = acquire(user, name, access).await;
+        let Request { name, access, .. } = request;
+        let acquired = acquire(user, request).await;
         trace::note(format!("lock {name}, {access:?}: {:?}", acquired.as_ref().map(Guard::fence)));
-        let guard = acquired.ok()?;
-        let granted = trace::now();
 
-        let machine = user.machine.clone();
-        let holder = Rc::new(Holder { machine, granted, access, slot: guard.slot() });
-        self.check_exclusion(name, &holder);
-        self.check_fence(name, access, guard.fence());
+        let guard = acquired.ok()?;
+        let holder = self.on_grant(&user.machine, request, guard.fence(), guard.slot());
 
         let result = tokio::select! {
             biased;
             error = guard.lost() => {
-                self.check_loss(&user.machine, granted, &error);
+                self.on_loss(&holder, &error.to_string());
                 None
             }
             result = work => Some(result),
@@ -120,13 +130,39 @@ impl Locks {
         result
     }
 
-    fn check_exclusion(&self, name: &'static str, new: &Rc<Holder>) {
+    fn on_grant(
+        &self,
+        machine: &str,
+        request: Request,
+        fence: u64,
+        slot: Option<u32>,
+    ) -> Rc<Holder> {
         self.judge.count("checked: grant");
+        let holder = Rc::new(Holder {
+            machine: machine.into(),
+            request,
+            granted: trace::now(),
+            is_on_member: self.judge.is_member(machine),
+            slot,
+        });
+
+        self.check_exclusion(&holder);
+        self.check_fence(request, fence);
+        holder
+    }
+
+    fn on_loss(&self, holder: &Holder, error: &str) {
+        let excuse = loss::excuse(&self.judge, holder, self.setup.has_key);
+        self.judge.fail_unless(excuse, format!("{}: {error}", holder.request.name));
+    }
+
+    fn check_exclusion(&self, new: &Rc<Holder>) {
+        let name = new.request.name;
         let mut locks = self.by_name.borrow_mut();
         let holders = &mut locks.entry(name).or_default().holders;
 
         for other in holders.iter().filter_map(Weak::upgrade) {
-            let may_overlap = match (new.access, other.access) {
+            let may_overlap = match (new.request.access, other.request.access) {
                 (Access::Shared, Access::Shared) => true,
                 (Access::Permit, Access::Permit) => new.slot != other.slot,
                 _ => false,
@@ -142,13 +178,16 @@ impl Locks {
         holders.push(Rc::downgrade(new));
     }
 
-    /// An agent cannot tell an emptied data directory from that of a first start.
     fn excuse_overlap(&self, earlier: &Holder) -> Option<Excuse> {
-        let is_forgotten = self.judge.has_since(earlier.granted, Fact::Forgotten);
-        (is_forgotten && self.setup.storage != Storage::Memory).then_some(Excuse::HolderForgotten)
+        // The default time to live is over before an operator uses `force`.
+        let is_forced = self.judge.has_since(earlier.granted, Fact::Forced);
+        if is_forced && earlier.request.ttl.is_some() {
+            return self.judge.if_disks_lost(earlier.granted);
+        }
+        self.judge.if_holder_forgotten(earlier.granted, self.setup.has_disks())
     }
 
-    fn check_fence(&self, name: &'static str, access: Access, fence: u64) {
+    fn check_fence(&self, Request { name, access, .. }: Request, fence: u64) {
         let mut locks = self.by_name.borrow_mut();
         let lock = locks.entry(name).or_default();
 
@@ -164,34 +203,84 @@ impl Locks {
             lock.exclusive_fence = fence;
         }
     }
-
-    fn check_loss(&self, machine: &str, granted: Duration, error: &Error) {
-        let is_cut_off =
-            self.judge.machines(&FAILURES).contains(machine) || self.judge.has(Fact::HalfAway);
-
-        let since = self.judge.since(granted.saturating_sub(AFTER_FAILURE));
-        let is_ordinary = since
-            .iter()
-            .any(|entry| FAILURES.contains(&entry.fact) && entry.time <= granted + BEFORE_FAILURE);
-
-        let mut recent = self.judge.since(trace::now().saturating_sub(TIME_TO_LIVE));
-        recent.retain(|entry| matches!(entry.fact, Fact::Crashed | Fact::Impaired));
-        let has_two_failures = recent.iter().any(|entry| entry.machine != recent[0].machine);
-
-        let excuse = is_cut_off
-            .then_some(Excuse::HolderCutOff)
-            .or(is_ordinary.then_some(Excuse::NotYetAHold))
-            .or(has_two_failures.then_some(Excuse::SecondFailure));
-        self.judge.fail_unless(excuse, error);
-    }
 }
 
-async fn acquire(user: &mut User, name: &str, access: Access) -> Result<Guard, Error> {
-    let request = user.limited().lock(name);
+async fn acquire(user: &mut User, Request { name, access, ttl }: Request) -> Result<Guard, Error> {
+    let call = user.limited().lock(name);
+    let call = if let Some(ttl) = ttl { call.ttl(ttl) } else { call };
+
     let guard = match access {
-        Access::Exclusive => request.await?,
-        Access::Shared => request.shared().await?,
-        Access::Permit => request.permits(PERMITS).await?,
+        Access::Exclusive => call.await?,
+        Access::Shared => call.shared().await?,
+        Access::Permit => call.permits(PERMITS).await?,
     };
     guard.check().map(|()| guard)
+}
+
+mod tests {
+    use super::*;
+
+    fn locks() -> Locks {
+        Locks::new(Judge::of_three(), Setup::of(3))
+    }
+
+    #[test]
+    fn writer_beside_a_reader_fails() {
+        let locks = locks();
+        let _readers = [1, 2].map(|fence| locks.on_grant("n0", READER, fence, None));
+        locks.judge.expect_excuses(&[]);
+
+        locks.on_grant("n1", WRITER, 3, None);
+        locks.judge.expect_violation("n0 still holds the lock file");
+    }
+
+    #[test]
+    fn permit_that_is_taken_or_does_not_exist_fails() {
+        let locks = locks();
+        let _holder = locks.on_grant("n0", WORKER, 1, Some(0));
+
+        locks.on_grant("n1", WORKER, 2, Some(0));
+        locks.judge.expect_violation("n0 still holds the lock pool");
+        locks.on_grant("n1", WORKER, 3, Some(2));
+        locks.judge.expect_violation("has no permit");
+    }
+
+    #[test]
+    fn token_that_does_not_grow_fails() {
+        let locks = locks();
+        locks.on_grant("n0", READER, 7, None);
+        locks.on_grant("n1", WRITER, 7, None);
+        locks.judge.expect_violation("the token 7 of the lock file follows 7");
+    }
+
+    #[test]
+    fn loss_fails_until_the_agent_was_away_for_most_of_the_time_to_live() {
+        for (request, enough) in [(WRITER, secs(5)), (SERVICE, secs(20))] {
+            let locks = locks();
+            let holder = locks.on_grant("n0", request, 1, None);
+            trace::advance(secs(1));
+            locks.judge.record("n0", Fact::Crashed);
+
+            trace::advance(enough / 2);
+            locks.on_loss(&holder, "lost");
+            locks.judge.expect_violation("lost");
+
+            trace::advance(enough / 2);
+            locks.on_loss(&holder, "lost");
+            locks.judge.expect_excuses(&[Excuse::HolderCutOff]);
+        }
+    }
+
+    #[test]
+    fn failure_at_the_grant_excuses_only_the_holders_of_the_failed_member() {
+        let locks = locks();
+        let holders =
+            [("n0", 1), ("n1", 2)].map(|(at, fence)| locks.on_grant(at, READER, fence, None));
+        locks.judge.record("n0", Fact::Crashed);
+
+        locks.on_loss(&holders[0], "lost");
+        locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+        locks.on_loss(&holders[1], "lost");
+        locks.judge.expect_violation("lost");
+    }
 }

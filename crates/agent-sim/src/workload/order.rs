@@ -2,7 +2,7 @@
 
 use super::user::{Answer, User, index_of};
 use crate::{
-    fleet::{Setup, Storage, calls},
+    fleet::{Setup, calls},
     judge::{Excuse, Fact, Judge},
     millis, secs, trace,
 };
@@ -238,14 +238,18 @@ impl Order {
                 _ => continue,
             };
 
-            if *positions.start() < next {
-                self.judge.fail(format!("a reader gets {positions:?} after position {}", next - 1));
-            } else if *positions.start() > next {
-                self.skipped.borrow_mut().push((user.machine.clone(), next..*positions.start()));
-            }
+            self.check_sequence(&user.machine, next, *positions.start());
             next = positions.end() + 1;
         }
         Ok(read)
+    }
+
+    fn check_sequence(&self, machine: &str, expected: u64, position: u64) {
+        if position < expected {
+            self.judge.fail(format!("a reader gets position {position} after {}", expected - 1));
+        } else if position > expected {
+            self.skipped.borrow_mut().push((machine.into(), expected..position));
+        }
     }
 
     fn check_position(&self, index: usize, position: u64) {
@@ -269,8 +273,7 @@ impl Order {
     }
 
     fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {
-        let since = self.judge.since(message.sent);
-        let has_loss = since.iter().any(|entry| matches!(entry.fact, Fact::AnnouncedLoss(_)));
+        let has_loss = self.has_loss_since(message.sent);
         let needs_key =
             !self.setup.has_key && self.excuse_absence(message) == Some(Excuse::MessagesNotOnDisk);
 
@@ -281,8 +284,8 @@ impl Order {
 
     fn excuse_absence(&self, message: &Message) -> Option<Excuse> {
         let has = |fact| self.judge.has_since(message.sent, fact);
-        if self.setup.storage != Storage::Durable {
-            let is_forgotten = has(Fact::HalfAway) && (has(Fact::Stopped) || has(Fact::Crashed));
+        if !self.setup.is_durable() {
+            let is_forgotten = has(Fact::MembersEnded) || self.has_loss_since(message.sent);
             return is_forgotten.then_some(Excuse::MessagesNotOnDisk);
         }
 
@@ -292,7 +295,12 @@ impl Order {
         {
             return None;
         }
-        self.judge.if_disks_lost(message.sent.max(self.judge.round_began()))
+        let is_forced = self.judge.has(Fact::Forced).then_some(Excuse::OnlyCopyAbsent);
+        self.judge.if_disks_lost(message.sent.max(self.judge.round_began())).or(is_forced)
+    }
+
+    fn has_loss_since(&self, time: Duration) -> bool {
+        self.judge.since(time).iter().any(|entry| matches!(entry.fact, Fact::AnnouncedLoss(_)))
     }
 
     fn excuse_loss(&self, announced: Duration) -> Option<Excuse> {
@@ -307,13 +315,15 @@ impl Order {
         let since = self.judge.since(worked);
         let has = |fact| since.iter().any(|entry| entry.fact == fact && entry.time <= announced);
         if !has(Fact::HalfAway) {
-            None
-        } else if has(Fact::LostData) {
-            Some(Excuse::DisksLost)
-        } else if self.setup.storage == Storage::Durable {
-            None
-        } else {
-            has(Fact::Crashed).then_some(Excuse::AnnouncedLoss)
+            return None;
         }
+
+        let is_forgotten = has(Fact::Crashed) || has(Fact::LostData);
+        if is_forgotten && !self.setup.is_durable() {
+            return Some(Excuse::AnnouncedLoss);
+        }
+        self.judge.if_disks_lost(worked).or(has(Fact::Forced).then_some(Excuse::OnlyCopyAbsent))
     }
 }
+
+mod tests;

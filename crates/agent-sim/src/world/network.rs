@@ -89,6 +89,7 @@ impl Network {
 
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
+        self.ends.iter_mut().for_each(|end| end.byte_time = Duration::ZERO);
     }
 
     pub(super) fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {

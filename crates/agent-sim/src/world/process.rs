@@ -15,12 +15,16 @@ use roundelay::host::{
     simulated::{self, Listener, Stream},
 };
 use std::{
+    any::Any,
+    cell::Cell,
     collections::BTreeMap,
     fs::File,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
     net::{IpAddr, SocketAddr},
+    panic::{AssertUnwindSafe, resume_unwind},
     process::Command,
+    rc::Rc,
     sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
@@ -65,6 +69,8 @@ pub(super) struct Running {
     pub(super) process: Arc<Process>,
     /// None during the drop.
     runtime: Option<LocalRuntime>,
+    /// The panic of its main task. Inside of the runtime, that could abort all tests.
+    panic: Rc<Cell<Option<Box<dyn Any + Send>>>>,
 }
 
 impl Running {
@@ -92,12 +98,17 @@ impl Running {
             dice: Mutex::new(dice),
             state: Mutex::default(),
         };
-        Self { process: Arc::new(process), runtime: Some(runtime) }
+        Self { process: Arc::new(process), runtime: Some(runtime), panic: Rc::default() }
     }
 
     pub(super) fn start(&self, main: impl Future<Output = i32> + 'static) {
         let process = Arc::clone(&self.process);
-        let task = main.map(move |code| process.end(Ending::Exit(code)));
+        let panic = Rc::clone(&self.panic);
+
+        let task = AssertUnwindSafe(main).catch_unwind().map(move |result| match result {
+            Ok(code) => process.end(Ending::Exit(code)),
+            Err(payload) => panic.set(Some(payload)),
+        });
         self.runtime.as_ref().unwrap().spawn_local(task.boxed_local());
     }
 
@@ -118,6 +129,10 @@ impl Running {
         };
         let run = || self.runtime.as_ref().unwrap().block_on(step);
         trace::speaking(&process.name, || simulated::enter(process.clone(), run));
+
+        if let Some(payload) = self.panic.take() {
+            resume_unwind(payload);
+        }
     }
 }
 

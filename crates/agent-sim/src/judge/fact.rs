@@ -1,0 +1,60 @@
+//! The things that can happen to machines.
+
+use super::Excuse;
+
+/// Something that has happened to one machine, or through it to the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fact {
+    Started,
+    /// Its agent has ended in order.
+    Stopped,
+    /// Its agent was killed, or has ended with an error.
+    Crashed,
+    Impaired(Impairment),
+    /// Its disk is gone, or its agent has ended without one.
+    LostData,
+    AskedToStop,
+    AskedToLeave,
+    /// A new view has left it out.
+    Removed,
+    Forced,
+    WarnedOfValues,
+    WarnedOfPublished,
+    /// Its agent has reported that ordered messages after this position may be lost.
+    AnnouncedLoss(u64),
+
+    /// Half of the members or more have ended, are stopping or are impaired.
+    HalfAway,
+    /// All members have ended, and with them the messages in their memory.
+    MembersEnded,
+    /// Half of the members or more have lost their data. The excuse depends on the disks of the other machines.
+    HalfLostData(Excuse),
+    /// All members have lost their data.
+    MembersLostData,
+    /// All former members have, too.
+    Forgotten,
+}
+
+/// A fault that lasts until the operator repairs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Impairment {
+    /// It has lost one link or more.
+    CutOff,
+    /// It is the other end of a broken link, which counts as one failure.
+    FarEnd,
+    Frozen,
+    SlowUplink,
+    SlowDisk,
+    FullDisk,
+}
+
+impl Fact {
+    /// Whether the machine has failed, which an orderly stop is not.
+    pub(crate) fn is_failure(self) -> bool {
+        match self {
+            Self::Crashed => true,
+            Self::Impaired(impairment) => impairment != Impairment::FarEnd,
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! A due job runs once, however many machines call it.
+
+use super::{observed, on_fleet};
+use crate::{
+    fleet::{Fleet, Program, Setup, connect},
+    millis, secs, trace,
+};
+use roundelay_client::{Schedule, Turn};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const DAY: Duration = Duration::from_hours(24);
+
+impl Fleet {
+    /// Starts a caller of a job. It returns whether the job has run there.
+    fn start_job(
+        &mut self,
+        at: usize,
+        name: &'static str,
+        schedule: Schedule,
+        work: Duration,
+    ) -> Program<bool> {
+        self.spawn(at, async move {
+            let turn = connect().await.job(name, schedule).timezone("UTC").await.unwrap();
+            let Turn::Due(guard) = turn else { return false };
+
+            sleep(work).await;
+            guard.finish(0).await.unwrap();
+            true
+        })
+    }
+
+    /// Calls a job on these machines at once, and returns on how many it has run.
+    fn count_runs(&mut self, machines: &[usize], name: &'static str, schedule: &Schedule) -> usize {
+        let callers: Vec<_> = machines
+            .iter()
+            .map(|at| self.start_job(*at, name, schedule.clone(), secs(1)))
+            .collect();
+        callers.into_iter().map(|caller| usize::from(self.join(caller))).sum()
+    }
+
+    /// Calls a daily job on one machine, and returns whether it has run.
+    pub(super) fn runs_daily_job(&mut self, at: usize, name: &'static str) -> bool {
+        self.count_runs(&[at], name, &Schedule::Every(DAY)) == 1
+    }
+}
+
+#[test]
+fn waiting_callers_see_the_success_of_the_first() {
+    on_fleet(Setup { latency: millis(20), ..observed() }, |fleet| {
+        for name in ["backup", "report", "cleanup"] {
+            assert_eq!(
+                fleet.count_runs(&fleet.present(), name, &Schedule::Every(DAY)),
+                1,
+                "{name}"
+            );
+        }
+    });
+}
+
+#[test]
+fn job_runs_at_each_scheduled_time_while_machines_fail() {
+    on_fleet(Setup::of(3), |fleet| {
+        let schedule = Schedule::Cron("* * * * *".into());
+
+        for failed in 0..3 {
+            fleet.cut_power(failed);
+            let others = [(failed + 1) % 3, (failed + 2) % 3];
+            assert_eq!(fleet.count_runs(&others, "report", &schedule), 1, "without n{failed}");
+
+            fleet.start_all(&[failed]);
+            assert_eq!(fleet.count_runs(&[failed], "report", &schedule), 0, "on n{failed}");
+
+            // The time of day is a whole hour when a run begins.
+            fleet.wait(secs(60 - trace::now().as_secs() % 60));
+        }
+    });
+}
+
+#[test]
+fn job_runs_elsewhere_if_its_machine_fails_during_the_work() {
+    on_fleet(Setup::of(3), |fleet| {
+        let first = fleet.start_job(1, "backup", Schedule::Every(DAY), secs(8));
+        fleet.wait(secs(1));
+        assert!(first.is_running());
+
+        fleet.cut_power(1);
+        assert_eq!(fleet.count_runs(&[0, 2], "backup", &Schedule::Every(DAY)), 1);
+    });
+}
+
+#[test]
+fn success_counts_although_the_agent_has_restarted_during_the_work() {
+    for fault in [Fleet::kill, Fleet::terminate] {
+        on_fleet(Setup::of(3), |fleet| {
+            let caller = fleet.start_job(1, "backup", Schedule::Every(DAY), secs(8));
+            fleet.wait(secs(1));
+
+            fault(fleet, 1);
+            fleet.wait(secs(3));
+            fleet.start(1);
+
+            assert!(fleet.join(caller));
+            assert!(!fleet.runs_daily_job(0, "backup"));
+        });
+    }
+}

@@ -1,0 +1,93 @@
+//! A holder keeps its lock through a crash of its agent. If it has to stop, the next one waits for that.
+
+use super::{OBSERVER, observed, on_fleet};
+use crate::{
+    fleet::{Fleet, Program, Setup, connect},
+    millis, secs, trace,
+};
+use roundelay_client::LockBuilder;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Starts a holder that needs some time to stop after the loss of its lock. It returns when its work has ended.
+fn start_service(
+    fleet: &mut Fleet,
+    at: usize,
+    options: fn(LockBuilder) -> LockBuilder,
+    time_to_stop: Duration,
+) -> Program<Duration> {
+    let service = fleet.spawn(at, async move {
+        let guard = options(connect().await.lock("service")).await.unwrap();
+        guard.lost().await;
+        sleep(time_to_stop).await;
+
+        let stopped = trace::now();
+        assert!(guard.release().await.is_err());
+        stopped
+    });
+    fleet.wait(secs(2));
+    service
+}
+
+#[test]
+fn holder_outlasts_a_crash_of_its_agent() {
+    on_fleet(observed(), |fleet| {
+        for at in fleet.present() {
+            let holder = fleet.hold(at, &format!("lock{at}"));
+            fleet.wait(secs(1));
+
+            fleet.kill(at);
+            fleet.wait(secs(4));
+            fleet.start(at);
+
+            fleet.wait(secs(12));
+            assert!(holder.is_running(), "on n{at}");
+        }
+    });
+}
+
+#[test]
+fn holder_stops_in_time_if_its_agent_stays_away() {
+    for fault in [Fleet::kill, Fleet::freeze] {
+        on_fleet(Setup::of(3), |fleet| {
+            let service = start_service(fleet, 1, |lock| lock, millis(700));
+            let standby = fleet.wait_for_lock(0, "service");
+
+            fault(fleet, 1);
+            assert!(fleet.join(service) <= fleet.join(standby));
+        });
+    }
+}
+
+#[test]
+fn broken_lock_stays_taken_until_its_holder_has_stopped() {
+    on_fleet(observed(), |fleet| {
+        for at in [1, OBSERVER] {
+            let service = start_service(fleet, at, |lock| lock, millis(700));
+            let standby = fleet.wait_for_lock(0, "service");
+
+            fleet.call(2, async |client| client.break_lock("service").by("me").await.unwrap());
+            assert!(fleet.join(service) <= fleet.join(standby), "on n{at}");
+        }
+    });
+}
+
+/// While a view change waits for a transfer, a member answers renewals without knowing whether the others have got them.
+#[test]
+fn undecided_renewals_do_not_extend_a_lock() {
+    on_fleet(Setup::of(5), |fleet| {
+        // With this grace period, the lock cannot become an ordinary one.
+        let service = start_service(fleet, 3, |lock| lock.ttl(secs(6)).grace(secs(2)), secs(2));
+        let standby = fleet.wait_for_lock(1, "service");
+
+        fleet.throttle(0, 100_000);
+        fleet.spawn(0, async { connect().await.send(vec![7; 900_000]).await });
+        fleet.wait(secs(3));
+        fleet.kill(4);
+
+        // Its member takes seconds to notice this, and answers renewals meanwhile.
+        fleet.wait(secs(4));
+        fleet.cut_off(&[3]);
+        assert!(fleet.join(service) <= fleet.join(standby));
+    });
+}

@@ -1,0 +1,79 @@
+//! Each check fails on a history that breaks its promise.
+
+use super::*;
+use crate::{
+    dice::Dice,
+    fleet::{Fleet, Setup},
+};
+use std::time::UNIX_EPOCH;
+
+/// Returns the checks with one message, which `n0` has published.
+fn published() -> Gossip {
+    let gossip = Gossip::new(Judge::of_three(), Kind::Message, false);
+    gossip.begin("n0");
+    gossip
+}
+
+#[test]
+fn refused_message_that_arrives_fails() {
+    let gossip = published();
+    gossip.writes.borrow_mut()[0].answer = Answer::Refused;
+
+    gossip.note_read(0, "n1");
+    gossip.judge.expect_violation("the refused Message/0 has arrived");
+}
+
+#[test]
+fn same_copy_twice_fails_even_after_a_restart() {
+    let gossip = published();
+    gossip.on_copy("n1", 0, UNIX_EPOCH, None);
+    gossip.judge.record("n1", Fact::Stopped);
+
+    gossip.on_copy("n1", 0, UNIX_EPOCH, Some(UNIX_EPOCH));
+    gossip.judge.expect_violation("a subscriber gets Message/0 twice");
+}
+
+#[test]
+fn second_copy_fails_while_an_agent_has_the_first() {
+    let gossip = published();
+    let repeat = || gossip.on_copy("n1", 0, UNIX_EPOCH + secs(1), Some(UNIX_EPOCH));
+    gossip.on_copy("n1", 0, UNIX_EPOCH, None);
+    gossip.on_copy("n2", 0, UNIX_EPOCH, None);
+
+    gossip.judge.record("n1", Fact::Crashed);
+    repeat();
+    gossip.judge.expect_violation("a subscriber gets Message/0 twice");
+
+    gossip.judge.record("n2", Fact::Crashed);
+    repeat();
+    gossip.judge.expect_excuses(&[Excuse::FirstCopyForgotten]);
+}
+
+#[test]
+fn missed_message_of_a_running_agent_fails() {
+    let gossip = published();
+    gossip.judge.record("n1", Fact::Crashed);
+
+    gossip.check_missed("1 message is missing: published by n1 on this topic");
+    gossip.judge.expect_excuses(&[Excuse::OnlyCopyLost]);
+    gossip.check_missed("1 message is missing: published by n0 on this topic");
+    gossip.judge.expect_violation("published by n0");
+}
+
+#[test]
+fn audit_fails_without_a_confirmed_write() {
+    let setup = Setup::of(1);
+    let mut fleet = Fleet::new(setup, Dice::new(0));
+    fleet.start_all(&[0]);
+
+    for kind in [Kind::Message, Kind::Value] {
+        let gossip = Gossip::new(Rc::clone(&fleet.judge), kind, false);
+        let index = gossip.begin("n0");
+        gossip.writes.borrow_mut()[index].answer = Answer::Confirmed(trace::now());
+
+        fleet.run(0, async move {
+            gossip.audit(&User::connect("n0".into(), setup, Dice::new(0)).await).await;
+        });
+        fleet.judge.expect_violation(&format!("the confirmed {kind:?}/0 is missing"));
+    }
+}
