@@ -41,7 +41,9 @@ PYTHON_ENV = $(abspath $(TARGET_DIR))/python
 export PATH := $(PYTHON_ENV)/bin:$(PATH)
 PYTHON ?= python3
 PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients bench
-PYTEST = $(PYTHON) -m pytest --quiet --durations 20 -c python/pyproject.toml --rootdir python python/tests packaging/tests
+PYTEST = $(PYTHON) -m pytest --quiet --durations 20 -c python/pyproject.toml --rootdir python
+PYTHON_TESTS = python/tests packaging/tests
+RELEASED_TESTS = $(wildcard python/tests/test_released*.py)
 
 # Ends a recipe line for the reason $(1). CI has to run everything, so that is a failure there.
 skip = { echo 'skipped: make $@: $(1)'; [ -z "$$CI" ]; exit; }
@@ -50,17 +52,21 @@ with_tool = $(CROSS) command -v $(1) >/dev/null || $(call skip,$(1) is not insta
 with_python = [ -e '$(PYTHON_ENV)/ready' ] || \
   $(call skip,`make python-env` has failed; it needs Python 3.11 with venv and access to its packages);
 
+# The profile `test` optimizes the protocols, which pays off only for long runs.
+TEST_PROFILE ?= test
+TEST = $(CARGO) test --workspace --locked --profile $(TEST_PROFILE)
 # Runs the test programs $(1), and prints the time of each test. That option is unstable, so the test programs get the
 # variable that allows it. The compiler does not.
-run_tests = $(CARGO) test --workspace --locked --no-fail-fast $(1) \
+run_tests = $(TEST) --no-fail-fast $(1) \
   --config 'target."cfg(unix)".runner = "env RUSTC_BOOTSTRAP=1"' -- -Zunstable-options --report-time
 # The test programs of all crates but the simulations.
 TEST_SOURCES = $(filter-out crates/sim/%,$(wildcard crates/*/tests/*.rs crates/*/tests/*/main.rs))
 TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
 # Most of their tests wait for processes, so more of them run at once than a small machine has cores.
-THREADS ?= 6
+THREADS ?= 8
 
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms check-arm64 instructions
+.PHONY: test-basics test-python-basics test-released-python sim-agents-short
 .PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
 .PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
@@ -71,21 +77,25 @@ help:                                ## this list
 check: fmt clippy test-units sim-short ## format, lints, step tests and a short simulation; starts no agent
 
 # The steps of `make test`. `.ci/steps` explains the three lists.
-FIRST = build-tests python-if-possible+lecture-if-possible
-WAITING = test-units test-docs test-processes test-dashboard test-lecture+test-python test-bench
-COMPUTING = test-simulator test-agents
+FIRST = build-tests+python-if-possible
+WAITING = test-units test-basics+test-python-basics
+COMPUTING = sim-short sim-agents-short
 
-test:                                ## all tests, with a summary of times, failures and skipped tests
-	@.ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(WAITING)' '$(COMPUTING)'
+test:                                ## unit tests, each algorithm and both clients with real processes, and short simulations
+	@TEST_PROFILE=$(STEP_PROFILE) .ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(WAITING)' '$(COMPUTING)'
+
+# `cargo run` has already compiled much of the profile `dev`.
+STEP_PROFILE = dev
+ci ci-full: STEP_PROFILE = test
 
 ci: test                             ## all checks of CI
-# `test-simulator` has the first thousand.
-ci: export SWEEP = 1000..3000
+# `test-simulator` has the first thousand seeds, and the check for determinism the next 500.
+ci: export SWEEP = 1500..3000
 # Cargo locks the directory of a profile, so steps that run side by side have different ones.
-ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) deny+lint-python+lint-browser \
-  build-tests+lecture-if-possible doc before
-ci ci-full: WAITING += demo fleet
-ci ci-full: COMPUTING += sim platforms instructions
+ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) build-tests+lecture-if-possible \
+  doc+deny+lint-python before+lint-browser
+ci ci-full: WAITING += test-docs test-processes+test-python test-dashboard+test-released-python test-lecture+test-bench demo fleet
+ci ci-full: COMPUTING += test-simulator test-agents sim platforms instructions
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
@@ -99,9 +109,9 @@ ci-full: export SWEEP = 0..100000
 ci-tools:
 	.ci/tools
 
-# This includes the program as the tests use it: with debug assertions, and with optimized protocols.
+# This includes the program as the tests use it, with debug assertions.
 build-tests:
-	$(CARGO) test --workspace --locked --no-run
+	$(TEST) --no-run
 
 python-env:                          ## a Python environment with the tools of the tests and the linters
 	@cmp -s python/requirements-dev.txt '$(PYTHON_ENV)/ready' || { rm -f '$(PYTHON_ENV)/ready' && \
@@ -120,7 +130,7 @@ test-units:                          ## the step tests and the unit tests of all
 	$(call run_tests,--lib) --test-threads 4
 
 test-docs:
-	$(CARGO) test --workspace --locked --no-fail-fast --doc
+	$(TEST) --no-fail-fast --doc
 
 test-simulator:                      ## 1,000 simulated runs, the mutations and the small models
 	$(call run_tests,--test simulator)
@@ -131,7 +141,16 @@ test-agents:                         ## whole agents in virtual time: the script
 sim-short:
 	$(call run_tests,--test simulator) golden nodes_join_a_group_of_one
 
-test-processes:                      ## the library, the agent and the commands, with real sockets and processes
+sim-agents-short:
+	$(call run_tests,--test agents) ::tests:: scripts::partitions:: scripts::power:: power_cut_follows_force
+
+test-basics:                         ## each algorithm, the agent and the Rust client, with real processes
+	$(call run_tests,--test it) --test-threads $(THREADS) tokenring:: gossip:: multicast:: agent:: client:: locks:: order::
+
+test-python-basics: python-if-possible build-tests ## locks and messages with the Python client
+	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) python/tests/test_lock.py python/tests/test_messages.py
+
+test-processes:                      ## the library, the agent and all commands, with real sockets and processes
 	$(call run_tests,$(TEST_PROGRAMS:%=--test %)) --test-threads $(THREADS) --skip dashboard:: --skip lecture::
 
 test-dashboard:                      ## the dashboard, in one browser at a time
@@ -141,7 +160,11 @@ test-lecture: lecture-if-possible    ## the lecture in a browser, from the progr
 	LECTURE='$(abspath $(LECTURE))' $(call run_tests,--test it) --test-threads 1 lecture::
 
 test-python: python-if-possible $(if $(PROGRAM),,build-tests) ## the Python client, the wheel and the Debian package
-	@$(with_python) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow and not older_release'
+	@$(with_python) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) $(PYTHON_TESTS) \
+	  -m 'not slow and not older_release' $(RELEASED_TESTS:%=--ignore %)
+
+test-released-python: python-if-possible build-tests ## the Python tests of each release, with its own client and with this one
+	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) $(RELEASED_TESTS)
 
 test-bench: python-if-possible build-tests ## the driver and the probes of `make bench`, at tiny sizes
 	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' PROBES='$(TARGET_DIR)/debug/examples/probes' \
@@ -151,10 +174,10 @@ test-older: BEFORE = $(RELEASES)
 test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
 	@$(require_before)
 	$(call run_tests,--test it) --ignored older_release
-	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) -m older_release
+	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) $(PYTHON_TESTS) -m older_release
 
 test-packages: program python-env    ## installs and uses every package, and runs the samples in all languages
-	PROGRAM='$(DIST)/roundelay' $(PYTEST) -m 'not older_release'
+	PROGRAM='$(DIST)/roundelay' $(PYTEST) $(PYTHON_TESTS) -m 'not older_release'
 
 test-many-members:                   ## follows the advice of `doctor` in a group of 34 members
 	$(call run_tests,--test it) --ignored too_many_members
@@ -255,9 +278,9 @@ SWEEP ?= 0..10000
 
 sim:                                 ## 10,000 simulated runs with faults, and a check that they are deterministic
 	$(ROUNDELAY) sim sweep --seeds $(SWEEP)
-	@hash() { $(ROUNDELAY) sim sweep --seeds 0..500 --jobs $$1 \
-	  --output json | sed -n 's/.*"hash":"\([0-9a-f]*\)".*/\1/p'; }; \
-	one=$$(hash 1); two=$$(hash 2); \
+	@hash() { report=$$($(ROUNDELAY) sim sweep --seeds 1000..1500 --jobs $$1 --output json) || { echo "$$report" >&2; return 1; }; \
+	  echo "$$report" | sed -n 's/.*"hash":"\([0-9a-f]*\)".*/\1/p'; }; \
+	one=$$(hash 1) && two=$$(hash 2) || exit; \
 	if [ -n "$$one" ] && [ "$$one" = "$$two" ]; then echo "500 seeds gave the same hash twice: $$one"; \
 	else echo "500 seeds gave different hashes: $$one $$two"; exit 1; fi
 

@@ -35,11 +35,11 @@ match($0, /skipped in [^ ]+: /) { lacks[program, substr($0, RSTART + 11, RLENGTH
 /^[0-9.]+s call / { took[$3] = $1 + 0 }
 /^(FAILED|ERROR) [^ ]+\.py/ { failures = failures "  " $2 "\n" }
 match($0, /^SKIPPED \[[0-9]+\] [^ ]+ /) { skip(substr($2, 2) + 0, substr($0, RLENGTH + 1)) }
-/^[0-9]+ [a-z]+.* in [0-9.]+s/ {
-    python_tests = 0
+# The step `test-python` repeats the basic tests, and `test-older` runs some that it leaves out.
+/^[0-9]+ [a-z]+.* in [0-9.]+s/ && !(is_step("test-python-basics") && "test-python" in has_run) {
     for (i = 2; i <= NF; i++) {
-        if ($i ~ /^(passed|failed|error|skipped|deselected)/) python_tests += $(i - 1)
-        if ($i ~ /^(passed|failed|error|skipped)/) python_selected += $(i - 1)
+        if ($i ~ /^deselected/ && is_step("test-python")) left_out += $(i - 1)
+        if ($i ~ /^passed/ && is_step("test-older")) left_out -= $(i - 1)
         if ($i ~ /^passed/) passed += $(i - 1)
         if ($i ~ /^(failed|error)/) failed += $(i - 1)
     }
@@ -59,14 +59,17 @@ END {
         else skip(1, result[test])
     }
 
-    others = python_tests - python_selected
-    if (others > 0) skip(others, "slow or with older programs, in Python (make test-packages, make test-older)")
+    if (left_out > 0) skip(left_out, "slow or with older programs, in Python (make test-packages, make test-older)")
 
     printf "\nSteps, %d min %d s in all:\n%s", seconds / 60, seconds % 60, step_times
     print_slowest(20)
     print_skipped()
     if (failures != "") printf "\nFailed:\n%s", failures
     printf "\n%s: %d tests passed, %d failed, %d skipped\n", failures == "" ? "ok" : "FAILED", passed, failed, skipped
+}
+
+function is_step(target) {
+    return FILENAME == logs "/" target ".log"
 }
 
 function skip(count, reason) {
@@ -95,9 +98,9 @@ function print_skipped(    reason, count, steps, i, rest, lines) {
         lines = lines sprintf("  %d %s: %s\n", count, count == 1 ? "test" : "tests", reason)
     }
 
-    count = split(planned, steps, /[ +]+/)
+    count = split(planned, steps)
     for (i = 1; i <= count; i++) {
-        if (steps[i] != "" && !(steps[i] in has_run)) rest = rest " " steps[i]
+        if (!(steps[i] in has_run)) rest = rest " " steps[i]
     }
     if (rest != "") lines = lines "  make" rest ": an earlier step has failed\n"
 

@@ -31,7 +31,7 @@ fn example(name: &str) -> PathBuf {
         // With the whole workspace, the dependencies have the same features as for the tests.
         cargo.args(["build", "--locked", "--workspace", "--example", name]);
         cargo.arg("--target-dir").arg(profile.parent().unwrap());
-        // `make test` sets this for the test programs. Build scripts react to it, so all would be rebuilt.
+        // The Makefile sets this for the test programs. Build scripts react to it, so all would be rebuilt.
         cargo.env_remove("RUSTC_BOOTSTRAP");
         cargo.args(["--profile", if profile.ends_with("release") { "release" } else { "test" }]);
 
