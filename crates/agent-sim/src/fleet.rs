@@ -322,7 +322,7 @@ impl Fleet {
                 self.judge.record(name, fact);
             }
             if let Some((view, names)) = agent::view(&line) {
-                self.judge.record_view(name, view, names);
+                self.judge.record_view(name, view, &names);
             }
             host.printed.push(line);
         }

@@ -59,9 +59,12 @@ impl Judge {
         self.note_consequences();
     }
 
-    pub(crate) fn record_view(&self, machine: &str, view: u64, names: BTreeSet<String>) {
-        for removed in self.members.borrow_mut().on_view(machine, view, names) {
-            self.add(&removed, Fact::Removed);
+    pub(crate) fn record_view(&self, machine: &str, view: u64, names: &[&str]) {
+        if let Some(removed) = self.members.borrow_mut().on_view(machine, view, names) {
+            self.add(GROUP, Fact::NewView);
+            for machine in removed {
+                self.add(&machine, Fact::Removed);
+            }
         }
         self.note_consequences();
     }
@@ -73,12 +76,14 @@ impl Judge {
 
     pub(crate) fn record_heal(&self) {
         self.members.borrow_mut().machines.on_heal();
+        self.add(GROUP, Fact::Healed);
         self.note_consequences();
     }
 
     pub(crate) fn begin_round(&self) {
         self.members.borrow_mut().begin_round();
         self.round_began.set(trace::now());
+        self.note_consequences();
     }
 
     pub(crate) fn since(&self, time: Duration) -> Vec<Entry> {

@@ -7,6 +7,7 @@ use crate::{
     secs, trace,
     workload::Workload,
 };
+use roundelay_client::api::v1;
 use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
 
 /// A repaired fleet has to serve all of its machines within this time.
@@ -151,7 +152,11 @@ impl Trial {
             judge.fail_unless(excuse, "the group waits, and `doctor` prints no `force` line");
             return false;
         };
+        self.follow_advice(at, request)
+    }
 
+    fn follow_advice(&mut self, at: usize, request: v1::ForceRequest) -> bool {
+        let judge = Rc::clone(&self.fleet.judge);
         let lost = judge.machines(&[Fact::LostData]);
         let are_lost = request.dead.iter().all(|name| lost.contains(name));
         let excuse = judge.excuse_force(self.fleet.setup.is_durable()).filter(|_| are_lost);
@@ -220,6 +225,22 @@ mod tests {
         trial.start(0);
         trial.fleet.wait(secs(5));
         trial.fleet.judge.expect_violation("n0 has ended with");
+    }
+
+    #[test]
+    fn wait_without_advice_fails() {
+        let mut trial = trial(1);
+        assert!(!trial.force());
+        trial.fleet.judge.expect_violation("`doctor` prints no `force` line");
+    }
+
+    #[test]
+    fn refused_advice_fails() {
+        let mut trial = trial(1);
+        assert!(
+            !trial.follow_advice(0, v1::ForceRequest { dead: vec!["n0".into()], ..<_>::default() })
+        );
+        trial.fleet.judge.expect_violation("the `force` line of `doctor` fails");
     }
 
     #[test]

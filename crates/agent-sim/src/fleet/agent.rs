@@ -11,7 +11,7 @@ use roundelay_program::{
     output::Output,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{LazyLock, mpsc},
 };
 
@@ -40,9 +40,9 @@ pub(super) async fn main(flags: Vec<String>, printed: mpsc::Sender<String>) -> i
 }
 
 /// Returns the number and the members of the view that a line announces, if any.
-pub(super) fn view(line: &str) -> Option<(u64, BTreeSet<String>)> {
+pub(super) fn view(line: &str) -> Option<(u64, Vec<&str>)> {
     let (number, names) = line.rsplit_once("view ")?.1.split_once(": ")?;
-    Some((number.parse().ok()?, names.split(' ').map(String::from).collect()))
+    Some((number.parse().ok()?, names.split(' ').collect()))
 }
 
 /// Returns the losses that a line admits.

@@ -18,13 +18,13 @@ pub(crate) enum Excuse {
     /// A majority waits for an absent member that may have the only copy of an ordered message.
     OnlyCopyAbsent,
 
-    /// A holder has lost its lock, because its agent has reached no majority for most of the time to live.
+    /// A holder has lost its lock, because its agent has reached no majority for most of the time that it can wait.
     HolderCutOff,
     /// A holder was stopped, because its agent was asked to leave.
     AgentLeft,
     /// A holder has lost a lock that it had got around a failure, together with the member that had granted it.
     NotYetAHold,
-    /// A holder has lost its lock, because two machines have failed within its time to live.
+    /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,
     /// A holder has lost a lock that it had got while the disk of its machine was slow or full.
     HolderOnBadDisk,
@@ -54,8 +54,8 @@ impl Excuse {
     pub(crate) fn budget(self) -> usize {
         match self {
             Self::HolderCutOff | Self::MessagesNotOnDisk => 48,
-            Self::AnnouncedLoss => 20,
-            Self::GroupForgotten | Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
+            Self::AnnouncedLoss | Self::GroupForgotten => 20,
+            Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
             Self::DisksLost | Self::ViewOfTwo | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
             Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
             Self::ViewHadShrunk

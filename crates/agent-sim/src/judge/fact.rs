@@ -23,6 +23,9 @@ pub(crate) enum Fact {
     /// Its agent has reported that ordered messages after this position may be lost.
     AnnouncedLoss(u64),
 
+    /// The operator has repaired the network and the disks.
+    Healed,
+    NewView,
     /// Half of the members or more have ended, are stopping or are impaired.
     HalfAway,
     /// All members have ended, and with them the messages in their memory.

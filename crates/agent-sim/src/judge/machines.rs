@@ -73,10 +73,13 @@ impl Machines {
 
     /// Returns the machines whose agents can do all of their work, as far as the network lets them.
     pub(super) fn fit(&self) -> BTreeSet<String> {
-        let has_good_disk = |machine: &str| {
-            !self.has(machine, Impairment::SlowDisk) && !self.has(machine, Impairment::FullDisk)
-        };
-        &(&self.responsive() & &self.select(has_good_disk)) - &self.asked_to_stop
+        &(&self.responsive() - &self.slow()) - &self.asked_to_stop
+    }
+
+    /// Returns the machines whose agents run, but have trouble with their disk or uplink.
+    pub(super) fn slow(&self) -> BTreeSet<String> {
+        let troubles = [Impairment::SlowDisk, Impairment::FullDisk, Impairment::SlowUplink];
+        self.select(|machine| troubles.iter().any(|it| self.has(machine, *it)))
     }
 
     /// Returns the machines that are fit, and have all of their links.

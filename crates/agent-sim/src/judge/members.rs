@@ -10,6 +10,8 @@ pub(super) struct Members {
     pub(super) machines: Machines,
     view: u64,
     pub(super) names: Names,
+    /// The member that decides a tie.
+    first: String,
     /// Whether the view has admitted a member, whose log may not have caught up.
     has_newcomer: bool,
     /// The last view of three or more, while the view has two members, or a failure has left one of those alone.
@@ -23,13 +25,14 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Notes a view that a machine has printed, and returns the members that it has left out.
-    pub(super) fn on_view(&mut self, machine: &str, view: u64, names: Names) -> Names {
+    /// Notes a view that a machine has printed, and returns the members that it has left out, if it is new.
+    pub(super) fn on_view(&mut self, machine: &str, view: u64, list: &[&str]) -> Option<Names> {
         self.admit(&Names::from([machine.to_owned()]));
         if view <= self.view {
-            return Names::new();
+            return None;
         }
 
+        let names: Names = list.iter().map(ToString::to_string).collect();
         let newcomers = &names - &self.names;
         let removed = &self.names - &names;
         // A new member prints the view a moment later, unless it has ended.
@@ -46,7 +49,8 @@ impl Members {
         self.of_round.extend(names.iter().cloned());
         self.view = view;
         self.names = names;
-        removed
+        self.first = list[0].into();
+        Some(removed)
     }
 
     pub(super) fn on_fact(&mut self, machine: &str, fact: Fact) {
@@ -73,10 +77,14 @@ impl Members {
         if self.names.is_subset(&self.healthy()) { self.names.clone() } else { Names::new() }
     }
 
-    /// Returns the machines whose agents reach a member of the majority.
+    /// Returns the machines whose agents reach a member of a majority that is not about to stop.
     pub(super) fn connected(&self) -> Names {
         let mut machines = self.machines.responsive();
-        let majority = self.majority(&self.names, &machines);
+        let staying = &machines - self.machines.asked_to_stop();
+        let mut majority = self.majority(&self.names, &staying);
+        if self.continues_alone(&staying) {
+            majority.insert(self.first.clone());
+        }
 
         machines.retain(|one| majority.iter().any(|other| self.machines.are_linked(one, other)));
         machines
@@ -99,7 +107,9 @@ impl Members {
     pub(super) fn excuse_standstill(&self, is_durable: bool) -> Option<Excuse> {
         let majority = self.majority(&self.names, &self.machines.fit());
         if majority.is_empty() {
-            return (!self.before_two.is_empty()).then_some(Excuse::ViewOfTwo);
+            let is_weak =
+                !self.before_two.is_empty() && !self.continues_alone(&self.with_majority());
+            return is_weak.then_some(Excuse::ViewOfTwo);
         }
 
         // A durable log is as good as memory, once it has caught up.
@@ -145,6 +155,14 @@ impl Members {
 
     fn healthy(&self) -> Names {
         &self.with_memory & &self.machines.healthy()
+    }
+
+    /// Whether the first of two members works, and needs no other. It does not remove one that is only slow.
+    fn continues_alone(&self, working: &Names) -> bool {
+        self.names.len() == 2
+            && working.contains(&self.first)
+            && self.with_memory.contains(&self.first)
+            && self.names.is_disjoint(&self.machines.slow())
     }
 
     /// Returns the working members of a view that each reach a working majority of it.

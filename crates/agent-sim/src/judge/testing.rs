@@ -19,7 +19,7 @@ impl Judge {
     }
 
     pub(crate) fn view(&self, number: u64, members: &[&str]) {
-        self.record_view(members[0], number, members.iter().map(ToString::to_string).collect());
+        self.record_view(members[0], number, members);
     }
 
     pub(crate) fn lose_disk(&self, machine: &str) {

@@ -30,7 +30,7 @@ fn one_member_restarts_while_another_loses_its_disk() {
             fleet.kill(1);
             fleet.erase(2);
         });
-        assert!(excuses.contains(&Excuse::NeedsForce), "{excuses:?}");
+        assert!(excuses.contains(&Excuse::OnlyCopyAbsent), "{excuses:?}");
     }
 }
 

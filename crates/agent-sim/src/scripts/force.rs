@@ -38,13 +38,14 @@ fn power_cut_follows_force() {
 #[test]
 fn former_member_observes_during_force() {
     let setup = Setup { has_records: false, latency: millis(60), ..Setup::of(8) };
-    needs_force(setup, |Trial { fleet, .. }| {
+    let excuses = under_load(setup, |Trial { fleet, .. }| {
         for at in 0..6 {
             fleet.kill(at);
             fleet.wait(secs(1));
         }
         fleet.erase(6);
     });
+    assert!(excuses.contains(&Excuse::ViewOfTwo), "{excuses:?}");
 }
 
 #[test]

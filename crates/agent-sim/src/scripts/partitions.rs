@@ -43,7 +43,9 @@ fn waiting_observer_leaves_a_member_of_the_minority() {
         fleet.wait(secs(1));
 
         // The observer still reaches all members, so its call stays open.
-        others.into_iter().for_each(|other| fleet.cut_link(used, other));
+        for other in others {
+            fleet.cut_link(used, other);
+        }
         holder.process.terminate();
         assert!(fleet.run_until(secs(60), |_| !waiter.is_running()));
         fleet.join(waiter);

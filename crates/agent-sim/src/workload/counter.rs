@@ -115,6 +115,7 @@ fn index_in(value: Option<Value>) -> Option<usize> {
 
 mod tests {
     use super::*;
+    use crate::fleet::{Fleet, Setup};
 
     const SET: bool = false;
     const REMOVAL: bool = true;
@@ -142,6 +143,26 @@ mod tests {
         {
             get_after(&changes, confirmed, value).expect_violation("although 1 is confirmed");
         }
+    }
+
+    #[test]
+    fn old_value_without_a_warning_fails() {
+        let setup = Setup::of(1);
+        let mut fleet = Fleet::new(setup, Dice::new(0));
+        fleet.start_all(&[0]);
+        fleet.call(0, async |client| client.set(TOPIC, "0").await.unwrap());
+
+        let counter = Counter::new(Rc::clone(&fleet.judge), false);
+        for _ in 0..2 {
+            let index = counter.begin(SET);
+            counter.writes.borrow_mut()[index].answer = Answer::Confirmed(trace::now());
+        }
+        fleet.wait(TIME_TO_NOTICE);
+
+        fleet.run(0, async move {
+            counter.peek(&mut User::connect("n0".into(), setup, Dice::new(0)).await).await;
+        });
+        fleet.judge.expect_violation("get without a warning returns the counter Some(0)");
     }
 
     #[test]

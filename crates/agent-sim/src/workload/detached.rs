@@ -84,7 +84,7 @@ mod tests {
         grant("second");
         detached.judge.expect_excuses(&[]);
 
-        trace::advance(TTL - secs(1));
+        trace::advance(secs(59));
         grant("third");
         detached.judge.expect_violation("the detached lock second has ended early");
     }

@@ -40,8 +40,10 @@ pub(super) struct Gossip {
 }
 
 struct Subscription {
-    /// It has to get the writes after this time: its start, or its last notice of missed messages.
-    complete_since: Duration,
+    /// It has to get the writes after this time.
+    start: Duration,
+    /// The time of its last notice of missed messages, for each origin.
+    missed: BTreeMap<String, Duration>,
     /// The copy that it has got of each topic. The time of its publication identifies a copy.
     seen: BTreeMap<String, SystemTime>,
 }
@@ -133,16 +135,16 @@ impl Gossip {
     /// Subscribes, until the stream fails.
     pub(super) async fn follow(&self, user: &User) -> Result<(), Error> {
         let mut stream = user.client.subscribe(&self.pattern()).await?;
-        let subscription = Subscription { complete_since: trace::now(), seen: BTreeMap::new() };
+        let subscription =
+            Subscription { start: trace::now(), missed: BTreeMap::new(), seen: BTreeMap::new() };
         let subscription = Rc::new(RefCell::new(subscription));
         self.subscriptions.borrow_mut().insert(user.machine.clone(), Rc::downgrade(&subscription));
 
         while let Some(event) = stream.next().await? {
-            let Subscription { complete_since, seen } = &mut *subscription.borrow_mut();
+            let Subscription { missed, seen, .. } = &mut *subscription.borrow_mut();
             match event {
                 Event::Missed(text) => {
-                    self.check_missed(&text);
-                    *complete_since = trace::now();
+                    missed.extend(self.check_missed(&text).map(|origin| (origin, trace::now())));
                 }
                 // The group has lost the value, which the audit judges.
                 Event::Message(message) if message.removed => _ = seen.remove(&message.topic),
@@ -157,11 +159,13 @@ impl Gossip {
         Ok(())
     }
 
-    /// Checks that the agent which a notice names can have taken messages with it.
-    fn check_missed(&self, notice: &str) {
+    /// Checks that the agent which a notice names can have taken messages with it, and returns it if so.
+    fn check_missed(&self, notice: &str) -> Option<String> {
         let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
-        let is_named = ended.iter().any(|it| notice.contains(&format!("published by {it} ")));
-        self.judge.fail_unless(is_named.then_some(Excuse::OnlyCopyLost), notice);
+        let origin = ended.into_iter().find(|it| notice.contains(&format!("published by {it} ")));
+
+        self.judge.fail_unless(origin.is_some().then_some(Excuse::OnlyCopyLost), notice);
+        origin
     }
 
     /// Checks a copy of a write, whose subscriber may have got an earlier one.
@@ -219,9 +223,11 @@ impl Gossip {
 
     fn is_unseen(&self, index: usize, user: &User) -> bool {
         self.subscription(user).is_some_and(|subscription| {
-            let Subscription { complete_since, seen } = &*subscription.borrow();
-            self.writes.borrow()[index].began > *complete_since
-                && !seen.contains_key(&self.topic(index))
+            let Subscription { start, missed, seen } = &*subscription.borrow();
+            let write = &self.writes.borrow()[index];
+
+            let complete_since = missed.get(&write.origin).unwrap_or(start);
+            write.began > *complete_since && !seen.contains_key(&self.topic(index))
         })
     }
 
@@ -293,18 +299,27 @@ impl Gossip {
             Some(Excuse::MessagesNotOnDisk)
         } else if is_warned {
             Some(Excuse::WarnedAtStop)
-        } else if has(Fact::Crashed) {
+        } else if self.has_crash_from_stop_on(write) {
             Some(Excuse::OnlyCopyLost)
         } else {
             self.judge.if_disks_lost(write.began)
         }
     }
 
+    /// Whether the origin of a write has crashed, or another agent since the origin has begun to stop.
+    fn has_crash_from_stop_on(&self, write: &Write) -> bool {
+        let ends = [Fact::AskedToStop, Fact::AskedToLeave, Fact::Stopped, Fact::Crashed];
+        let entries = self.judge.round().into_iter();
+        entries
+            .skip_while(|entry| entry.machine != write.origin || !ends.contains(&entry.fact))
+            .any(|entry| entry.fact == Fact::Crashed && entry.time + CLIENT_DELAY >= write.began)
+    }
+
     /// An agent that catches up tells new messages from earlier ones by their age, which other machines have measured.
     /// The rates of their clocks differ by up to a fifth, so the error is at most that share of the time until the audit.
     fn excuse_start(&self, index: usize, user: &User, audit: Duration) -> Option<Excuse> {
         let write = &self.writes.borrow()[index];
-        let start = self.subscription(user)?.borrow().complete_since;
+        let start = self.subscription(user)?.borrow().start;
 
         let is_stored = write.readers.get(&user.machine).is_some_and(|read| *read > audit);
         let is_early = (start..start + audit.saturating_sub(start) / 5).contains(&write.began);

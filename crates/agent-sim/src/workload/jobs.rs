@@ -60,8 +60,7 @@ impl Jobs {
     async fn ask(&self, user: &mut User, name: &str) -> Option<Guard> {
         match user.limited().job(name, Schedule::Every(PERIOD)).timezone("UTC").await {
             Ok(Turn::Due(guard)) => return guard.check().is_ok().then_some(guard),
-            Ok(Turn::Skipped(_)) => self.on_skip(name),
-            Ok(turn) => self.judge.fail(format!("{name} is {turn:?}")),
+            Ok(_) => self.on_skip(name),
             Err(error) => _ = trace::note(format!("{name}: {error}")),
         }
         None

@@ -231,7 +231,7 @@ impl Order {
                 }
                 Event::Gap(positions) => positions,
                 Event::Reset => {
-                    self.judge.fail_unless(self.judge.if_forgotten(), "the order starts again");
+                    self.on_reset();
                     next = 1;
                     continue;
                 }
@@ -242,6 +242,10 @@ impl Order {
             next = positions.end() + 1;
         }
         Ok(read)
+    }
+
+    fn on_reset(&self) {
+        self.judge.fail_unless(self.judge.if_forgotten(), "the order starts again");
     }
 
     fn check_sequence(&self, machine: &str, expected: u64, position: u64) {
@@ -295,8 +299,9 @@ impl Order {
         {
             return None;
         }
-        let is_forced = self.judge.has(Fact::Forced).then_some(Excuse::OnlyCopyAbsent);
-        self.judge.if_disks_lost(message.sent.max(self.judge.round_began())).or(is_forced)
+        let since = message.sent.max(self.judge.round_began());
+        let is_forced = self.judge.has_since(since, Fact::Forced);
+        self.judge.if_disks_lost(since).or(is_forced.then_some(Excuse::OnlyCopyAbsent))
     }
 
     fn has_loss_since(&self, time: Duration) -> bool {

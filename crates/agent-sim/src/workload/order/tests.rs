@@ -99,3 +99,25 @@ fn audit_fails_without_a_confirmed_message() {
     });
     fleet.judge.expect_violation("the confirmed message 0 at None is gone");
 }
+
+#[test]
+fn audit_fails_if_the_order_ends_early() {
+    let setup = Setup::of(1);
+    let mut fleet = Fleet::new(setup, Dice::new(0));
+    fleet.start_all(&[0]);
+
+    let order = Order::new(Rc::clone(&fleet.judge), setup);
+    order.note_answer(order.begin(false), Answer::Confirmed(trace::now()));
+    order.check_position(0, 1);
+    fleet.run(0, async move {
+        order.audit(&User::connect("n0".into(), setup, Dice::new(0)).await).await;
+    });
+    fleet.judge.expect_violation("cannot read up to position Some(1)");
+}
+
+#[test]
+fn order_that_starts_again_fails() {
+    let order = order(Storage::DataDir);
+    order.on_reset();
+    order.judge.expect_violation("the order starts again");
+}

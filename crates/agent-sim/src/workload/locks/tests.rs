@@ -1,0 +1,114 @@
+//! Each check fails on a history that breaks its promise.
+
+use super::*;
+use crate::judge::Impairment;
+
+fn locks() -> Locks {
+    Locks::new(Judge::of_three(), Setup::of(3))
+}
+
+#[test]
+fn writer_beside_a_reader_fails() {
+    let locks = locks();
+    let _readers = [1, 2].map(|fence| locks.on_grant("n0", READER, fence, None));
+    locks.judge.expect_excuses(&[]);
+
+    locks.on_grant("n1", WRITER, 3, None);
+    locks.judge.expect_violation("n0 still holds the lock file");
+}
+
+#[test]
+fn permit_that_is_taken_or_does_not_exist_fails() {
+    let locks = locks();
+    let _holder = locks.on_grant("n0", WORKER, 1, Some(0));
+
+    locks.on_grant("n1", WORKER, 2, Some(0));
+    locks.judge.expect_violation("n0 still holds the lock pool");
+    locks.on_grant("n1", WORKER, 3, Some(2));
+    locks.judge.expect_violation("has no permit");
+}
+
+#[test]
+fn token_that_does_not_grow_fails() {
+    let locks = locks();
+    locks.on_grant("n0", READER, 7, None);
+    locks.on_grant("n1", WRITER, 7, None);
+    locks.judge.expect_violation("the token 7 of the lock file follows 7");
+}
+
+#[test]
+fn loss_fails_until_the_agent_was_away_for_long() {
+    for (request, enough) in [(WRITER, secs(5)), (SERVICE, secs(20))] {
+        let locks = locks();
+        let holder = locks.on_grant("n0", request, 1, None);
+        trace::advance(secs(1));
+        locks.judge.record("n0", Fact::Crashed);
+
+        trace::advance(enough / 2);
+        locks.on_loss(&holder, "lost");
+        locks.judge.expect_violation("lost");
+
+        trace::advance(enough / 2);
+        locks.on_loss(&holder, "lost");
+        locks.judge.expect_excuses(&[Excuse::HolderCutOff]);
+    }
+}
+
+#[test]
+fn failure_at_the_grant_excuses_only_the_holders_of_the_failed_member() {
+    let locks = locks();
+    let holders = [("n0", 1), ("n1", 2)].map(|(at, fence)| locks.on_grant(at, READER, fence, None));
+    locks.judge.record("n0", Fact::Crashed);
+
+    locks.on_loss(&holders[0], "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&holders[1], "lost");
+    locks.judge.expect_violation("lost");
+}
+
+/// Returns the judge of a loss on `n0`, after these facts before and after its grant.
+fn loss_after(before: &[(&str, Fact)], after: &[(&str, Fact)], has_key: bool) -> Rc<Judge> {
+    let locks = Locks::new(Judge::of_three(), Setup { has_key, ..Setup::of(3) });
+    let tell = |facts: &[(&str, Fact)]| {
+        for (machine, fact) in facts {
+            locks.judge.record(machine, *fact);
+        }
+    };
+
+    tell(before);
+    trace::advance(secs(20));
+    let holder = locks.on_grant("n0", WRITER, 1, None);
+    trace::advance(secs(1));
+
+    tell(after);
+    locks.on_loss(&holder, "lost");
+    locks.judge
+}
+
+#[test]
+fn leave_excuses_only_the_holders_of_that_agent() {
+    let leave = ("n0", Fact::AskedToLeave);
+    loss_after(&[], &[leave], true).expect_excuses(&[Excuse::AgentLeft]);
+    loss_after(&[leave, ("n0", Fact::Started)], &[], true).expect_violation("lost");
+}
+
+#[test]
+fn slow_disk_excuses_only_the_holders_that_began_on_it() {
+    let slow = ("n0", Fact::Impaired(Impairment::SlowDisk));
+    loss_after(&[slow], &[], true).expect_excuses(&[Excuse::HolderOnBadDisk]);
+    loss_after(&[], &[slow], true).expect_violation("lost");
+}
+
+#[test]
+fn removal_excuses_a_holder_only_without_a_key() {
+    let removal = [("n0", Fact::Removed)];
+    loss_after(&[], &removal, false).expect_excuses(&[Excuse::CannotObserve]);
+    loss_after(&[], &removal, true).expect_violation("lost");
+}
+
+#[test]
+fn second_failure_has_to_hit_another_machine() {
+    let crashes = |machines: [&'static str; 2]| machines.map(|it| (it, Fact::Crashed));
+    loss_after(&[], &crashes(["n1", "n2"]), true).expect_excuses(&[Excuse::SecondFailure]);
+    loss_after(&[], &crashes(["n0", "n1"]), true).expect_violation("lost");
+}
