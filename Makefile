@@ -78,13 +78,14 @@ check: fmt clippy test-units sim-short ## format, lints, step tests and a short 
 
 # The steps of `make test`. `.ci/steps` explains the three lists.
 FIRST = build-tests+python-if-possible
-WAITING = test-units test-basics+test-python-basics
-COMPUTING = sim-short sim-agents-short
+WAITING = test-units+sim-short test-basics+test-python-basics+sim-agents-short
+# At its low priority, this list would starve on a busy machine. So only CI uses it.
+COMPUTING =
 
 test:                                ## unit tests, each algorithm and both clients with real processes, and short simulations
 	@TEST_PROFILE=$(STEP_PROFILE) .ci/steps '$(TARGET_DIR)/steps' '$(FIRST)' '$(WAITING)' '$(COMPUTING)'
 
-# `cargo run` has already compiled much of the profile `dev`.
+# Without optimization, the tests compile in half the time, and `cargo run` has built many of their libraries.
 STEP_PROFILE = dev
 ci ci-full: STEP_PROFILE = test
 
@@ -95,7 +96,7 @@ ci: export SWEEP = 1500..3000
 ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) build-tests+lecture-if-possible \
   doc+deny+lint-python before+lint-browser
 ci ci-full: WAITING += test-docs test-processes+test-python test-dashboard+test-released-python test-lecture+test-bench demo fleet
-ci ci-full: COMPUTING += test-simulator test-agents sim platforms instructions
+ci ci-full: COMPUTING = test-simulator test-agents sim platforms instructions
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 

@@ -7,13 +7,14 @@ FILENAME == logs "/times" {
     next
 }
 
-# Rust. Several steps may run the same test, so its last result counts. Other output can come before that result.
+# Rust. Several steps may run the same test, and one failure counts. Other output can come before a result.
 /^ +(Running|Doc-tests) / { program = $NF }
 match($0, /^test .* \.\.\. /) {
     name = substr($0, 6, RLENGTH - 10)
     sub(/ - should panic$/, "", name)
     test = program SUBSEP name
 
+    if (test in result && result[test] == "failed") next
     if ($0 !~ / \.\.\. ignored/) result[test] = "passed"
     else if (!(test in result)) result[test] = match($0, / \.\.\. ignored, /) ? substr($0, RSTART + RLENGTH) : "marked as ignored"
 }
