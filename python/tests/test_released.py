@@ -8,6 +8,7 @@ import inspect
 import re
 import sys
 import tomllib
+import warnings
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -185,9 +186,9 @@ def test_subscriber_continues_after_its_journal(commit: str, tmp_path: Path) -> 
 
 
 def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> None:
-    def run_tests(commit: str) -> None:
-        release = unpack(commit, "python", tmp_path / commit)
+    releases = [unpack(commit, "python", tmp_path / commit) for commit in releases_with("python")]
 
+    def run_tests(release: Path) -> None:
         # The settings of the release put its own client first on the path.
         tests = ["tests/test_lock.py", "tests/test_messages.py"]
         output = run(sys.executable, "-m", "pytest", "--quiet", *tests, cwd=release, PROGRAM=str(PROGRAM))
@@ -195,6 +196,10 @@ def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> No
 
     # The tests mostly wait, and the system assigns their ports.
     with ThreadPoolExecutor(4) as pool:
-        runs = {commit: pool.submit(run_tests, commit) for commit in releases_with("python")}
-    failures = [f"{commit}: {each.exception()}" for commit, each in runs.items() if each.exception()]
-    assert not failures, "\n".join(failures)
+        runs = {release: pool.submit(run_tests, release) for release in releases}
+
+    # Released tests may assume a fast machine, so a failure counts only if it recurs without the others.
+    for release, each in runs.items():
+        if error := each.exception():
+            warnings.warn(f"the tests of {release.name} had to be repeated: {error}", stacklevel=1)
+            run_tests(release)

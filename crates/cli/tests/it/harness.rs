@@ -98,11 +98,16 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 /// that time, and a program that waits too long does so in every round.
 #[track_caller]
 pub(crate) fn best_round(what: &str, limit: Duration, mut round: impl FnMut() -> Duration) {
-    wait_until(&format!("{what} within {limit:?}"), || {
+    let mut is_in_time = || {
         let took = round();
         println!("{what}: {took:?}");
         took < limit
-    });
+    };
+
+    // One slow round must not use up the whole wait.
+    if !(0..2).any(|_| is_in_time()) {
+        wait_until(&format!("{what} within {limit:?}"), is_in_time);
+    }
 }
 
 #[track_caller]
