@@ -148,16 +148,18 @@ impl Judge {
         }
     }
 
-    /// Returns the excuse of a group that waits beside a majority.
-    pub(crate) fn excuse_standstill(&self, is_durable: bool) -> Option<Excuse> {
-        self.members.borrow().excuse_standstill(is_durable)
+    /// Returns the excuse of a machine that waits, although [`Self::with_majority`] has named it.
+    pub(crate) fn excuse_standstill(&self, machine: &str, is_durable: bool) -> Option<Excuse> {
+        let members = self.members.borrow();
+        members.excuse_left_behind(machine).or(members.excuse_standstill(is_durable))
     }
 
     /// Returns the excuse of a repaired group that waits for `force`.
     pub(crate) fn excuse_force(&self, is_durable: bool) -> Option<Excuse> {
-        match self.members.borrow().excuse_lost_data() {
+        let members = self.members.borrow();
+        match members.excuse_lost_data() {
             Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
-            excuse => excuse.or(self.excuse_standstill(is_durable)),
+            excuse => excuse.or(members.excuse_standstill(is_durable)),
         }
     }
 
@@ -168,6 +170,18 @@ impl Judge {
 
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {
         self.has(Fact::Forgotten).then_some(Excuse::GroupForgotten)
+    }
+
+    /// Whether an agent may have heard of the group before its last data was lost, and has kept its own since.
+    pub(crate) fn has_agent_from_before_the_loss(&self) -> bool {
+        let entries = self.entries.borrow();
+        let mut before =
+            entries.iter().enumerate().take_while(|(_, it)| it.fact != Fact::Forgotten);
+
+        before.any(|(index, start)| {
+            let is_loss = |it: &Entry| it.machine == start.machine && it.fact == Fact::LostData;
+            start.fact == Fact::Started && !entries[index..].iter().any(is_loss)
+        })
     }
 
     /// Returns the excuse for a second holder. An agent cannot tell an emptied data directory from that of a first start.
@@ -283,6 +297,19 @@ mod tests {
     }
 
     #[test]
+    fn first_of_two_members_may_leave_two_fit_machines_behind() {
+        let judge = Judge::of_three();
+        judge.view(2, &["n0", "n1"]);
+        judge.record_cut("n0", "n1");
+        judge.record_cut("n0", "n2");
+        assert_eq!(Vec::from_iter(judge.with_majority()), ["n1", "n2"]);
+
+        judge.view(3, &["n0"]);
+        let excuses = ["n0", "n1"].map(|it| judge.excuse_standstill(it, false));
+        assert_eq!(excuses, [None, Some(Excuse::ViewOfTwo)]);
+    }
+
+    #[test]
     fn majority_is_the_larger_side_of_a_partition() {
         let judge = Judge::of_three();
         let began = trace::now();
@@ -292,7 +319,7 @@ mod tests {
         trace::advance(secs(1));
         judge.record_cut("n0", "n2");
         assert_eq!(Vec::from_iter(judge.with_majority()), ["n1", "n2"]);
-        assert_eq!(judge.excuse_standstill(false), None);
+        assert_eq!(judge.excuse_standstill("n1", false), None);
 
         trace::advance(secs(2));
         judge.record_heal();

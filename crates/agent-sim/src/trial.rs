@@ -54,17 +54,17 @@ impl Trial {
         trace::note(format!("the group has to work on {names:?}"));
         let probes = self.spawn_on(&machines, Workload::await_progress);
         let have_ended = |_: &Fleet| !probes.iter().any(Program::is_running);
+        let excuse = |name: &str| judge.excuse_standstill(name, is_durable);
 
-        if !self.fleet.run_until(PATIENCE, have_ended)
-            && judge.excuse_standstill(is_durable).is_none()
-        {
+        let is_late = !self.fleet.run_until(PATIENCE, have_ended);
+        if is_late && names.iter().any(|name| excuse(name).is_none()) {
             self.fleet.run_until(PROGRESS_MAX, have_ended);
         }
         for (at, probe) in machines.into_iter().zip(probes) {
             judge.count("checked: majority during a fault");
             if probe.is_running() {
-                let text = format!("no progress on {} beside a majority", self.fleet.name(at));
-                judge.fail_unless(judge.excuse_standstill(is_durable), text);
+                let name = self.fleet.name(at);
+                judge.fail_unless(excuse(name), format!("no progress on {name} beside a majority"));
             }
         }
     }
@@ -128,9 +128,11 @@ impl Trial {
         false
     }
 
-    /// Agents that have lost all data create a new group, unless each of them was told to join the others.
+    /// Agents that have lost all data create a new group, unless they only join each other, or one has heard of the old group.
     fn excuse_no_group(&self) -> Option<Excuse> {
-        self.fleet.judge.if_forgotten().filter(|_| self.fleet.setup.list == List::Addresses)
+        let Fleet { judge, setup, .. } = &self.fleet;
+        let may_wait = || setup.list == List::Addresses || judge.has_agent_from_before_the_loss();
+        judge.if_forgotten().filter(|_| may_wait())
     }
 
     /// Keeps all agents running until the programs end. Returns false if the patience of the operator ends first.

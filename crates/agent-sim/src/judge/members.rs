@@ -119,6 +119,12 @@ impl Members {
         (may_wait && has_too_few && majority != self.names).then_some(Excuse::OnlyCopyAbsent)
     }
 
+    /// Returns the excuse of a machine that waits because the first of two members has continued out of its reach.
+    pub(super) fn excuse_left_behind(&self, machine: &str) -> Option<Excuse> {
+        let is_left_behind = !self.before_two.is_empty() && !self.with_majority().contains(machine);
+        is_left_behind.then_some(Excuse::ViewOfTwo)
+    }
+
     /// If half of the members have lost their data, returns the excuse that fits the number of lost disks.
     pub(super) fn excuse_lost_data(&self) -> Option<Excuse> {
         if is_majority(&self.with_data, &self.names) {
