@@ -67,20 +67,24 @@ fn wait_published(node: &mut Process) {
     assert_eq!(status["said"], published(node));
 }
 
-/// Lets five nodes publish at least 1,000 rumors, and checks that each reaches each node once.
+/// Lets five nodes publish 1,000 rumors, and checks that each reaches each node once.
 fn spread_1000_rumors(graph: &[(&str, &str); 5], flags: &str) {
     let (dir, _) = Dir::listing(FIVE);
     let mut nodes = dir.start_nodes(FIVE, |name| line(graph, name, flags));
-    say_all(&mut nodes, "/generate 250");
-    wait_until("1000 rumors", || {
-        nodes.iter_mut().for_each(Process::drain);
-        nodes.iter().map(published).sum::<usize>() >= 1000
-    });
-    say_all(&mut nodes, "/stop");
+
+    // A generator would outrun a slow machine, so each burst waits for the one before it.
+    let burst = ["news"; 20].join("\n");
+    let mut total = 0;
+    while total < 1000 {
+        say_all(&mut nodes, &burst);
+        total += FIVE.len() * burst.lines().count();
+        for node in &mut nodes {
+            node.wait_count("rumor", total);
+        }
+    }
+
     nodes.iter_mut().for_each(wait_published);
-    let total = nodes.iter().map(published).sum();
     for (name, node) in FIVE.iter().zip(&mut nodes) {
-        node.wait_count("rumor", total);
         let received = received(name, node, "");
         assert_eq!(received.values().map(BTreeMap::len).sum::<usize>(), total);
         assert_eq!(received.len(), 5);
