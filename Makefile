@@ -96,7 +96,7 @@ ci: export SWEEP = 1500..3000
 ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) build-tests+lecture-if-possible \
   doc+deny+lint-python before+lint-browser
 ci ci-full: WAITING += test-docs test-processes+test-python test-dashboard+test-released-python test-lecture+test-bench demo fleet
-ci ci-full: COMPUTING = test-simulator test-agents sim platforms instructions
+ci ci-full: COMPUTING = test-simulator+instructions test-agents sim platforms
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
