@@ -1,4 +1,4 @@
-//! The view change protocol, with which the members agree on the next view (rules V1 to V12).
+//! The view change protocol, with which the members agree on the next view (rules V1 to V15, and W1 to W6).
 //!
 //! The end of view *k* is decided by one instance of Paxos (Lamport 2001) among the members of *k*.
 //! A proposer sends `Prepare`. Each member that promises is *wedged*: its lock and total order are
@@ -14,14 +14,16 @@
 //!
 //! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
-//!    above the next. `outside` has the steps of a node that is not a member, and `disks` those about slow disks.
-//! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners`, `validity` and `invariants` have no
+//!    above the next. `outside` and `witness` have the steps of a node that is not a member, `disks` those about slow
+//!    disks, and `downgrade` those for earlier versions.
+//! 3. `next_view`, `paxos`, `connectivity`, `suspects`, `pace`, `joiners`, `validity` and `invariants` have no
 //!    effects.
 
 mod acceptor;
 mod attachment;
 mod connectivity;
 mod disks;
+mod downgrade;
 mod former;
 mod installing;
 mod invariants;
@@ -36,13 +38,16 @@ mod proposer;
 mod recovery;
 mod roles;
 mod state;
+mod suspects;
 #[cfg(test)]
 pub(crate) mod tests;
 mod triggers;
 mod types;
 mod validity;
+mod witness;
 
 pub(crate) use attachment::Attachment;
+pub use downgrade::depends_on_witness;
 pub use state::ViewChange;
 pub use types::{
     Body, Claim, Command, Condition, Config, Event, ForceError, JoinRefusal, Message, Report,

@@ -166,6 +166,12 @@ impl Detector {
         self.state(id) != Some(State::Up) || self.heard(id).is_some_and(is_late)
     }
 
+    /// Whether the heartbeats of this node are so late that its peers may suspect it.
+    pub(crate) fn was_paused(&self, now: Time) -> bool {
+        let Config { heartbeat, suspect_min } = self.config;
+        now > self.due && now.since(self.due) > suspect_min.saturating_sub(heartbeat).max(heartbeat)
+    }
+
     /// The shortest recent round trip to a linked peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
         let peer = self.peers.get(&id).filter(|peer| peer.has_link)?;

@@ -27,6 +27,8 @@ pub mod branch;
 pub mod change;
 pub mod detector;
 pub mod disk;
+#[cfg(feature = "serde")]
+mod extended;
 pub mod gossip;
 pub mod holders;
 pub mod holds;

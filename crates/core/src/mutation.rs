@@ -116,7 +116,7 @@ mutations! {
     UpWithoutLink,
 }
 
-/// A rule about stops and restarts that can be left out. [`Mutation`] is released, and cannot grow.
+/// A rule about stops, restarts and the witness that can be left out. [`Mutation`] is released, and cannot grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum RestartMutation {
@@ -140,4 +140,18 @@ pub enum RestartMutation {
     ForgetsPosition,
     /// T12: after a loss, each member keeps only the messages that it has delivered itself.
     KeepsOwnOrder,
+    /// W1: the first member ends a view with a witness alone.
+    DecidesWithoutWitness,
+    /// W1: the first member renews its lease alone in a view with a witness.
+    LeaseWithoutPeer,
+    /// W2: a view of one forgets the absent members.
+    LastMemberForgets,
+    /// W3: a witness does not save its votes.
+    WitnessSavesNothing,
+    /// W3: a node with a new disk votes in place of the witness.
+    NewDiskWitnesses,
+    /// W4: a member continues alone, and admits the second voter later.
+    SecondVoterJoinsLater,
+    /// W5: the sends in a cut are answered although only one member has their messages.
+    AnswersCutAtOnce,
 }

@@ -3,7 +3,7 @@
 //! Each decided view has a [`Plan`], which spreads to all nodes. An observer that finds a free place in it draws lots,
 //! and the few winners ask to join. A member that the plan no longer needs retires, and keeps running as an observer.
 //!
-//! Safety does not depend on this module. To the protocols of the group, an observer is a node without links, a
+//! Safety depends on this module only for the name of the witness. To the protocols of the group, an observer is a node without links, a
 //! promotion is a join, and a retirement is a leave. `docs/internals/roles.md` specifies the rules.
 //!
 //! | part | job |
@@ -15,10 +15,12 @@
 //! | `spreading` | keeps the newest plan, and passes it on |
 //! | `fleet` | answers questions about all nodes from the member table of gossip |
 //! | `places` | admits joiners, and stores size and zones in the value of a view |
-//! | `leavers` | lists the members that are about to stop |
+//! | `leavers` | lists the members that are about to stop, or that never return |
+//! | `absent` | lists the former members whose places are empty, and names the witness |
 //! | `plan` | says who is missing or surplus in a view |
 //! | `storage` | marks an instance with its storage |
 
+mod absent;
 mod departure;
 mod fleet;
 mod leavers;
@@ -26,12 +28,15 @@ mod lottery;
 mod machine;
 mod places;
 mod plan;
+mod recorded;
 mod rest;
 mod spreading;
 mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use absent::Absent;
+pub(crate) use absent::after_absent;
 pub(crate) use departure::{Exit, Progress};
 pub use departure::{HAND_OVER_TIMEOUT, LEAVE_PATIENCE};
 pub(crate) use fleet::Fleet;
@@ -40,7 +45,7 @@ pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
 pub use storage::{Storage, automatic, fixed, lacks_log, storage_of};
-pub(crate) use storage::{knows_roles, lacks_disk};
+pub(crate) use storage::{can_witness, knows_roles, knows_witnesses, lacks_disk};
 
 use crate::id::{InstanceId, Name};
 use alloc::{sync::Arc, vec::Vec};
@@ -66,6 +71,8 @@ pub enum Message {
     },
     /// The sender is a member, and its last sync has taken this long (V15).
     SlowDisk(Duration),
+    /// These members or absent members never return, so the group does not remember them (W2).
+    Retired(Vec<InstanceId>),
 }
 
 /// The timers of roles.
@@ -104,8 +111,11 @@ pub enum Command {
     AcceptsConnections(bool),
     /// The first listed node also waits for these nodes before it creates the group (R9).
     Expect(Vec<Name>),
-    /// This node will start again with its data, so it does not leave the group to nodes that store less (R11).
+    /// This node will start again with its data, so it does not leave the group to nodes that store less (R11), and the
+    /// group expects it back (W2). Without this command, a node that leaves retires itself.
     KeepStorage,
+    /// This [absent](Absent) member never returns. The members end their view to forget it, once they have a quorum.
+    Retire(Name),
 }
 
 /// An event of roles.

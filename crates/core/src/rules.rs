@@ -22,7 +22,9 @@ use crate::id::{InstanceId, mix64};
 /// * 9: members exchange their values on request. Every node follows the group of its plan.
 ///   A loss keeps the messages that a survivor has delivered. A fixed member says that it has no log.
 ///   A rumor can be a block of several messages. A record names only instances that the group may know.
-pub const CURRENT: u8 = 9;
+/// * 10: a view remembers its absent members, and one of them is the witness of a view of two.
+///   A member that was paused removes nobody at once. The links to the group decide which process keeps a name.
+pub const CURRENT: u8 = 10;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -75,6 +77,12 @@ pub const BLOCKS: u8 = 9;
 
 /// The first rules under which a record omits the instances that no view can list (V6).
 pub(crate) const KNOWN_INSTANCES: u8 = 9;
+
+/// The first rules under which a view remembers its absent members, and a view of two has a witness (W1 to W6).
+pub(crate) const WITNESSES: u8 = 10;
+
+/// The first rules under which the links to the group decide which of two processes keeps a name.
+pub(crate) const NAMES_BY_LINKS: u8 = 10;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

@@ -19,6 +19,7 @@ mod simulated;
 pub(crate) mod tests;
 mod types;
 mod values;
+mod witness;
 
 pub use progress::Progress;
 pub use recovery::LastView;
@@ -361,6 +362,13 @@ impl Protocol for Stack {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
+        if self.detector.machine.was_paused(cx.now())
+            && let Some(group) = &mut self.group
+            && group.change.machine.is_listed()
+        {
+            group.change.machine.note_pause(cx.now());
+        }
+
         match input {
             Input::Start(saved) => self.on_start(saved, cx),
             Input::Message { from, message } => self.on_message(from, message, cx),
@@ -542,6 +550,7 @@ impl Stack {
             group.on_beat(cx);
         }
         self.on_roles_beat(cx);
+        self.ask_for_witness(cx);
     }
 
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {

@@ -10,6 +10,7 @@ pub(crate) mod lock_name;
 mod members;
 pub(crate) mod order;
 pub(crate) mod positions;
+pub(crate) mod quorum;
 
 pub use members::{EPOCH_VIEWS, MEMBERS_MAX, Member, VIEWS_MAX, View, is_successor};
 
@@ -109,7 +110,7 @@ pub struct Record {
     /// The instances of this node that the group may know, the oldest first. A view may list
     /// any of them (V6).
     pub lives: Vec<InstanceId>,
-    /// The installed value.
+    /// The installed value. Its view lists the node, or has it as its witness (W3).
     pub installed: Value,
     /// The promised ballot for the end of this view. Smaller ones are ignored.
     pub promised: Option<Ballot>,

@@ -54,12 +54,16 @@ excuses! {
     Waived {
         /// A member missed the view without a leaver during the faults, and went on only when that machine returned.
         WaitForLeaver,
+        /// Two of three machines waited for the third, whose network failed while it had the only copy of a message.
+        OnlyCopyOnThird,
         /// A majority of the disks waited for the others, because a member has older rules.
         WaitBesideOldMember,
         /// A stop was like a crash, because a member has older rules: it found no successor, or did not keep the view.
         StopBesideOldMember,
         /// A newcomer raised the storage of the group above that of the other observers, so a place stayed free.
         StorageRose,
+        /// A hand-over lost a member with a slow application: it was removed as slow, or had not caught up in time.
+        SlowReader,
         /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
         SizeBesideOldMember,
         /// An incident had no holder that had to go on, because a member with older rules knows no holds.

@@ -98,6 +98,8 @@ pub(crate) struct Goals {
     pub(crate) newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
+    /// The witnesses of these views.
+    witnesses: BTreeMap<u64, Instance>,
     /// The last view that began with a loss, or 0.
     pub(crate) last_loss: u64,
     /// How often `force` was refused.
@@ -143,6 +145,11 @@ impl Goals {
     /// Whether a running node has not been told that all have heard its rumor.
     pub(crate) fn has_waiting_publisher(&self) -> bool {
         !self.followed.is_empty()
+    }
+
+    /// Returns the instance that a view names as its witness.
+    pub(crate) fn witness(&self, view: &View) -> Option<Instance> {
+        self.witnesses.get(&view.number).copied()
     }
 
     /// Returns the decided views from this number on.

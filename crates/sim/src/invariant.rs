@@ -50,6 +50,7 @@ pub(crate) mod testing;
 mod true_digests;
 mod true_reach;
 mod true_receipts;
+mod two_of_three;
 mod uniformity;
 mod view_synchrony;
 mod views;
@@ -378,6 +379,7 @@ macro_rules! table {
 
 table! {
     one_chain: one_chain::OneChain,
+    two_of_three: two_of_three::TwoOfThree,
     one_group: one_group::OneGroup,
     consent: consent::Consent,
     active_majority: active_majority::ActiveMajority,

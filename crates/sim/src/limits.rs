@@ -31,6 +31,11 @@ impl Meter {
         scenario: &Scenario,
         step: &Step<'_, P>,
     ) -> Result<(), Violation> {
+        // A crash cuts off the last events of its step, which may begin a view.
+        if step.ended.is_some() {
+            return Ok(());
+        }
+
         let (node, time, machine) = (step.node, step.time, step.machine.node());
         if step.events().any(|event| matches!(event, stack::Event::View { .. })) {
             let unread = machine.order().map_or(0, |order| order.status().unread_bytes);

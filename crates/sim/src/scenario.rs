@@ -17,7 +17,7 @@ mod workload;
 pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
-pub(crate) use fleet::{Fleet, Incident, Intervention, Machine, Shutdown, Stop, Targets};
+pub(crate) use fleet::{Absence, Fleet, Incident, Intervention, Machine, Shutdown, Stop, Targets};
 pub use holds::HoldTask;
 pub(crate) use holds::{Habit, HoldAction, Usage};
 pub use instances::set_instance;

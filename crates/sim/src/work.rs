@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 
 /// The first ticket of repeated lock requests. A separate range leaves all other tickets unchanged.
 const RELOCK_TICKETS: u64 = 1 << 32;
+/// The slowest applications need this time to read a message.
+pub(crate) const SLOW_READ: Duration = Duration::from_millis(100);
 
 /// A task of an application.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +109,10 @@ impl Application {
     /// Creates the application of the node called `name`.
     pub(crate) fn new(name: &str, plan: Plan) -> Self {
         Self { name: name.into(), plan, ..Self::default() }
+    }
+
+    pub(crate) fn reads_slowly(&self) -> bool {
+        self.plan.read >= SLOW_READ
     }
 
     /// Returns the work that begins with the start of an instance.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! `adapter.rs` defines the states, the steps, and the limits of the exploration. The groups are in
-//! `lock.rs`, `holds.rs`, `bootstrap.rs`, `order.rs`, `force.rs` and `views.rs`. `mutations.rs` leaves out rules, and
+//! `lock.rs`, `holds.rs`, `bootstrap.rs`, `order.rs`, `force.rs`, `views.rs` and `witness.rs`. `mutations.rs` leaves out rules, and
 //! prints the shortest path to a violation. Each exploration prints one line:
 //!
 //! * *states*: the number of different states; the invariants hold in all of them;
@@ -35,3 +35,4 @@ mod restart;
 mod shared;
 mod stray;
 mod views;
+mod witness;

@@ -99,7 +99,8 @@ impl MemberState {
         let report = Box::new(report.clone());
 
         if usize::from(ballot.by) == self.me {
-            self.prepare(Proposer::new(ballot, Promise { accepted, report }), node, cx);
+            let proposer = Proposer::new(ballot, Promise { accepted, report }, self.quorum());
+            self.prepare(proposer, node, cx);
         } else {
             self.send(ballot.by.into(), Body::Promise { ballot, accepted, report }, cx);
         }

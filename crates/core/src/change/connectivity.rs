@@ -1,7 +1,11 @@
 //! Selects the members that can hear each other (V10). Safety does not depend on this file.
 
 use crate::view::positions::{all, contains, each, select};
-use crate::{id::NodeId, time::Time, view::View};
+use crate::{
+    id::NodeId,
+    time::Time,
+    view::{View, quorum::WITNESS},
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec,
@@ -41,7 +45,7 @@ pub(super) struct Connectivity {
     pub(super) beats_due: Option<Time>,
     /// The members that count as unreachable, although a later instance may be running (V7).
     absent: u64,
-    /// The members that have sent a beat in this heartbeat interval, and in the previous one.
+    /// The voters that have sent a beat in this heartbeat interval, and in the previous one.
     recent: [u64; 2],
 }
 
@@ -58,12 +62,18 @@ impl Connectivity {
         self.reported[from].replace(hears).is_none()
     }
 
+    /// Notes a beat of the witness, or that it can no longer be heard.
+    pub(super) fn set_witness(&mut self, is_heard: bool) {
+        self.recent = self.recent.map(|voters| voters & !(1 << WITNESS));
+        self.recent[0] |= u64::from(is_heard) << WITNESS;
+    }
+
     /// Begins the next heartbeat interval.
     pub(super) fn begin_interval(&mut self) {
         self.recent = [0, self.recent[0]];
     }
 
-    /// The members that have sent a beat in this heartbeat interval or the previous one.
+    /// The voters that have sent a beat in this heartbeat interval or the previous one.
     pub(super) fn recent(&self) -> u64 {
         self.recent[0] | self.recent[1]
     }
@@ -94,30 +104,40 @@ impl Connectivity {
     }
 
     /// Selects members of `keep` that can all hear each other. Repeatedly drops the member with the
-    /// most missing connections, and among equals the last one.
-    pub(super) fn fully_connected(&self, heard: u64, mut keep: u64) -> u64 {
+    /// most missing connections. Among equals, that is one of the `suspects`, or else the last one.
+    pub(super) fn fully_connected(&self, heard: u64, mut keep: u64, suspects: u64) -> u64 {
         let hears = self.heard_by_each(heard);
 
         loop {
-            let linked = |a: usize| select(keep & hears[a], |b| contains(hears[b], a));
-            let missing = |member: usize| (keep & !linked(member)).count_ones();
+            let missing = |member: usize| (keep & !linked(&hears, member)).count_ones();
+            let rank = |member: usize| (missing(member), contains(suspects, member), member);
 
-            match each(keep).map(|member| (missing(member), member)).max() {
-                Some((1.., worst)) => keep &= !(1 << worst),
+            match each(keep).map(rank).max() {
+                Some((1.., _, worst)) => keep &= !(1 << worst),
                 _ => return keep,
             }
         }
     }
 
+    /// Returns the ends of a link whose loss alone leaves a member out of `keep`, if there is one.
+    pub(super) fn broken_link(&self, heard: u64, keep: u64) -> Option<[usize; 2]> {
+        let hears = self.heard_by_each(heard);
+
+        each(all(hears.len()) & !keep).find_map(|dropped| {
+            let others = keep & !linked(&hears, dropped);
+            others.is_power_of_two().then(|| [others.trailing_zeros() as usize, dropped])
+        })
+    }
+
     /// For each position, the members that it can hear. A member without a beat hears all.
     fn heard_by_each(&self, heard: u64) -> Vec<u64> {
         let others = each(heard & !(1 << self.me));
-        let witnessed = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));
+        let vouched_for = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));
 
         let heard_by = |member: usize| {
             if member == self.me {
                 heard
-            } else if contains(witnessed, member) {
+            } else if contains(vouched_for, member) {
                 self.reported[member].unwrap_or(u64::MAX) | 1 << member
             } else {
                 // Nobody has a recent beat of this member, so its reported connections do not count.
@@ -126,4 +146,9 @@ impl Connectivity {
         };
         (0..self.reported.len()).map(heard_by).collect()
     }
+}
+
+/// The members that hear this one, and that it hears. `hears` has the members that each position can hear.
+fn linked(hears: &[u64], member: usize) -> u64 {
+    select(all(hears.len()) & hears[member], |other| contains(hears[other], member))
 }

@@ -4,11 +4,13 @@ use super::{
     next_view::NextView,
     recovery::{POSITIONS_SKIPPED, first_view_after},
     state::{Cx, MemberState, Role, ViewChange},
+    suspects::Suspects,
     types::ForceError,
 };
 use crate::{
     holds,
     mutation::RestartMutation,
+    roles::Absent,
     view::{EPOCH_VIEWS, Member, Recovery, Value},
 };
 use alloc::{vec, vec::Vec};
@@ -23,10 +25,14 @@ impl ViewChange {
         }
     }
 
-    /// Returns the number of this node's last view as a member, or 0.
+    /// Returns the number of this node's last view as a member, or 0. A witness that has voted knows only that it was the
+    /// last node to leave, so it names the view before the witnessed one.
     pub(crate) fn stored_view(&self) -> u64 {
         let saved = self.node.saved.as_ref().filter(|_| self.newest_value().is_some());
-        saved.map_or(0, |record| record.installed.view.number)
+        let Some(view) = saved.map(|record| &record.installed.view) else { return 0 };
+
+        let is_listed = view.position(self.node.id).is_some();
+        if is_listed { view.number } else { view.number.saturating_sub(1) }
     }
 
     pub(crate) fn is_former_member(&self) -> bool {
@@ -62,6 +68,7 @@ impl ViewChange {
             installed: newest,
             me: 0,
             reports: vec![None; newest.view.len()],
+            witness: None,
             keep: 0,
             leavers: 0,
             joiners: Vec::new(),
@@ -69,6 +76,9 @@ impl ViewChange {
                 .member()
                 .map_or_else(|| holds::stored_table(newest), |it| &it.attachment.table),
             places: &node.places,
+            absent: &Absent::default(),
+            suspects: Suspects::default(),
+            is_second_copy: false,
         };
         let me = Member {
             id: node.id,

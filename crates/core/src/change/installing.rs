@@ -57,7 +57,8 @@ impl ViewChange {
             Role::Member(member) if is_next => member.learn(from, value, cx),
             Role::Member(_) => self.node.ignored.add(),
             Role::Outside(_) if is_listed => self.install(value, cx),
-            Role::Outside(_) | Role::None => {}
+            Role::Outside(outside) => outside.follow_as_witness(value, &self.node, cx),
+            Role::None => {}
         }
     }
 
@@ -211,14 +212,27 @@ impl ViewChange {
         self.restore(Record { ceiling, ..record }, cx);
     }
 
+    /// Continues with the record of a witness. Its node is no member of that view, and never returns to an earlier one (W3).
+    fn restore_witness(&mut self, record: Record, cx: &mut Cx<'_>) {
+        let decided = Some(record.installed.clone().into());
+        self.role = Role::Outside(Outside { decided, is_released: true, ..Outside::default() });
+
+        self.node.group_id = record.cluster;
+        self.node.saved = Some(record.into());
+        cx.emit(Event::Out { left: false, slow: false });
+    }
+
     /// Restores the membership of an earlier instance without its memory (V6).
     pub(super) fn restore(&mut self, record: Record, cx: &mut Cx<'_>) {
         let node = &mut self.node;
+        let Some(me) = record.installed.view.position(node.id) else {
+            return self.restore_witness(record, cx);
+        };
+
         let value = record.installed;
         if value.lineage.is_some() {
             node.forced = Some(value.clone().into());
         }
-        let Some(me) = value.view.position(node.id) else { return };
         node.group_id = record.cluster;
 
         let mut member = MemberState::new(value.clone(), me, node, cx.now());
@@ -291,6 +305,7 @@ impl ViewChange {
         cx.cancel_timer(Timer::Patience);
         cx.cancel_timer(Timer::Repeat);
         self.node.repeating = false;
+        self.node.close_promise(value, cx);
 
         let member = self.member();
         let slow = member.is_some_and(|member| member.is_too_slow(&self.node));
@@ -305,6 +320,7 @@ impl ViewChange {
         if self.node.leaves() {
             outside.leave(&mut self.node, cx);
         }
+        outside.greet_members(&self.node, cx);
         self.role = Role::Outside(outside);
     }
 

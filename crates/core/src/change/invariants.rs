@@ -113,7 +113,7 @@ impl MemberState {
 
         let promised = proposer.promised();
         assert!(contains(promised, self.me), "a proposer counts its own promise");
-        assert_eq!(promised & !self.all(), 0, "only members promise");
+        assert_eq!(promised & !self.all() & !self.witness_set(), 0, "only voters promise");
 
         match proposer.phase {
             Phase::Collecting => {}
@@ -124,7 +124,7 @@ impl MemberState {
             }
             Phase::Proposing { accepted, .. } => {
                 assert_eq!(self.paxos.accepted_ballot(), ballot, "a proposer accepts first");
-                assert!(!self.view().is_quorum(accepted), "a quorum ends the ballot");
+                assert!(!self.quorum().is_reached(accepted), "a quorum ends the ballot");
             }
         }
     }

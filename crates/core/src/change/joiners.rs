@@ -22,6 +22,13 @@ pub(super) struct Joiner {
     pub(super) last: Time,
 }
 
+impl Joiner {
+    /// A voter that joins with the view that it has voted for, whether or not it has asked (W4).
+    pub(super) fn voter(name: Name, instance: InstanceId) -> Self {
+        Self { name, instance, next: None, hears: Vec::new(), first: Time::ZERO, last: Time::ZERO }
+    }
+}
+
 /// The joiners that one member knows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Joiners {

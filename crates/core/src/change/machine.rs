@@ -10,7 +10,9 @@ use super::{
 use crate::{
     id::{Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
-    view::{Ballot, Record, Value, View, positions::each},
+    roles::knows_witnesses,
+    time::Time,
+    view::{Ballot, Record, Value, View, positions::each, quorum::WITNESS},
 };
 use alloc::vec::Vec;
 
@@ -84,8 +86,12 @@ impl ViewChange {
             (Body::Decided { value }, _) => self.on_decided(peer, *value, cx),
             (Body::JoinRefused { reason }, _) => self.on_join_refused(reason, cx),
             (body, Some(member)) => member.on_message(peer, view, body, &mut self.node, cx),
-            (Body::Beat { .. }, None) => self.on_beat_outside(peer, view, cx),
-            (_, None) => {} // The other messages are for members.
+            (body, None) => {
+                if matches!(body, Body::Beat { .. }) {
+                    self.on_beat_outside(peer, view, cx);
+                }
+                self.answer_as_witness(peer, view, body, cx);
+            }
         }
     }
 
@@ -135,8 +141,8 @@ impl ViewChange {
 
         match &mut self.role {
             Role::Member(member) => {
-                if member.mute {
-                    // The answer tells whether the group has moved on (V6).
+                if member.mute || member.witness() == Some(peer) {
+                    // The answer tells whether the group has moved on (V6), or that the witness votes.
                     cx.send(peer, member.beat(&self.node));
                 }
                 member.on_links_changed(&mut self.node, cx);
@@ -160,6 +166,9 @@ impl ViewChange {
         if let Role::Member(member) = &mut self.role {
             // The group would wait for a joiner that has left. A running one repeats its request.
             member.joiners.asking.remove(&peer);
+            if member.witness() == Some(peer) {
+                member.connectivity.set_witness(false);
+            }
             member.on_links_changed(&mut self.node, cx);
         }
     }
@@ -193,6 +202,8 @@ impl ViewChange {
     }
 
     fn on_beat_due(&mut self, cx: &mut Cx<'_>) {
+        self.node.waking_until.take_if(|until| *until <= cx.now());
+
         match &mut self.role {
             Role::Member(member) => member.on_beat_due(&mut self.node, cx),
             Role::Outside(outside) => outside.notified.clear(),
@@ -221,6 +232,33 @@ impl ViewChange {
     /// Notes whether another branch works in place of this one.
     pub(crate) fn note_replaced(&mut self, replaced: bool) {
         self.node.replaced = replaced;
+    }
+
+    /// Notes that this node has stood still for so long that its peers may suspect it (V10).
+    pub(crate) fn note_pause(&mut self, now: Time) {
+        if knows_witnesses(self.node.config.life) {
+            self.node.waking_until = Some(now + self.node.config.patience);
+        }
+    }
+
+    /// Whether the installed view has a witness.
+    pub(crate) fn has_witness(&self) -> bool {
+        self.member().is_some_and(|member| member.absent.has_witness)
+    }
+
+    /// Whether the view can have a witness as soon as this member has all data of the first one (W2).
+    pub(crate) fn awaits_second_copy(&self) -> bool {
+        let second = self.member().filter(|it| it.me == 1 && !it.absent.has_witness);
+        second.is_some_and(|it| it.absent.candidate(it.view()).is_some())
+    }
+
+    /// Ends the view, so that the next one has a witness. This member has all data of the first one.
+    pub(crate) fn ask_for_witness(&mut self, cx: &mut Cx<'_>) {
+        self.in_view(|member, node| {
+            member.is_second_copy = true;
+            member.on_renew(0, node, cx);
+        });
+        self.install_successor(cx);
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -262,6 +300,11 @@ impl ViewChange {
             let hears_all = member.heard(&self.node) == member.all();
             self.node.quorum && hears_all && !member.mute && !member.is_wedged()
         })
+    }
+
+    /// Whether a majority of the members has caught up. Until then, only this one may have the messages of the last cut (W5).
+    pub(crate) fn has_majority_caught_up(&self) -> bool {
+        self.member().is_some_and(|it| it.caught_up().count_ones() as usize >= it.view().majority())
     }
 
     /// The id of the group, or 0 before there is one.
@@ -356,13 +399,19 @@ impl MemberState {
 
         let from = self.peer_position(peer);
         let is_owner = |ballot: Ballot| from == Some(ballot.by.into());
-        match (body, from) {
+        let is_witness = self.witness() == Some(peer);
+
+        match (body, from.or(is_witness.then_some(WITNESS))) {
             (Body::Join { name, life: instance, next, hears, .. }, _) if name.id() == peer => {
                 let joiner =
                     Joiner { name, instance, next, hears, first: cx.now(), last: cx.now() };
                 self.on_join(joiner, node, cx);
             }
             _ if view != self.view().number => self.on_view_mismatch(peer, view, node, cx),
+            (Body::Beat { .. }, _) if is_witness => {
+                self.connectivity.set_witness(true);
+                self.check_view(node, cx);
+            }
             (Body::Beat { hears, joiners, wedged, pace }, Some(from)) => {
                 self.paces.reported[from] = pace;
                 self.joiners.heard_by[from] = joiners;
@@ -380,9 +429,11 @@ impl MemberState {
                 self.on_accept(ballot, *value, node, cx);
             }
             (Body::Accepted { ballot }, Some(from)) => self.on_accepted(from, ballot, node, cx),
-            (Body::Leave, Some(from)) => self.on_leave(from, node, cx),
+            (Body::Leave, Some(from)) if !is_witness => self.on_leave(from, node, cx),
             // No correct member sends these.
-            (Body::Prepare { .. } | Body::Accept { .. }, _) | (_, None) => node.ignored.add(),
+            (Body::Prepare { .. } | Body::Accept { .. } | Body::Leave, _) | (_, None) => {
+                node.ignored.add();
+            }
             (Body::Ask | Body::Claim(_) | Body::Join { .. }, _) => {}
             // The caller handles these in every role.
             (Body::Decided { .. } | Body::JoinRefused { .. }, _) => {}

@@ -8,18 +8,21 @@ use super::{
     pace::Paces,
     paxos::{Paxos, Proposer},
     state::{Cx, Ending, Local, MemberState},
+    suspects::Suspects,
     types::{Body, Event, Message},
 };
 use crate::{
     id::NodeId,
-    mutation::Mutation,
+    mutation::{Mutation, RestartMutation},
+    roles::knows_witnesses,
     time::Time,
     view::{
         MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View,
-        positions::{all, contains, each},
+        positions::{all, contains, each, select},
+        quorum::{Quorum, WITNESS},
     },
 };
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
 /// How long members wait for a newcomer to catch up, as a multiple of the patience (V4).
 const CATCH_UP_WAIT: u32 = 16;
@@ -31,11 +34,15 @@ impl MemberState {
         let patience = node.config.patience;
         let peers = view.peers(node.id);
         node.links.expect(&peers, now + patience);
+        let suspects = knows_witnesses(node.config.life).then(|| Suspects::of(&installed));
 
         Self {
             group_id: node.group_id,
             me,
             peers,
+            absent: node.places.absent(&installed),
+            suspects: suspects.unwrap_or_default(),
+            is_second_copy: false,
             mute: false,
             ceiling: installed.order.position + POSITIONS_AHEAD,
             silent: installed.order.position == 0,
@@ -61,8 +68,49 @@ impl MemberState {
         all(self.view().len())
     }
 
+    /// The member or the witness at a position.
     pub(super) fn id(&self, position: usize) -> NodeId {
-        self.view().members[position].id
+        match self.witness() {
+            Some(witness) if position == WITNESS => witness,
+            _ => self.view().members[position].id,
+        }
+    }
+
+    pub(super) fn witness(&self) -> Option<NodeId> {
+        self.absent.witness().map(|witness| witness.name.id())
+    }
+
+    pub(super) fn quorum(&self) -> Quorum {
+        Quorum::new(self.view().len(), self.absent.has_witness)
+    }
+
+    /// The set with the witness, or the empty one if the view has none.
+    pub(super) fn witness_set(&self) -> u64 {
+        u64::from(self.absent.has_witness) << WITNESS
+    }
+
+    /// The set with the witness, if it has answered recently. A link is not enough: a node with a new disk never votes.
+    pub(super) fn heard_witness(&self) -> u64 {
+        self.witness_set() & self.connectivity.recent()
+    }
+
+    /// The set with the witness, if the ballot of this member may need it. Otherwise it is spared the saves, which would
+    /// delay a witness that is about to join, and block one with a slow disk.
+    pub(super) fn asked_witness(&self, node: &Local) -> u64 {
+        let both_stay = self.keep(node) & !self.ending.leavers == self.all();
+        let is_overdue = self.paxos.proposer.as_ref().is_some_and(|proposer| proposer.is_overdue);
+
+        let is_needless = both_stay && !is_overdue && self.ending.failures == 0;
+        if is_needless { 0 } else { self.witness_set() }
+    }
+
+    /// The other voters that get the requests of this member's ballot.
+    pub(super) fn asked(&self, node: &Local) -> u64 {
+        (self.all() | self.asked_witness(node)) & !(1 << self.me)
+    }
+
+    pub(super) fn ids(&self, positions: u64) -> Arc<[NodeId]> {
+        each(positions).map(|position| self.id(position)).collect()
     }
 
     /// The position of another member.
@@ -82,16 +130,26 @@ impl MemberState {
 
     /// Whether every member has reported in this view that it has caught up (V4).
     pub(super) fn is_complete(&self) -> bool {
-        self.paces.behind() == 0 && !self.connectivity.reported.contains(&None)
+        self.caught_up() == self.all()
     }
 
-    /// Whether these members can decide the end of the view.
-    pub(super) fn decides(&self, members: u64, cx: &Cx<'_>) -> bool {
+    /// The members that have reported that.
+    pub(super) fn caught_up(&self) -> u64 {
+        select(self.all() & !self.paces.behind(), |p| self.connectivity.reported[p].is_some())
+    }
+
+    /// Whether these voters can decide the end of the view.
+    pub(super) fn decides(&self, voters: u64, cx: &Cx<'_>) -> bool {
         // Any two quorums must share a member (V1). If any half could decide, a partition of four
         // members would let A and B install one successor, and C and D another. Only one half
         // contains the first member, so that half may decide.
-        let is_half = 2 * members.count_ones() as usize >= self.view().len();
-        self.view().is_quorum(members) || (is_half && cx.has(Mutation::HalfDecides))
+        let is_half = 2 * voters.count_ones() as usize >= self.view().len();
+
+        // A witness ends that rule (W1). Otherwise A could decide alone, while B decides with the witness.
+        let wins_tie = self.view().is_quorum(voters & self.all());
+        self.quorum().is_reached(voters)
+            || (is_half && cx.has(Mutation::HalfDecides))
+            || (wins_tie && cx.omits(RestartMutation::DecidesWithoutWitness))
     }
 
     /// The reachable members, including this one.
@@ -115,13 +173,45 @@ impl MemberState {
     }
 
     pub(super) fn keep_without(&self, slow: u64, node: &Local) -> u64 {
-        let heard = self.heard(node);
-        let without_slow = self.connectivity.fully_connected(heard, self.all() & !slow);
+        // Suppose A stands still for five seconds. When it wakes, the beats in its queue say that B
+        // does not hear it. That has just ended, but A would remove the healthy B.
+        if node.waking_until.is_some() {
+            return self.all();
+        }
 
+        // If the two members miss each other, each of them asks the witness. The better connected one is quicker.
+        let heard = self.heard(node);
+        if self.absent.has_witness {
+            return self.connectivity.mutual(heard);
+        }
+
+        let without_slow = self.fully_connected(heard, self.all() & !slow);
         if slow == 0 || self.view().is_quorum(without_slow) {
             without_slow
         } else {
-            self.connectivity.fully_connected(heard, self.all())
+            self.fully_connected(heard, self.all())
+        }
+    }
+
+    /// Selects members that can all hear each other. The suspects go first, unless that costs the majority.
+    fn fully_connected(&self, heard: u64, among: u64) -> u64 {
+        let suspects = self.suspects.positions(self.view());
+        let keep = self.connectivity.fully_connected(heard, among, suspects);
+
+        if suspects == 0 || keep.count_ones() as usize >= self.view().majority() {
+            keep
+        } else {
+            self.connectivity.fully_connected(heard, among, 0)
+        }
+    }
+
+    /// Returns the suspects for a next view that keeps these members.
+    pub(super) fn next_suspects(&self, keep: u64, node: &Local) -> Suspects {
+        let broken = self.connectivity.broken_link(self.heard(node), keep);
+
+        match broken.filter(|_| knows_witnesses(node.config.life)) {
+            Some(ends) => self.suspects.after(ends.map(|position| self.id(position))),
+            None => self.suspects.clone(),
         }
     }
 
@@ -139,11 +229,15 @@ impl MemberState {
             installed: &self.installed,
             me: self.me,
             reports: proposer.reports(self.view()),
+            witness: None,
             keep: self.all(),
             leavers: 0,
             joiners: Vec::new(),
             holds: &self.attachment.table,
             places: &node.places,
+            absent: &self.absent,
+            suspects: Suspects::default(),
+            is_second_copy: self.is_second_copy,
         }
     }
 
@@ -197,14 +291,18 @@ impl MemberState {
         })
     }
 
-    /// Sends a beat to all members. Without a quorum, it also goes to all other reachable nodes:
+    /// Sends a beat to all voters. Without a quorum, it also goes to all other reachable nodes:
     /// the group may have continued with them (V10).
     pub(super) fn send_beats(&mut self, node: &Local, cx: &mut Cx<'_>) {
         self.connectivity.reported[self.me] = Some(self.heard(node));
         cx.send_many(&self.peers, self.beat(node));
+        if let Some(witness) = self.witness() {
+            cx.send(witness, self.beat(node));
+        }
 
         if !node.quorum || self.mute {
-            let others = node.links.trusted.iter().filter(|peer| !self.peers.contains(peer));
+            let votes = |peer: &NodeId| self.peers.contains(peer) || self.witness() == Some(*peer);
+            let others = node.links.trusted.iter().filter(|peer| !votes(peer));
             cx.send_many(&others.copied().collect(), self.beat(node));
         }
     }
@@ -222,16 +320,16 @@ impl MemberState {
             return;
         }
 
-        let is_member = self.view().position(from).is_some();
+        let votes = self.view().position(from).is_some() || self.witness() == Some(from);
         if view < self.view().number {
             cx.send(from, node.decided(&self.installed));
             // The peer will want to rejoin, unless it is leaving itself.
             if !node.last_leavers.contains(&from) {
                 node.await_return(from, cx.now());
             }
-        } else if is_member && view > self.view().number {
+        } else if votes && view > self.view().number {
             cx.send(from, self.message(Body::Ask));
-        } else if is_member && self.is_wedged() {
+        } else if votes && self.is_wedged() {
             cx.send(from, self.beat(node));
         }
     }

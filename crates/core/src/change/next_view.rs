@@ -1,16 +1,16 @@
-//! Computes the next view from the reports (V3 to V5), without side effects.
+//! Computes the next view from the reports (V3 to V5, W2, W4), without side effects.
 
-use super::{joiners::Joiner, state::Cx, types::Report};
+use super::{joiners::Joiner, state::Cx, suspects::Suspects, types::Report};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
     multicast::{Cut, lead_max},
     mutation::RestartMutation,
-    roles::{Places, lacks_log},
+    roles::{Absent, Places, Plan, can_witness, lacks_log},
     rules,
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
-    view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View},
+    view::{EPOCH_VIEWS, MEMBERS_MAX, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -49,6 +49,8 @@ pub(super) struct NextView<'a> {
     pub(super) me: usize,
     /// The reports for this ballot by position.
     pub(super) reports: Vec<Option<&'a Report>>,
+    /// The instance of the witness, if it has promised this ballot.
+    pub(super) witness: Option<InstanceId>,
     /// The members that can hear each other.
     pub(super) keep: u64,
     /// The members that want to leave.
@@ -58,15 +60,21 @@ pub(super) struct NextView<'a> {
     /// The holds with which the current view ends, in their stored form (L9).
     pub(super) holds: &'a [u8],
     pub(super) places: &'a Places,
+    /// The absent members of the current view.
+    pub(super) absent: &'a Absent,
+    /// The suspects for the next view.
+    pub(super) suspects: Suspects,
+    /// Whether the proposer is the second of two members, and has all data of the first.
+    pub(super) is_second_copy: bool,
 }
 
 impl NextView<'_> {
     /// Computes the next value, or `None` while too little is known (V5).
     pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
         let value = if self.has_enough_memory(0) {
-            self.value(self.view(&self.survivors()), cx)
+            self.value(self.view(&self.survivors(), cx), cx)
         } else if self.accepts_loss(cx) {
-            self.value_with_loss(self.view_after_loss(), cx)
+            self.value_with_loss(self.view_after_loss(cx), cx)
         } else {
             return None;
         };
@@ -77,7 +85,7 @@ impl NextView<'_> {
     /// The value of a recovery without a quorum: exactly the members that reported continue as
     /// another group (V9). What the others delivered is unknown, so this is a loss.
     pub(super) fn force(&self, recovery: Recovery, skipped_positions: u64, cx: &Cx<'_>) -> Value {
-        let mut value = self.value_with_loss(self.view_after_loss(), cx);
+        let mut value = self.value_with_loss(self.view_after_loss(cx), cx);
         value.order.position += skipped_positions;
         self.with_history(Value { lineage: Some(recovery), ..value }, cx)
     }
@@ -125,10 +133,12 @@ impl NextView<'_> {
 
     /// Whether a majority has restarted and nobody else reports, in a group that does not promise durable messages.
     /// Some of them may remember, because they have a log or have saved their report. That must not cause a wait.
+    /// The witness counts as restarted, since it knows nothing of the view either.
     fn is_restart_without_logs(&self) -> bool {
         let view = &self.installed.view;
+        let voters = self.reports.iter().flatten().count() + usize::from(self.witness.is_some());
 
-        self.reports.iter().flatten().count() >= view.majority()
+        voters >= view.majority()
             && (0..view.len()).all(|p| self.report(p).is_none())
             && view.members.iter().any(|member| lacks_log(member.life))
     }
@@ -169,22 +179,62 @@ impl NextView<'_> {
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 
-    /// Adds the history of the branch, the holds and the plan. The history forks if the decision needs an operator, or a restarted
-    /// member, which may have forgotten that it has decided another value (V12).
+    /// Adds the history of the branch, the holds, the plan and the absent members. The history forks if the decision needs
+    /// an operator, a restarted member or the witness. Those may have forgotten that they have decided another value (V12).
     fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
         let old = &self.installed.view;
         let running = select(all(old.len()), |p| self.report(p).is_some());
         let is_forced = value.lineage.is_some();
-        let forks = is_forced || !old.is_quorum(running);
+        let quorum = Quorum::new(old.len(), self.absent.has_witness);
+        let forks = is_forced || !quorum.is_reached(running);
         let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
 
         let branch = Branch::of(self.group_id, self.installed);
         let history = branch.next(self.number, value.order.position, mark).encode();
         let current = self.places.plan(self.group_id, self.installed);
         let plan = self.places.encode(&current, &value.view);
+        let absent =
+            if is_forced { Absent::default() } else { self.absent(&current, &value.view, cx) };
 
-        value.later = [&history, self.holds, &plan].concat().into();
+        value.later = [&history, self.holds, &plan, &absent.encode(), &self.suspects.encode()]
+            .concat()
+            .into();
         value
+    }
+
+    /// Returns the absent members of the next view, and names its witness (W2).
+    fn absent(&self, current: &Plan, next: &View, cx: &Cx<'_>) -> Absent {
+        let old = &self.installed.view;
+        if next.len() == 1 && cx.omits(RestartMutation::LastMemberForgets) {
+            return Absent::default();
+        }
+
+        // A member that has reported is more likely to return than one that has failed, so it comes first.
+        let mut departed: Vec<usize> =
+            (0..old.len()).filter(|p| next.position(old.members[*p].id).is_none()).collect();
+        departed.sort_by_key(|p| self.reports[*p].is_none());
+        let departed = departed.iter().map(|p| &old.members[*p]);
+
+        let mut absent = self.places.next_absent(current, departed, (old, next));
+        if let Some(witness) = absent.candidate(next).map(|it| it.name.id())
+            && self.has_two_copies(next, witness)
+            && old.len() < MEMBERS_MAX
+        {
+            absent.name_witness(witness);
+        }
+        absent
+    }
+
+    /// Whether two of the three voters of the next view have all job records and values.
+    fn has_two_copies(&self, next: &View, witness: NodeId) -> bool {
+        let old = &self.installed.view;
+        let voters = next.members.iter().map(|member| member.id).chain([witness]);
+        let from_old = voters.filter(|id| old.position(*id).is_some()).count();
+
+        // Suppose A has been alone, admits B, and fails before B has fetched its values. With a witness, B
+        // could go on, and would serve old ones. So the tie rule keeps A indispensable until B has them.
+        let has_tie = old.len() == 2 && !self.absent.has_witness;
+        from_old >= 2 && (!has_tie || self.is_second_copy)
     }
 
     /// The value after a loss (V5). Members that lost their memory may have delivered the remaining
@@ -279,17 +329,53 @@ impl NextView<'_> {
 
     /// V4: the surviving members in their old order, followed by at most as many newcomers. So the
     /// survivors are a quorum of the new view.
-    fn view(&self, survivors: &[usize]) -> View {
+    fn view(&self, survivors: &[usize], cx: &Cx<'_>) -> View {
         let old = &self.installed.view;
+        let second_voter = self.second_voter(survivors, cx);
+
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
-        let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
+        let joiners = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
 
         // Suppose A alone admitted B and C, and were cut off before they have caught up. B and C
         // would be a quorum that does not know the order, while A, which knows it, would have to
         // stop.
-        let newcomers: Vec<&Joiner> = newcomers.take(survivors.len()).collect();
+        let newcomers: Vec<&Joiner> =
+            second_voter.iter().chain(joiners).take(survivors.len()).collect();
 
-        let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
+        let members = survivors.iter().map(|p| self.survivor(*p)).collect();
+        self.with_newcomers(members, survivors, &newcomers)
+    }
+
+    /// Returns another voter that stays, if only one member of a larger group would continue (W4).
+    fn second_voter(&self, survivors: &[usize], cx: &Cx<'_>) -> Option<Joiner> {
+        let old = &self.installed.view;
+        let &[first] = survivors else { return None };
+        if (old.len() <= 2 && !self.absent.has_witness) || !can_witness(self.survivor(first).life) {
+            return None;
+        }
+
+        // Suppose B fails, and A ends the view with the witness. If the witness had to ask for its place
+        // first, A would be alone meanwhile, and would confirm writes that only its own disk has.
+        if cx.omits(RestartMutation::SecondVoterJoinsLater) {
+            return None;
+        }
+
+        let stays = |p: &usize| *p != first && contains(self.keep, *p) && !self.leaves(*p);
+        let members = (0..old.len()).filter(stays);
+        let members = members.filter_map(|p| Some((&old.members[p].name, self.reports[p]?.life?)));
+        let witness = self.absent.witness().map(|voter| &voter.name).zip(self.witness);
+
+        let (name, instance) = members.chain(witness).find(|(_, it)| can_witness(*it))?;
+        Some(Joiner::voter(name.clone(), instance))
+    }
+
+    /// Returns the view of these members, which had the positions `survivors`, and of the newcomers.
+    fn with_newcomers(
+        &self,
+        mut members: Vec<Member>,
+        survivors: &[usize],
+        newcomers: &[&Joiner],
+    ) -> View {
         members.extend(newcomers.iter().map(|joiner| Member {
             id: joiner.name.id(),
             name: joiner.name.clone(),
@@ -297,20 +383,20 @@ impl NextView<'_> {
             incarnation: self.number,
         }));
 
-        let ring = self.ring(survivors, &newcomers).into();
-        View { number: self.number, members: members.into(), ring, ..old.clone() }
+        let ring = self.ring(survivors, newcomers).into();
+        View { number: self.number, members: members.into(), ring, ..self.installed.view }
     }
 
     /// The view after a loss: all members that reported, with new incarnations. Even a member with
     /// intact memory cannot know what the others delivered (V5).
-    fn view_after_loss(&self) -> View {
+    fn view_after_loss(&self, cx: &Cx<'_>) -> View {
         let old = &self.installed.view;
         let positions: Vec<usize> = (0..old.len()).filter(|p| self.reports[*p].is_some()).collect();
 
         let member = |p: &usize| Member { incarnation: self.number, ..self.survivor(*p) };
         let members = positions.iter().map(member).collect();
-        let ring = self.ring(&positions, &[]).into();
-        View { number: self.number, members, ring, ..old.clone() }
+        let second_voter = self.second_voter(&positions, cx);
+        self.with_newcomers(members, &positions, second_voter.as_ref().as_slice())
     }
 
     /// The old ring without the lost members. A newcomer is inserted before the member that it

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     id::NodeId,
+    roles::knows_witnesses,
     view::{MEMBERS_MAX, Record},
 };
 use alloc::vec::Vec;
@@ -56,8 +57,9 @@ impl ViewChange {
             node.finish_leaving(cx);
         }
 
-        // An unknown view may list an earlier instance of this node, and wait for it (V6).
-        if view > since && !node.earlier.is_empty() {
+        // An unknown view may wait for this node, in place of an earlier instance (V6) or as its witness (W3).
+        let may_be_witness = node.is_known && knows_witnesses(node.config.life);
+        if view > since && (may_be_witness || !node.earlier.is_empty()) {
             cx.send(from, Message { cluster: node.group_id, view: since, body: Body::Ask });
         }
     }
@@ -93,7 +95,7 @@ impl Outside {
 
     /// Sends a join request to one member or to all reachable ones.
     pub(super) fn ask_to_join(&self, to: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
-        if !self.ready || node.leaves() || node.awaits_disk {
+        if !self.ready || node.leaves() || node.awaits_disk || node.places.wants_no_place {
             return;
         }
 

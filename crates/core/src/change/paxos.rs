@@ -4,7 +4,7 @@ use super::types::{Body, Report};
 use crate::{
     multicast::Holder,
     view::positions::{contains, set_of},
-    view::{Ballot, Value, View},
+    view::{Ballot, Value, View, quorum::Quorum},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
@@ -38,7 +38,9 @@ pub(super) struct Proposer {
     pub(super) phase: Phase,
     /// Whether the time for reports beyond a quorum is over.
     pub(super) is_overdue: bool,
-    /// The promises by position.
+    /// The voters of the view.
+    quorum: Quorum,
+    /// The promises by position, including that of the witness.
     promises: BTreeMap<usize, Promise>,
 }
 
@@ -118,9 +120,9 @@ impl Paxos {
 }
 
 impl Proposer {
-    pub(super) fn new(ballot: Ballot, own: Promise) -> Self {
+    pub(super) fn new(ballot: Ballot, own: Promise, quorum: Quorum) -> Self {
         let promises = BTreeMap::from([(usize::from(ballot.by), own)]);
-        Self { ballot, phase: Phase::Collecting, is_overdue: false, promises }
+        Self { ballot, phase: Phase::Collecting, is_overdue: false, quorum, promises }
     }
 
     /// Adds a promise and returns true, unless a value is already chosen (V3), or a restarted
@@ -135,14 +137,23 @@ impl Proposer {
         true
     }
 
-    /// The members that have promised.
+    /// The voters that have promised.
     pub(super) fn promised(&self) -> u64 {
         set_of(self.promises.keys().copied())
     }
 
-    /// The reports by position.
+    /// The reports of the members by position.
     pub(super) fn reports(&self, view: &View) -> Vec<Option<&Report>> {
-        (0..view.len()).map(|position| Some(&*self.promises.get(&position)?.report)).collect()
+        (0..view.len()).map(|position| self.report(position)).collect()
+    }
+
+    pub(super) fn report(&self, position: usize) -> Option<&Report> {
+        Some(&self.promises.get(&position)?.report)
+    }
+
+    /// The promises of the members. A witness holds no messages, even of a value that it has accepted (W5).
+    fn of_members(&self, view: &View) -> impl Iterator<Item = (&usize, &Promise)> {
+        self.promises.range(..view.len())
     }
 
     /// The value that an earlier ballot may have decided (V3.1).
@@ -154,20 +165,20 @@ impl Proposer {
         // without a log. Every later ballot would repeat the value, and wait for that message
         // forever. Dropping the value is safe once all have promised and the acceptors are no
         // quorum: no earlier ballot has decided, and none can gain another vote (V3.3).
-        let is_abandoned = self.is_undecided(view) && self.has_lost_messages(value, view);
+        let is_abandoned = self.is_undecided() && self.has_lost_messages(value, view);
         (!is_abandoned).then_some(value)
     }
 
     /// Whether the promises prove that no value has been decided (V3.3).
-    fn is_undecided(&self, view: &View) -> bool {
+    fn is_undecided(&self) -> bool {
         let acceptors = self.promises.iter().filter(|(_, promise)| promise.accepted.is_some());
         let acceptors = set_of(acceptors.map(|(position, _)| *position));
-        self.promises.len() == view.len() && !view.is_quorum(acceptors)
+        self.promises.len() == self.quorum.voters() && !self.quorum.is_reached(acceptors)
     }
 
     /// Whether all acceptors of a value have restarted, and the members with memory would wait for its messages in vain.
     pub(super) fn has_lost_messages(&self, value: &Value, view: &View) -> bool {
-        let has_running_acceptor = self.promises.iter().any(|(position, promise)| {
+        let has_running_acceptor = self.of_members(view).any(|(position, promise)| {
             let is_listed =
                 promise.report.life.is_none_or(|life| life == view.members[*position].life);
             is_listed && promise.accepted_value() == Some(value)
@@ -186,7 +197,7 @@ impl Proposer {
     /// The messages of the cut that each other member holds: all, if it has accepted the value.
     pub(super) fn holders(&self, view: &View, value: &Value) -> Vec<Holder> {
         let me = usize::from(self.ballot.by);
-        let others = self.promises.iter().filter(|(position, _)| **position != me);
+        let others = self.of_members(view).filter(|(position, _)| **position != me);
 
         let holder = |(position, promise): (&usize, &Promise)| {
             let received = promise.held_messages(value)?.to_vec();

@@ -9,9 +9,10 @@ use super::{
     validity::{follows, is_valid_report},
 };
 use crate::{
+    id::InstanceId,
     multicast::Holder,
     mutation::Mutation,
-    view::{Ballot, Member, Recovery, Value},
+    view::{Ballot, Member, Recovery, Value, quorum::WITNESS},
 };
 use alloc::vec::Vec;
 
@@ -20,7 +21,8 @@ impl MemberState {
     pub(super) fn prepare(&mut self, proposer: Proposer, node: &mut Local, cx: &mut Cx<'_>) {
         debug_assert_eq!(self.paxos.promised, Some(proposer.ballot), "the own promise comes first");
 
-        cx.send_many(&self.peers, self.message(Body::Prepare { ballot: proposer.ballot }));
+        let request = self.message(Body::Prepare { ballot: proposer.ballot });
+        cx.send_many(&self.ids(self.asked(node)), request);
         self.paxos.proposer = Some(proposer);
 
         cx.set_timer(Timer::Patience, node.config.patience);
@@ -61,7 +63,8 @@ impl MemberState {
 
         let keep = self.keep(node);
         let promised = proposer.promised();
-        let waits_for_more = keep & !promised != 0 && !proposer.is_overdue;
+        let awaited = keep | (self.asked_witness(node) & self.heard_witness());
+        let waits_for_more = awaited & !promised != 0 && !proposer.is_overdue;
         if proposer.phase != Phase::Collecting || !self.decides(promised, cx) || waits_for_more {
             return;
         }
@@ -87,7 +90,7 @@ impl MemberState {
         {
             return Some(value.clone());
         }
-        if !self.decides(keep & proposer.promised(), cx) {
+        if !self.decides((keep | self.witness_set()) & proposer.promised(), cx) {
             // A view of these members could not survive a failure. More may soon be reachable.
             return None;
         }
@@ -97,9 +100,11 @@ impl MemberState {
 
         let number = number_towards(self.view(), self.ending.rival_view)?;
         let next = NextView {
+            witness: self.witness_instance(proposer),
             keep,
             leavers: self.ending.leavers,
             joiners: self.admitted(keep, node),
+            suspects: self.next_suspects(keep, node),
             ..self.next_view(proposer, number, node)
         };
         next.compute(cx)
@@ -113,19 +118,22 @@ impl MemberState {
         node: &Local,
         cx: &mut Cx<'_>,
     ) -> Result<Option<Value>, ForceError> {
-        let promised = proposer.promised();
+        let promised = proposer.promised() & self.all();
         self.check_dead(dead, promised, node)?;
         if proposer.phase != Phase::Collecting || promised | dead != self.all() {
             return Ok(None);
         }
-        if self.missing_tables(proposer) != 0 {
+
+        // The witness has no say in a recovery, but its promise may make one needless.
+        let awaits_witness = self.heard_witness() & !proposer.promised() != 0;
+        if awaits_witness || self.missing_tables(proposer) != 0 {
             return Ok(None);
         }
 
         // Even a quorum may be unable to continue if too few of its members remember (V5), or if it
         // has to repeat a value with a message that only a dead member can have (V3.3).
         let repeated = proposer.last_accepted(self.view());
-        let can_continue = self.view().is_quorum(promised)
+        let can_continue = self.quorum().is_reached(proposer.promised())
             && self.choose(proposer, promised, node, cx).is_some()
             && !repeated.is_some_and(|value| proposer.has_lost_messages(value, self.view()));
         if can_continue {
@@ -191,7 +199,8 @@ impl MemberState {
         node.is_known = true;
         self.save(node, cx);
 
-        cx.send_many(&self.peers, self.message(Body::Accept { ballot, value: value.into() }));
+        let request = self.message(Body::Accept { ballot, value: value.into() });
+        cx.send_many(&self.ids(self.asked(node)), request);
         self.on_accepted(self.me, ballot, node, cx);
     }
 
@@ -225,9 +234,16 @@ impl MemberState {
         self.ending.successor = Some(value);
     }
 
-    /// Whether the value admits a joiner that no longer asks to join.
+    /// Whether the value admits a joiner that no longer asks to join. The witness need not have asked (W4).
     fn admits_departed_joiner(&self, value: &Value) -> bool {
-        self.newcomers(value).any(|member| self.joiners.find(member.id, member.life).is_none())
+        let voted = self.paxos.proposer.as_ref().and_then(|it| self.witness_instance(it));
+        let mut joiners = self.newcomers(value).filter(|member| Some(member.life) != voted);
+        joiners.any(|member| self.joiners.find(member.id, member.life).is_none())
+    }
+
+    /// The instance of the witness that has promised this ballot.
+    fn witness_instance(&self, proposer: &Proposer) -> Option<InstanceId> {
+        proposer.report(WITNESS).filter(|_| self.absent.has_witness)?.life
     }
 
     fn newcomers<'a>(&self, value: &'a Value) -> impl Iterator<Item = &'a Member> {

@@ -38,7 +38,8 @@ impl MemberState {
         }
 
         let mut dead = 0;
-        for name in names {
+        // A witness decides nothing without a member, so it need not be named.
+        for name in names.iter().filter(|name| self.witness() != Some(name.id())) {
             let unknown = || ForceError::Unknown { name: name.clone(), members: self.names(!0) };
             dead |= 1 << self.view().position(name.id()).ok_or_else(unknown)?;
         }
@@ -67,10 +68,10 @@ impl MemberState {
         let present = self.present(node);
         self.check_none_heard(present & dead, self.me)?;
 
-        let witnesses = (present & self.connectivity.recent()) | promised;
-        for witness in each(witnesses & !dead & !(1 << self.me)) {
-            let heard = self.connectivity.reported[witness].unwrap_or(0);
-            self.check_none_heard(heard & dead, witness)?;
+        let remaining = (present & self.connectivity.recent()) | promised;
+        for member in each(remaining & !dead & !(1 << self.me)) {
+            let heard = self.connectivity.reported[member].unwrap_or(0);
+            self.check_none_heard(heard & dead, member)?;
         }
 
         self.check_none_heard(promised & dead, self.me)
@@ -93,11 +94,11 @@ impl MemberState {
         each(members & self.all()).map(|p| self.view().members[p].name.clone()).collect()
     }
 
-    /// Fails with the first member in `heard`, which holds the dead members that a witness hears.
-    fn check_none_heard(&self, heard: u64, witness: usize) -> Result<(), ForceError> {
+    /// Fails with the first member in `heard`, which holds the dead members that the member `by` hears.
+    fn check_none_heard(&self, heard: u64, by: usize) -> Result<(), ForceError> {
         let name = |position: usize| self.view().members[position].name.clone();
         match each(heard).next() {
-            Some(alive) => Err(ForceError::Alive { name: name(alive), by: name(witness) }),
+            Some(alive) => Err(ForceError::Alive { name: name(alive), by: name(by) }),
             None => Ok(()),
         }
     }

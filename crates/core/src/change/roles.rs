@@ -54,13 +54,20 @@ impl ViewChange {
     pub(crate) fn is_needed_for_quorum(&self) -> bool {
         let is_needed = |member: &MemberState| {
             let staying = member.all() & !member.ending.leavers & !(1 << member.me);
-            !member.view().is_quorum(staying)
+            !member.quorum().is_reached(staying)
         };
         self.reaches_quorum() && self.member().is_some_and(is_needed)
     }
 
     pub(crate) fn set_places(&mut self, places: &Places) {
         self.node.places.clone_from(places);
+
+        // An old refusal would make a witness give up its next attempt at once.
+        if places.wants_no_place
+            && let Role::Outside(outside) = &mut self.role
+        {
+            outside.refusal = None;
+        }
     }
 
     /// Asks to be left out of the next view. Unlike a leave, this has no effect on later views (R7).

@@ -6,13 +6,14 @@ use super::{
     joiners::Joiners,
     pace::{Evictions, Paces},
     paxos::Paxos,
+    suspects::Suspects,
     types::{Body, Config, Event, JoinRefusal, Message, Report, Timer},
 };
 use crate::{
     id::{InstanceId, NodeId},
     multicast,
     protocol::Context,
-    roles::Places,
+    roles::{Absent, Places},
     rules,
     tally::Tally,
     time::Time,
@@ -94,6 +95,8 @@ pub(super) struct Local {
     pub(super) evictions: Evictions,
     /// Whether requests to join wait, because the disk is slow or is being tested (V15).
     pub(super) awaits_disk: bool,
+    /// After a pause of this node, it removes nobody until this time (V10).
+    pub(super) waking_until: Option<Time>,
     /// Whether [`Timer::Repeat`] is set.
     pub(super) repeating: bool,
     pub(super) ignored: Tally,
@@ -111,6 +114,7 @@ pub(super) enum Leaving {
 
 /// The state of a member in the installed view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct MemberState {
     pub(super) group_id: u64,
     /// The value that created this view. It is sent to members that are behind (V1).
@@ -119,6 +123,11 @@ pub(super) struct MemberState {
     pub(super) me: usize,
     /// The other members.
     pub(super) peers: Arc<[NodeId]>,
+    /// The former members that the view remembers, with its witness (W2).
+    pub(super) absent: Absent,
+    pub(super) suspects: Suspects,
+    /// Whether this is the second of two members, and has all data of the first (W2).
+    pub(super) is_second_copy: bool,
     /// Whether the view lists an earlier instance. Then at most the total order is known (V6, T9).
     pub(super) mute: bool,
     /// No larger position may be assigned before a higher ceiling is saved (V5).
@@ -184,7 +193,8 @@ pub(super) struct Forcing {
 /// A node that is not a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Outside {
-    /// The value that left this node out, for members that are still in the previous view (V1).
+    /// The value that left this node out, for members that are still in the previous view (V1). A witness has the value
+    /// of the last view that it knows as such (W3).
     pub(super) decided: Option<Box<Value>>,
     /// Whether a member has sent a beat in the view of `decided`, so this node is no longer needed.
     pub(super) is_released: bool,
@@ -231,6 +241,7 @@ impl ViewChange {
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             awaits_disk: false,
+            waking_until: None,
             repeating: false,
             ignored: Tally::default(),
         };

@@ -66,7 +66,8 @@ impl MemberState {
 
     /// Reports when this member loses or regains its quorum.
     fn update_quorum(&self, node: &mut Local, cx: &mut Cx<'_>) {
-        let has_quorum = self.view().is_quorum(self.connectivity.mutual(self.heard(node)));
+        let voters = self.connectivity.mutual(self.heard(node)) | self.heard_witness();
+        let has_quorum = self.quorum().is_reached(voters);
         if node.quorum != has_quorum {
             node.quorum = has_quorum;
             cx.emit(Event::Quorum { regained: has_quorum });
@@ -103,7 +104,7 @@ impl MemberState {
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
 
         let is_ready = contains(keep, self.me) && !waits && !self.awaits_transfers(keep);
-        is_ready && self.decides(keep, cx) && self.needs_change(keep, node)
+        is_ready && self.decides(keep | self.heard_witness(), cx) && self.needs_change(keep, node)
     }
 
     /// Whether the first ballot waits for messages in transit. The members would have to fetch them
@@ -188,7 +189,7 @@ impl MemberState {
     /// Repeats unanswered requests. Only a refusal leads to a larger ballot.
     pub(super) fn on_repeat(&self, node: &mut Local, cx: &mut Cx<'_>) {
         if let Some(proposer) = &self.paxos.proposer {
-            for to in each(self.all() & !(1 << self.me)) {
+            for to in each(self.asked(node)) {
                 if let Some(body) = proposer.unanswered(to) {
                     self.send(to, body, cx);
                 }

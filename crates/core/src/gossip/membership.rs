@@ -531,7 +531,7 @@ impl Membership {
         }
 
         let mut news = Vec::new();
-        match self.members.refute() {
+        match self.members.refute(&shared.neighbors) {
             Some(Refutation::Record(own)) => news.push(own),
             Some(Refutation::NameTaken { address }) => cx.emit(Event::NameTaken { address }),
             None => {}

@@ -578,7 +578,7 @@ pub enum Event {
     NeighborUp(NodeId),
     /// A member has joined the network, left it or died.
     Member(Member),
-    /// An older process uses the name of this node. This node is no member any more: it should
+    /// Another process uses the name of this node. This node is no member any more: it should
     /// stop, and needs a name of its own.
     NameTaken {
         /// The address of the other process.

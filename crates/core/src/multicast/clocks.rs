@@ -44,6 +44,11 @@ impl Membership {
 
         self.raise_clock(time, cx);
 
+        // Only a member that has all messages from before the view sends a clock (V4).
+        if self.order.unanswered.is_some() {
+            self.order.release_answers(cx);
+        }
+
         // A clock gets no answer (T2). Otherwise B would answer A's clock, A would answer B's, and
         // an idle group would never fall silent.
         if cx.has(Mutation::AnswersIdleFrames) {

@@ -18,10 +18,11 @@ impl Membership {
         }
     }
 
-    /// Whether this member is active, and a message is undelivered, unacknowledged or missing.
+    /// Whether this member is active, and a message is undelivered, unacknowledged, unanswered or missing.
     pub(super) fn is_unsettled(&self) -> bool {
         let has_open_messages = self.queue.undelivered() > 0
             || !self.order.window.is_empty()
+            || self.order.withholds_answers()
             || self.queue.streams.iter().any(Stream::is_incomplete);
         has_open_messages && self.is_active()
     }
@@ -75,9 +76,14 @@ impl Membership {
         }
     }
 
-    /// Requests the clocks and receipts that the head of the queue waits for. They may be lost, and
-    /// their senders may have no reason to repeat them (T2).
+    /// Requests the clocks and receipts that the head of the queue or an answer waits for. They may be
+    /// lost, and their senders may have no reason to repeat them (T2).
     fn request_clocks(&self, cx: &mut Cx<'_>) {
+        let others = (0..self.members.len()).filter(|member| *member != self.me);
+        if self.order.withholds_answers() {
+            return others.for_each(|member| self.request_clock(member, cx));
+        }
+
         let Some(head) = self.queue.head() else { return };
         let since = self.queue.waits_for().map_or(cx.now(), |(_, since)| since);
         if self.order.is_paused() || cx.now().since(since) < self.order.config.heartbeat {
@@ -85,7 +91,7 @@ impl Membership {
         }
 
         let has_majority = self.queue.has_majority(head);
-        for member in (0..self.members.len()).filter(|member| *member != self.me) {
+        for member in others {
             let awaits_receipt = !has_majority && !self.queue.has_received(member, head);
             if awaits_receipt || self.queue.awaits_clock(member, head.time) {
                 self.request_clock(member, cx);

@@ -186,6 +186,15 @@ impl Multicast {
         self.in_view(|member| member.wedge(cx));
     }
 
+    /// Answers no more sends until another member takes part in a later view (W5).
+    pub(crate) fn withhold_answers(&mut self, cx: &Cx<'_>) {
+        // Suppose B fails before it receives A's message, and A ends the view with the witness, which
+        // fetches nothing. The cut has the message, but only the disk of A does.
+        if !cx.omits(RestartMutation::AnswersCutAtOnce) {
+            self.order_mut().unanswered.get_or_insert_default();
+        }
+    }
+
     fn on_close(&mut self, cut: &Cut, cx: &mut Cx<'_>) {
         if let Some(member) = self.membership.take() {
             self.order = Some(member.close(cut, cx));
@@ -200,6 +209,9 @@ impl Multicast {
         }
 
         let Some(mut order) = self.order.take() else { return };
+        if view.len() == 1 {
+            order.release_answers(cx);
+        }
         if cut.is_bootstrap() && order.position > 0 {
             order = order.begin_new_group(cx); // This node had caught up with another group.
         }
@@ -276,6 +288,7 @@ impl Multicast {
         self.end_catch_up(cx);
 
         let order = self.order.insert(member.leave(cx));
+        order.give_up_answers(cx);
         if order.is_leaving {
             order.refuse_remaining(cx);
         }

@@ -107,7 +107,7 @@ impl Membership {
 
         if sender == self.me && !self.role.is_restored() {
             let ticket = self.order.tickets.pop_front().expect("every own message has a ticket");
-            cx.emit(Event::Sent { ticket, position });
+            self.order.answer(ticket, position, cx);
         }
     }
 

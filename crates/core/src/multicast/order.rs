@@ -18,6 +18,32 @@ impl Order {
         cx.emit(Event::Delivered(delivery));
     }
 
+    /// Answers a send whose message has been delivered, now or with [`Self::release_answers`].
+    pub(super) fn answer(&mut self, ticket: Ticket, position: u64, cx: &mut Cx<'_>) {
+        match &mut self.unanswered {
+            Some(unanswered) => unanswered.push((ticket, position)),
+            None => cx.emit(Event::Sent { ticket, position }),
+        }
+    }
+
+    /// Answers the sends that have waited for a second member (W5).
+    pub(super) fn release_answers(&mut self, cx: &mut Cx<'_>) {
+        for (ticket, position) in self.unanswered.take().into_iter().flatten() {
+            cx.emit(Event::Sent { ticket, position });
+        }
+    }
+
+    /// Ends those sends without a result. The group may have continued without their messages, as after `force`.
+    pub(super) fn give_up_answers(&mut self, cx: &mut Cx<'_>) {
+        for (ticket, _) in self.unanswered.take().into_iter().flatten() {
+            cx.emit(Event::Refused { ticket, reason: Refusal::Unknown });
+        }
+    }
+
+    pub(super) fn withholds_answers(&self) -> bool {
+        self.unanswered.as_ref().is_some_and(|unanswered| !unanswered.is_empty())
+    }
+
     /// Delivers the next message from a catch-up chunk. If a removed incarnation of this node
     /// had sent it, its send is complete (T8).
     pub(super) fn deliver_from_chunk(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
@@ -104,9 +130,12 @@ impl Order {
         }
     }
 
-    /// Whether an accepted send has neither a position nor a refusal yet.
+    /// Whether an accepted send has no answer yet.
     pub(super) fn has_pending_sends(&self) -> bool {
-        !self.tickets.is_empty() || !self.former.sends.is_empty() || self.window.parked.is_some()
+        !self.tickets.is_empty()
+            || !self.former.sends.is_empty()
+            || self.window.parked.is_some()
+            || self.withholds_answers()
     }
 
     /// Refuses the remaining sends, because this node leaves and is in no view.

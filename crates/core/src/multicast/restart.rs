@@ -44,8 +44,9 @@ impl Order {
         let ended = replay.ended.take();
         self.previous = ended.map(|(segment, cut)| segment.previous(&cut, &self.config));
 
-        // Without a record of a view, no member relies on what the log contains.
-        let has_view = installed.view.number > 0;
+        // Unless the record has a view that lists this node, no member relies on what the log contains.
+        let has_view =
+            installed.view.number > 0 && installed.view.position(self.config.me).is_some();
         self.replay = if has_view { Some(Box::new(replay)) } else { None };
     }
 

@@ -53,6 +53,8 @@ pub(super) struct Order {
     pub(super) window: Window,
     /// The sends that are not delivered here. Their messages are the last ones of the window.
     pub(super) tickets: VecDeque<Ticket>,
+    /// The delivered sends with their positions, while their answers wait for a second member (W5).
+    pub(super) unanswered: Option<Vec<(Ticket, u64)>>,
     pub(super) former: FormerSends,
     pub(super) previous: Option<PreviousView>,
     /// The durable log, if there is one (T9).
@@ -179,6 +181,7 @@ impl Order {
             donation: None,
             window: Window::new(config.unstable_bytes_max),
             tickets: VecDeque::new(),
+            unanswered: None,
             former: FormerSends::default(),
             previous: None,
             journal: config.durable.then(Journal::default),

@@ -146,7 +146,7 @@ impl<'a> Fleet<'a> {
         if remaining.clone().any(Voter::knows_roles) || !self.has_old_member() {
             return None;
         }
-        Some(Plan { voters: remaining.cloned().collect(), ..*plan })
+        Some(plan.with_voters(remaining.cloned().collect()))
     }
 
     fn has_ended(self, voter: &Voter) -> bool {

@@ -1,10 +1,10 @@
-//! The members that are about to stop (R10).
+//! The members that are about to stop (R10), or that never return (W2).
 
 use super::plan::Plan;
 use crate::{id::InstanceId, view::MEMBERS_MAX};
 use alloc::collections::VecDeque;
 
-/// The last instances that have announced their departure. An instance never takes that back.
+/// The last instances whose departure was announced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Leavers(VecDeque<InstanceId>);
 
@@ -16,7 +16,11 @@ impl Leavers {
     /// Returns the plan without the members that are about to stop.
     pub(super) fn staying(&self, plan: &Plan) -> Plan {
         let voters = plan.voters.iter().filter(|voter| !self.contains(voter.instance));
-        Plan { voters: voters.cloned().collect(), ..*plan }
+        plan.with_voters(voters.cloned().collect())
+    }
+
+    pub(super) fn retain(&mut self, keeps: impl Fn(InstanceId) -> bool) {
+        self.0.retain(|instance| keeps(*instance));
     }
 
     /// Returns whether the instance is new.

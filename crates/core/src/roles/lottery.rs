@@ -76,14 +76,21 @@ impl Opening {
 
         // One more than the places, so that a volunteer that cannot reach all members blocks nobody.
         let places = staying.vacancies().max(1);
-        Some(Self { places, delay, volunteers_max: places + usize::from(!candidate.is_firewalled) })
+        let volunteers_max = if plan.has_witness(&candidate.voter.name) {
+            // There is only one witness, so it cannot cause a rush.
+            usize::MAX
+        } else {
+            places + usize::from(!candidate.is_firewalled)
+        };
+        Some(Self { places, delay, volunteers_max })
     }
 }
 
 impl Candidate<'_> {
     /// Returns how long this observer leaves a free place to better ones, or None if it cannot have the place.
     fn delay(self, plan: &Plan, staying: &Plan) -> Option<Duration> {
-        let has_storage = plan.accepts(self.voter.instance);
+        // The witness had a place with its storage, and would otherwise follow the order forever without one.
+        let has_storage = plan.accepts(self.voter.instance) || plan.has_witness(&self.voter.name);
         if plan.voters.len() <= 1 {
             // The last member may be about to leave.
             let delay = LAST_RESORT_DELAY * u32::from(!has_storage || self.is_firewalled);
@@ -115,7 +122,10 @@ impl Lottery {
             return false;
         }
 
-        let needed = opening.volunteers_max.saturating_sub(fleet.volunteers(plan).count());
+        // The witness takes part whether or not it wants a place.
+        let volunteers = fleet.volunteers(plan).filter(|it| !plan.has_witness(&it.name)).count();
+
+        let needed = opening.volunteers_max.saturating_sub(volunteers);
         if needed == 0 {
             self.doublings = 0;
             return false;

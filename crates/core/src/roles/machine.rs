@@ -14,6 +14,7 @@ use super::{
     plan::{Plan, SIZE_MIN, Voter},
     rest::Rest,
     spreading::Spreading,
+    storage::{can_witness, knows_witnesses},
 };
 use crate::{
     gossip::{Gossip, MemberState},
@@ -110,7 +111,7 @@ pub(crate) enum Standing {
 pub(crate) enum Action {
     /// Start the bootstrap.
     Create,
-    /// End the view, so that the next plan has another size or the zone of this member.
+    /// End the view, so that the next plan has another size, the zone of this member, or fewer absent members.
     Renew,
     /// Leave the view, if no client depends on this member any more.
     Retire,
@@ -132,7 +133,7 @@ impl Roles {
             phase: if observes { Phase::Observing(Lottery::default()) } else { Phase::Starting },
             observes,
             spreading: Spreading::default(),
-            places: Places::default(),
+            places: Places::of(instance),
             resize_until: Time::ZERO,
             received: None,
             started: Time::ZERO,
@@ -158,9 +159,15 @@ impl Roles {
         let is_outside = matches!(standing, Standing::Outside { .. });
         match self.phase {
             Phase::Starting => !is_outside || !self.is_joiner(),
-            Phase::Observing(_) => false,
+            Phase::Observing(_) => self.is_witness(),
             Phase::Provisional | Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
         }
+    }
+
+    /// Whether the members may need the vote of this node, even while it rests or observes (W3).
+    fn is_witness(&self) -> bool {
+        self.plan().is_some_and(|plan| plan.has_witness(&self.me.name))
+            && can_witness(self.me.instance)
     }
 
     /// Returns whether a change of the member table can change the role.
@@ -277,14 +284,18 @@ impl Roles {
         cx: &mut Cx<'_>,
     ) -> Option<Exit> {
         let plan = self.plan().filter(|plan| plan.knows_departures()).cloned();
-        let Some((progress, plan)) = progress.zip(plan) else {
+        let place = progress.zip(plan);
+        if place.is_some() && self.spreading.leavers.add(self.me.instance) {
+            self.spreading.announce_leavers(cx);
+        }
+        if !self.departure.keeps_storage {
+            self.retire(&self.me.name.clone(), cx);
+        }
+
+        let Some((progress, plan)) = place else {
             self.places.kept_storage = None;
             return self.departure.decide(None, cx);
         };
-
-        if self.spreading.leavers.add(self.me.instance) {
-            self.spreading.announce_leavers(cx);
-        }
         self.places.leavers.clone_from(&self.spreading.leavers);
         self.places.kept_storage = self.departure.kept_storage(&plan, &self.places, progress);
 
@@ -304,6 +315,17 @@ impl Roles {
         exit
     }
 
+    /// Tells the group that a member or an absent member never returns (W2).
+    fn retire(&mut self, name: &Name, cx: &mut Cx<'_>) {
+        let listed = self.plan().and_then(|plan| plan.voter(name).or(plan.absent.find(name.id())));
+        let Some(instance) = listed.map(|it| it.instance).filter(|it| knows_witnesses(*it)) else {
+            return;
+        };
+
+        self.spreading.on_retired(&[instance], cx);
+        self.places.retired.clone_from(&self.spreading.retired);
+    }
+
     /// Repeats the plan with a heartbeat, and returns a step that is due. `is_waiting` says whether a peer is up,
     /// and has named no group.
     pub(crate) fn on_beat(
@@ -317,8 +339,13 @@ impl Roles {
         let is_repeat_due = self.beats.is_multiple_of(REPEAT_BEATS);
         self.beats += 1;
 
+        // A former member that now only observes would never return, or vote as a witness.
+        if self.observes && !self.me.is_automatic() {
+            self.retire(&self.me.name.clone(), cx);
+        }
         if is_repeat_due || self.takes_part(standing) {
             self.spreading.send(1, fleet, cx);
+            self.spreading.announce_retired(cx);
         }
 
         match standing {
@@ -353,6 +380,7 @@ impl Roles {
             self.spreading.correct(from, &plan, cx);
         }
         self.places.leavers.clone_from(&self.spreading.leavers);
+        self.places.retired.clone_from(&self.spreading.retired);
         self.places.last_size = self.plan().and_then(|plan| plan.size);
         self.places.sized_in = self.plan().map_or(0, |it| it.view.saturating_sub(it.size_age));
 
@@ -388,11 +416,20 @@ impl Roles {
             places.wanted_size = None;
         }
 
-        if places.wanted_size.is_some() {
+        if places.wanted_size.is_some() || self.has_to_forget() {
             Some(Action::Renew)
         } else {
             (self.phase == Phase::Retiring).then_some(Action::Retire)
         }
+    }
+
+    /// Whether the plan still lists a retired node as absent. Only one member ends the view for that.
+    fn has_to_forget(&self) -> bool {
+        let Some(plan) = self.plan() else { return false };
+
+        let first = plan.voters.iter().find(|voter| knows_witnesses(voter.instance));
+        first.is_some_and(|voter| voter.instance == self.me.instance)
+            && plan.absent.members.iter().any(|voter| self.places.retired.contains(voter.instance))
     }
 
     /// Decides whether an automatic node outside of the view asks for a place, or observes (R4).
@@ -522,6 +559,7 @@ impl Roles {
             Phase::Member => false,
             Phase::Starting | Phase::Provisional | Phase::Joining(_) => self.observes,
         };
+        self.places.wants_no_place = matches!(phase, Phase::Observing(_));
         self.phase = phase;
 
         if observes != self.observes {
@@ -561,7 +599,8 @@ impl Roles {
         }
     }
 
-    fn on_command(&mut self, command: Command, now: Time) {
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        let now = cx.now();
         match command {
             Command::Configure { zone, expected } => {
                 self.places.zones.extend(zone.clone().map(|zone| (self.me.name.id(), zone)));
@@ -580,6 +619,7 @@ impl Roles {
                 self.departure.owes_answer = true;
             }
             Command::KeepStorage => self.departure.keeps_storage = true,
+            Command::Retire(name) => self.retire(&name, cx),
             Command::AcceptsConnections(accepts) => self.is_firewalled = !accepts,
             Command::Expect(names) => self.expected_names = names,
         }
@@ -615,8 +655,11 @@ impl Protocol for Roles {
             Input::Message { from, message: Message::SlowDisk(took) } => {
                 self.rest.on_report(from, took, cx.now());
             }
+            Input::Message { message: Message::Retired(instances), .. } => {
+                self.spreading.on_retired(&instances, cx);
+            }
             Input::Timer(Timer::Round) => self.on_round(cx),
-            Input::Command(command) => self.on_command(command, cx.now()),
+            Input::Command(command) => self.on_command(command, cx),
             Input::LinkUp(peer) => self.spreading.on_link_up(peer, cx),
             Input::LinkDown(peer) => {
                 self.spreading.on_link_down(peer);

@@ -4,9 +4,10 @@
 //! member. A zone has its length in one byte, and an empty one stands for none. Later versions may append data.
 
 use super::{
+    absent::Absent,
     leavers::Leavers,
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
-    storage::{Storage, knows_roles, lacks_disk, storage_of},
+    storage::{Storage, knows_roles, knows_witnesses, lacks_disk, storage_of},
 };
 use crate::{
     branch::Branch,
@@ -33,17 +34,47 @@ pub(crate) struct Places {
     pub(super) zones: BTreeMap<NodeId, Name>,
     /// The members whose places are open.
     pub(super) leavers: Leavers,
+    /// The members and absent members that never return.
+    pub(super) retired: Leavers,
     /// No ballot starts before this time, because the members stop together (R11).
     pub(crate) keeps_view_until: Time,
+    /// Whether this node observes without volunteering. A witness takes part even then, but asks for no place (R4).
+    pub(crate) wants_no_place: bool,
     /// The storage that a successor needs, while the last members with disks stop (R11).
     pub(super) kept_storage: Option<Storage>,
     /// Whether the rules of this node precede roles. Like those versions, it then drops the size.
     ignores_size: bool,
+    /// Whether they precede witnesses, so that it drops the absent members.
+    ignores_absent: bool,
 }
 
 impl Places {
     pub(crate) fn of(instance: InstanceId) -> Self {
-        Self { ignores_size: !knows_roles(instance), ..Self::default() }
+        Self {
+            ignores_size: !knows_roles(instance),
+            ignores_absent: !knows_witnesses(instance),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the absent members of a value, as far as this node knows them.
+    pub(crate) fn absent(&self, value: &Value) -> Absent {
+        if self.ignores_absent { Absent::default() } else { Absent::of(value) }
+    }
+
+    /// Returns the absent members of the view `next`, without a witness. `departed` has the members that it leaves out.
+    pub(crate) fn next_absent<'a>(
+        &self,
+        current: &Plan,
+        departed: impl Iterator<Item = &'a Member>,
+        (old, next): (&View, &View),
+    ) -> Absent {
+        // An earlier version would not say so if it left for good.
+        let expected = departed.filter(|it| !self.ignores_absent && knows_witnesses(it.life));
+        let departed = expected.map(|it| Voter::new(it.name.clone(), it.life, None)).collect();
+
+        let places = self.next(current, members_of(next)).places();
+        current.absent.after(departed, (old, next), places, |it| self.retired.contains(it))
     }
 
     /// Returns whether this member may leave the group to a node that joins.
@@ -59,8 +90,8 @@ impl Places {
     /// Returns the plan of a value.
     pub(crate) fn plan(&self, group_id: u64, value: &Value) -> Plan {
         let view = &value.view;
-        let stored = decode(holds::after_table(value), view.len()).filter(|_| !self.ignores_size);
-        let (size, zones) = stored.unzip();
+        let stored = decode(&mut holds::after_table(value), view.len());
+        let (size, zones) = stored.filter(|_| !self.ignores_size).unzip();
 
         let mut zones = zones.into_iter().flatten();
         let voter = |it: &Member| Voter::new(it.name.clone(), it.life, zones.next().flatten());
@@ -72,7 +103,7 @@ impl Places {
 
         let is_remembered = size.is_none() && self.last_size.is_some();
         let size_age = if is_remembered { view.number.saturating_sub(self.sized_in) } else { 0 };
-        Plan { size_age, ..plan }
+        Plan { size_age, absent: self.absent(value), ..plan }
     }
 
     /// Returns the joiners that the next view admits beside the members that stay, the best first.
@@ -90,8 +121,7 @@ impl Places {
 
     /// Returns the stored form of the plan of the next view. It is empty if the group has no size.
     pub(crate) fn encode(&self, current: &Plan, next: &View) -> Vec<u8> {
-        let members = next.members.iter().map(|member| (&member.name, member.life));
-        let Plan { size, voters, .. } = self.next(current, members);
+        let Plan { size, voters, .. } = self.next(current, members_of(next));
         let Some(size) = size else { return Vec::new() };
 
         let mut out = PLAN_MARK.to_vec();
@@ -111,7 +141,7 @@ impl Places {
         members: impl Iterator<Item = (&'a Name, InstanceId)>,
     ) -> Plan {
         let voters = members.map(|(name, instance)| self.voter(name, instance, current)).collect();
-        Plan { size: self.wanted_size.or(current.size), voters, ..*current }
+        Plan { size: self.wanted_size.or(current.size), ..current.with_voters(voters) }
     }
 
     fn voter(&self, name: &Name, instance: InstanceId, current: &Plan) -> Voter {
@@ -121,14 +151,25 @@ impl Places {
     }
 }
 
+/// Returns the data that follows the plan of a value.
+pub(super) fn after_plan(value: &Value) -> &[u8] {
+    let mut bytes = holds::after_table(value);
+    decode(&mut bytes, value.view.len());
+    bytes
+}
+
+fn members_of(view: &View) -> impl Iterator<Item = (&Name, InstanceId)> {
+    view.members.iter().map(|member| (&member.name, member.life))
+}
+
 /// Whether automatic nodes have just created the group. The value of a first view has no plan.
 fn is_created_automatically(view: &View) -> bool {
     view.members.iter().all(|member| member.incarnation == 1 && storage_of(member.life).is_some())
 }
 
-/// Reads the size and the zones of this many members, if they are valid.
-fn decode(bytes: &[u8], members: usize) -> Option<(usize, Vec<Option<Name>>)> {
-    let mut bytes = bytes.strip_prefix(PLAN_MARK)?;
+/// Consumes the size and the zones of this many members, and returns them if they are valid.
+fn decode(bytes: &mut &[u8], members: usize) -> Option<(usize, Vec<Option<Name>>)> {
+    *bytes = bytes.strip_prefix(PLAN_MARK)?;
     let size = usize::from(bytes.try_get_u8().ok()?);
 
     let mut zones = Vec::new();

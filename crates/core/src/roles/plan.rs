@@ -1,6 +1,9 @@
 //! The plan of a view: its members, and which ones are missing or surplus. All nodes draw the same conclusions from it.
 
-use super::storage::{Storage, knows_departures, knows_roles, lacks_disk, storage_of};
+use super::{
+    absent::Absent,
+    storage::{Storage, knows_departures, knows_roles, lacks_disk, storage_of},
+};
 use crate::{
     id::{InstanceId, Name},
     view::MEMBERS_MAX,
@@ -15,8 +18,8 @@ pub const SIZE_DEFAULT: usize = 7;
 pub const SIZE_MIN: usize = 3;
 
 /// The members of a view, and how many the group wants.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(remote = "Self"))]
 #[non_exhaustive]
 pub struct Plan {
     /// The id of the group.
@@ -32,6 +35,9 @@ pub struct Plan {
     pub voters: Vec<Voter>,
     /// For how many views the members have only remembered the size, because proposers of an earlier version dropped it.
     pub size_age: u64,
+    /// The former members whose places are empty. Proposers of version 0.1.4 and earlier forget them.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub absent: Absent,
 }
 
 /// A member of a view, or a node that may become one.
@@ -78,7 +84,12 @@ impl Plan {
         size: Option<usize>,
         voters: Vec<Voter>,
     ) -> Self {
-        Self { group_id, origin, view, size, voters, size_age: 0 }
+        Self { group_id, origin, view, size, voters, size_age: 0, absent: Absent::default() }
+    }
+
+    /// Returns the same plan with other members, and without absent ones.
+    pub(crate) fn with_voters(&self, voters: Vec<Voter>) -> Self {
+        Self { voters, absent: Absent::default(), ..*self }
     }
 
     /// Returns the number of members in a full view. Fixed members never take all places,
@@ -118,6 +129,11 @@ impl Plan {
     /// Returns whether this instance of a node is a member.
     pub fn lists(&self, name: &Name, instance: InstanceId) -> bool {
         self.voter(name).is_some_and(|voter| voter.instance == instance)
+    }
+
+    /// Returns whether the witness of this view has this name.
+    pub(super) fn has_witness(&self, name: &Name) -> bool {
+        self.absent.witness().is_some_and(|witness| witness.name == *name)
     }
 
     /// Returns the members that remain when the surplus ones have retired (R7).

@@ -18,6 +18,7 @@ pub(super) struct Spreading {
     chosen_origin: Option<u64>,
     links: BTreeSet<NodeId>,
     pub(super) leavers: Leavers,
+    pub(super) retired: Leavers,
 }
 
 impl Spreading {
@@ -118,6 +119,27 @@ impl Spreading {
         self.send_leavers(&self.links.iter().copied().collect(), cx);
     }
 
+    /// Notes nodes that never return, and forwards them if that is news.
+    pub(super) fn on_retired(&mut self, instances: &[InstanceId], cx: &mut Cx<'_>) {
+        let Some(plan) = &self.plan else { return };
+
+        let gone = instances.iter().filter(|it| is_gone(**it, plan, &self.leavers));
+        if gone.filter(|it| self.retired.add(**it)).count() > 0 {
+            self.announce_retired(cx);
+        }
+    }
+
+    /// Tells all peers which nodes of the plan never return, if there are any.
+    pub(super) fn announce_retired(&self, cx: &mut Cx<'_>) {
+        let Some(plan) = &self.plan else { return };
+
+        let listed = plan.voters.iter().chain(&plan.absent.members).map(|voter| voter.instance);
+        let retired: Vec<InstanceId> = listed.filter(|it| self.retired.contains(*it)).collect();
+        if !retired.is_empty() {
+            cx.send_many(&self.links.iter().copied().collect(), Message::Retired(retired));
+        }
+    }
+
     pub(super) fn announce_disk(&self, took: Duration, cx: &mut Cx<'_>) {
         cx.send_many(&self.links.iter().copied().collect(), Message::SlowDisk(took));
     }
@@ -131,6 +153,9 @@ impl Spreading {
     }
 
     fn replace(&mut self, plan: Arc<Plan>, cx: &mut Cx<'_>) {
+        // Suppose C is forgotten while it is cut off, and returns. When it fails later, it is a witness like any other.
+        self.retired.retain(|instance| is_gone(instance, &plan, &self.leavers));
+
         cx.emit(Event::Plan(Arc::clone(&plan)));
         self.plan = Some(plan);
     }
@@ -145,6 +170,11 @@ impl Spreading {
         let replaces = |older, newer| fleet.has_outlived(newer) && fleet.has_running_member(older);
         if recency(plan) > recency(own) { !replaces(own, plan) } else { replaces(plan, own) }
     }
+}
+
+/// Whether an instance is absent, or about to stop.
+fn is_gone(instance: InstanceId, plan: &Plan, leavers: &Leavers) -> bool {
+    leavers.contains(instance) || plan.absent.members.iter().any(|it| it.instance == instance)
 }
 
 /// Returns up to this many of the peers, at random.

@@ -61,6 +61,16 @@ pub(crate) const fn knows_roles(instance: InstanceId) -> bool {
     rules::known_to(instance) >= rules::ROLES
 }
 
+/// Returns whether an instance remembers absent members, and says so if it never returns (W2).
+pub(crate) const fn knows_witnesses(instance: InstanceId) -> bool {
+    rules::known_to(instance) >= rules::WITNESSES
+}
+
+/// Returns whether an instance can be a witness, or a member beside one. It has to keep its votes.
+pub(crate) fn can_witness(instance: InstanceId) -> bool {
+    knows_witnesses(instance) && storage_of(instance) >= Some(Storage::DataDir)
+}
+
 /// Returns whether an instance understands that a member is about to stop.
 pub(super) const fn knows_departures(instance: InstanceId) -> bool {
     rules::known_to(instance) >= rules::DEPARTURES

@@ -134,7 +134,7 @@ impl Job {
     }
 
     /// Returns the number of runs for the time of a call, including those that have left the history.
-    fn tries(&self, request: &Request) -> u32 {
+    pub(super) fn tries(&self, request: &Request) -> u32 {
         let known = self.tried_for(request).count() as u32;
         let slots = self.tried_for(request).filter_map(|attempt| attempt.slot.as_ref());
         slots.map(|slot| slot.attempt).fold(known, u32::max)

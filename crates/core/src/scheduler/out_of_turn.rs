@@ -3,15 +3,48 @@
 //! The record does not store the answer. Such a run has no slot, so earlier versions read it as they always have.
 
 use super::{
+    due::Skip,
     job::{Attempt, Job, Slot},
-    request::{ClockChange, Request, Timing, pause_ms},
+    request::{ClockChange, Request, Schedule, Timing, pause_ms},
     settled::{Cause, is_plausible},
 };
+use crate::jobs::Call;
+use core::ops::Range;
 
 impl Job {
     /// Returns the latest time that a success out of turn stands for, if the job has this period.
     pub fn made_up_ms(&self, period_ms: u64) -> Option<u64> {
         self.periods_made_up(period_ms, None).map(|(_, slot_ms)| slot_ms).max()
+    }
+
+    /// Returns the slot that a run out of turn will stand for if it succeeds, or None if no run was due at its start.
+    ///
+    /// `times_around` returns the latest time of a schedule up to a moment, and the next one.
+    pub fn slot_due_at(
+        &self,
+        attempt: &Attempt,
+        jump: Option<ClockChange>,
+        times_around: impl FnOnce(&Schedule, u64) -> Option<Range<u64>>,
+    ) -> Option<Slot> {
+        let definition = self.definition()?;
+        let (time_ms, period_ms, timing) = if let Some(schedule) = definition.schedule {
+            let times = times_around(&schedule, self.reach_ms(attempt))?;
+            let timing = Timing::Schedule { schedule, time_ms: times.start, catches_up: false };
+            (times.start, times.end.saturating_sub(times.start), timing)
+        } else {
+            let time_ms = self.period_at(attempt, definition.period_ms, jump)?;
+            (time_ms, definition.period_ms, Timing::Period(jump))
+        };
+
+        // Suppose that a caller asked for that time. The run replaces that call, unless a success has done so already.
+        let call = Call { machine: attempt.run.call.machine.clone(), time_ms, period_ms };
+        let request = Request::new(self.name.clone(), call, timing);
+        if matches!(self.skip_for(&request), Some(Skip::Done(_))) {
+            return None;
+        }
+
+        let number = self.tries(&request).saturating_add(1);
+        Some(Slot::new(time_ms, number, request.schedule().cloned()))
     }
 
     /// Returns a success out of turn that has done the work of a call, with the slot that it stands for.
@@ -50,9 +83,6 @@ impl Job {
     }
 
     /// Returns the successes out of turn since the last success in turn, each with the slot that was due at its start.
-    ///
-    /// The slots continue those of the runs in turn, one period apart. If a run out of turn counted from its own start,
-    /// making up for a night at noon would cost the next night. If nothing was due, the slot is that of the last success.
     fn periods_made_up(
         &self,
         period_ms: u64,
@@ -61,17 +91,26 @@ impl Job {
         let replaced = self.success().map_or(0, |success| success.run.number);
         let successes = self.successes_out_of_turn().filter(move |it| it.run.number > replaced);
 
-        successes.filter_map(move |success| {
-            let started_ms = success.started_ms();
-            let last_ms = self.slot_before(success, period_ms);
-            let due_ms = last_ms.saturating_add(pause_ms(period_ms, jump, last_ms, started_ms));
-            let Some(late_ms) = started_ms.checked_sub(due_ms) else {
-                return Some((success, last_ms));
-            };
+        successes.filter_map(move |it| Some((it, self.period_at(it, period_ms, jump)?)))
+    }
 
-            let due_ms = started_ms - late_ms.checked_rem(period_ms)?;
-            Some((success, due_ms.saturating_add(Timing::allowance_ms(period_ms))))
-        })
+    /// Returns the slot of the period in which a run out of turn has started.
+    ///
+    /// The slots continue those of the runs in turn, one period apart. If a run out of turn counted from its own start,
+    /// making up for a night at noon would cost the next night. If nothing was due, the slot is that of the last success.
+    fn period_at(
+        &self,
+        attempt: &Attempt,
+        period_ms: u64,
+        jump: Option<ClockChange>,
+    ) -> Option<u64> {
+        let started_ms = attempt.started_ms();
+        let last_ms = self.slot_before(attempt, period_ms);
+        let due_ms = last_ms.saturating_add(pause_ms(period_ms, jump, last_ms, started_ms));
+        let Some(late_ms) = started_ms.checked_sub(due_ms) else { return Some(last_ms) };
+
+        let due_ms = started_ms - late_ms.checked_rem(period_ms)?;
+        Some(due_ms.saturating_add(Timing::allowance_ms(period_ms)))
     }
 
     /// Returns the slot of the last run in turn before a success out of turn, or else the time of the job's first call.

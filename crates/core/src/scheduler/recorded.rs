@@ -57,32 +57,8 @@ impl Hash for Request {
 #[cfg(feature = "serde")]
 mod encoding {
     use super::{Attempt, Job, Request};
+    use crate::extended::Extended;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    /// Has the bytes of an `Option`, unless it carries later fields.
-    #[derive(Serialize, Deserialize)]
-    enum Extended<T, L> {
-        None,
-        Some(T),
-        Later(Option<T>, L),
-    }
-
-    impl<T, L: Default> Extended<T, L> {
-        fn new(value: Option<T>, later: Option<L>) -> Self {
-            match later {
-                Some(later) => Self::Later(value, later),
-                None => value.map_or(Self::None, Self::Some),
-            }
-        }
-
-        fn split(self) -> (Option<T>, L) {
-            match self {
-                Self::None => (None, L::default()),
-                Self::Some(value) => (Some(value), L::default()),
-                Self::Later(value, later) => (value, later),
-            }
-        }
-    }
 
     impl Serialize for Job {
         fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {

@@ -53,6 +53,8 @@ pub(super) struct Group {
     awaits_exit: bool,
     /// Whether no message was ever sent or acknowledged here, according to the record (V5).
     is_silent: bool,
+    /// Whether the last view that this instance has installed has a witness.
+    has_witness: bool,
     /// Whether the total order has accepted a message, which may wait for the next view.
     has_sent: bool,
     /// Whether the application has itself begun, frozen or ended a view of the lock or the total
@@ -98,6 +100,7 @@ impl Group {
             leaving: Leaving::No,
             awaits_exit: false,
             is_silent: false,
+            has_witness: false,
             has_sent: false,
             is_overridden: false,
             observes: false,

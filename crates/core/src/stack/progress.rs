@@ -51,7 +51,7 @@ pub struct Progress {
     pub has_listener: bool,
     /// A number that grows while others take its values and rumors.
     pub handed_over: u64,
-    /// Whether it is a member that has caught up and hears all others, and no view change is under way.
+    /// Whether it is a member that hears all others, it and a majority have caught up, and no view change is under way.
     pub has_steady_view: bool,
     /// The last position before its view, or 0 if it is no member. It may not have delivered that far.
     pub view_position: u64,
@@ -64,6 +64,7 @@ impl Stack {
     pub fn progress(&self) -> Progress {
         let gossip = self.gossip();
         let values = self.values();
+        let change = self.group.as_ref().map(|group| &group.change.machine);
         let is_only_member = self.view().is_some_and(|view| view.len() == 1);
 
         Progress {
@@ -80,7 +81,7 @@ impl Stack {
             has_rumors: gossip.is_none_or(Gossip::has_caught_up),
             fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
             has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
-            has_steady_view: self.group.as_ref().is_some_and(|it| it.change.machine.is_steady())
+            has_steady_view: change.is_some_and(|it| it.is_steady() && it.has_majority_caught_up())
                 && self.order().is_none_or(|order| !order.is_behind()),
             view_position: self.view_position().unwrap_or(0),
             knows_members: gossip.filter(|it| it.live_count() > 0).is_none_or(|gossip| {

@@ -7,6 +7,7 @@ use crate::{
     detector::State,
     gossip::MemberState,
     id::{InstanceId, Name},
+    roles::Absent,
     tokenring::first_view_above,
 };
 use alloc::vec::Vec;
@@ -21,24 +22,33 @@ pub struct LastView {
     pub number: u64,
     /// The members, in the order of the view.
     pub members: Vec<(Name, InstanceId)>,
+    /// The witness of the view, if it has one.
+    pub witness: Option<Name>,
     /// The node's last view as a member, or 0.
     pub stored: u64,
     /// Whether the node knows of a later view without it, or has agreed to one. Its data may then lack any later change.
     pub has_left: bool,
+    /// The position of the last message in its durable log, if it has such a log.
+    pub durable_position: Option<u64>,
 }
 
 impl Stack {
     /// Returns the newest view that this node has heard of.
     pub fn last_view(&self) -> Option<LastView> {
         let change = self.group.as_ref().map(|group| &group.change.machine);
+        let log = self.order().filter(|order| order.is_durable());
+        let durable_position = log.map(|order| order.status().position);
+
         let own = change.and_then(|change| {
             let value = change.newest_value()?;
             Some(LastView {
                 origin: Branch::of(change.group_id(), value).origin,
                 number: value.view.number,
                 members: value.view.members.iter().map(|it| (it.name.clone(), it.life)).collect(),
+                witness: Absent::of(value).witness().map(|it| it.name.clone()),
                 stored: change.stored_view(),
                 has_left: change.is_former_member(),
+                durable_position,
             })
         });
 
@@ -50,8 +60,10 @@ impl Stack {
                 origin: plan.origin,
                 number: plan.view,
                 members: plan.voters.iter().map(|it| (it.name.clone(), it.instance)).collect(),
+                witness: plan.absent.witness().map(|it| it.name.clone()),
                 stored: own.map_or(0, |own| own.stored),
                 has_left: true,
+                durable_position,
             }),
         }
     }
@@ -92,7 +104,8 @@ impl Stack {
         let me = &group.change.machine.config().name;
 
         let mut members: Vec<Name> = last.members.iter().map(|(name, _)| name.clone()).collect();
-        if let Some(name) = dead.iter().find(|name| !members.contains(name)) {
+        let votes = |name: &Name| members.contains(name) || last.witness.as_ref() == Some(name);
+        if let Some(name) = dead.iter().find(|name| !votes(name)) {
             return Err(ForceError::Unknown { name: name.clone(), members });
         }
 

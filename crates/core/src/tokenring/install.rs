@@ -14,9 +14,9 @@ use super::{
     },
 };
 use crate::{
-    mutation::Mutation,
+    mutation::{Mutation, RestartMutation},
     time::{Time, longest_elsewhere},
-    view::{View, positions::set_of},
+    view::{View, positions::set_of, quorum::Quorum},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +27,11 @@ impl TokenRing {
     /// Returns what this member knows at the end of its view: the same for every ballot (V2).
     pub fn report(&self) -> Report {
         self.ring.as_ref().and_then(|ring| ring.wedged.clone()).unwrap_or_default()
+    }
+
+    /// Sets whether the next view has a witness.
+    pub(crate) fn set_witness(&mut self, has_witness: bool) {
+        self.has_witness = has_witness;
     }
 
     /// Freezes this member, so that its report stays true (V2, H6). It grants, passes, accepts and acknowledges
@@ -101,6 +106,11 @@ impl TokenRing {
         let embargoes = self.continued_embargoes(&view);
         self.end_view(cx);
 
+        // Suppose A renewed its lease alone, as the tie rule allows, while B and the witness remove it. The
+        // embargo would end, and A would still grant locks (W1).
+        let has_witness = self.has_witness && !cx.omits(RestartMutation::LeaseWithoutPeer);
+        let quorum = Quorum::new(view.len(), has_witness);
+
         self.ring = Some(Ring {
             me,
             order: order(&view, me),
@@ -109,7 +119,7 @@ impl TokenRing {
             unknown_fresh: placement.unknown_fresh,
             floor: 0,
             first_sequence: first_sequence(&view),
-            lease: Lease::new(&view, me, deadline),
+            lease: Lease::new(&view, quorum, me, deadline),
             wedged: None,
             view,
         });

@@ -5,7 +5,10 @@
 //! earlier. Only readings of the same clock are compared, so a delayed message cannot extend the
 //! lease (H5).
 
-use crate::{time::Time, view::View, view::positions::set_of};
+use crate::{
+    time::Time,
+    view::{View, positions::set_of, quorum::Quorum},
+};
 use alloc::{vec, vec::Vec};
 use core::time::Duration;
 
@@ -13,6 +16,9 @@ use core::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Lease {
     length: Duration,
+    /// A witness returns no readings, so the lease then needs both members (W1). That is safe, because each quorum that
+    /// can end the view includes one of them.
+    quorum: Quorum,
     /// Whether this member is a quorum of the view by itself.
     is_quorum: bool,
     /// The later of two deadlines: the one at the installation, and the one that follows from returned readings.
@@ -28,10 +34,11 @@ pub(super) struct Lease {
 impl Lease {
     /// Creates the lease for a view. Installing a view does not extend the lease, so `deadline` is
     /// that of the previous view.
-    pub(super) fn new(view: &View, me: usize, deadline: Time) -> Self {
+    pub(super) fn new(view: &View, quorum: Quorum, me: usize, deadline: Time) -> Self {
         Self {
             length: view.lease,
-            is_quorum: view.is_quorum(1 << me),
+            quorum,
+            is_quorum: quorum.is_reached(1 << me),
             deadline,
             promised: None,
             returned: vec![Time::ZERO; view.len()],
@@ -70,7 +77,7 @@ impl Lease {
     fn newest_at_quorum(&self, view: &View, me: usize) -> Option<Time> {
         let is_enough = |since: Time| {
             let has_returned = |member: &usize| *member == me || self.returned[*member] >= since;
-            view.is_quorum(set_of((0..view.len()).filter(has_returned)))
+            self.quorum.is_reached(set_of((0..view.len()).filter(has_returned)))
         };
 
         let returned = self.returned.iter().copied().filter(|reading| *reading > Time::ZERO);

@@ -34,6 +34,7 @@ pub(super) enum Leaving {
 
 /// The lock protocol of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct TokenRing {
     pub(super) config: Config,
     /// The installed view, if there is one.
@@ -43,6 +44,8 @@ pub struct TokenRing {
     pub(super) reserved: BTreeMap<LockName, Reservations>,
     /// Whether clients replace their holds by ordinary guards (L14).
     pub(super) holds_return: bool,
+    /// Whether the view that is installed next has a witness (W1).
+    pub(super) has_witness: bool,
     pub(super) leaving: Leaving,
     /// The peers with a working link.
     pub(super) reachable: BTreeSet<NodeId>,
@@ -102,6 +105,7 @@ impl TokenRing {
             locks: BTreeMap::new(),
             reserved: BTreeMap::new(),
             holds_return: false,
+            has_witness: false,
             leaving: Leaving::No,
             reachable: BTreeSet::new(),
             embargo: Time::ZERO,

@@ -1,6 +1,6 @@
 //! A view and its members.
 
-use super::lock::Mode;
+use super::{lock::Mode, quorum::Quorum};
 use crate::id::{InstanceId, Name, NodeId};
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -86,11 +86,9 @@ impl View {
 
     /// Whether the members at these positions (a bit set) can decide the end of the view: more than
     /// half, or half including the first member. The tie rule applies to view changes and leases
-    /// only.
+    /// only, and not if the view has a [witness](crate::roles::Absent::witness).
     pub fn is_quorum(&self, positions: u64) -> bool {
-        let twice = 2 * positions.count_ones() as usize;
-        let has_first_member = positions & 1 == 1;
-        twice > self.len() || (twice == self.len() && has_first_member)
+        Quorum::new(self.len(), false).is_reached(positions)
     }
 
     /// The position of this instance, if it is a member.

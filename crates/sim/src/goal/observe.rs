@@ -24,6 +24,11 @@ impl Goals {
             Seen::Saved(record) => {
                 let view = &record.installed.view;
                 self.decided.entry(view.number).or_insert_with(|| view.clone());
+
+                if let Some(witness) = roles::Absent::of(&record.installed).witness() {
+                    let witness = Instance { node: witness.name.id(), id: witness.instance };
+                    self.witnesses.insert(view.number, witness);
+                }
             }
             Seen::Input(input) => {
                 self.has_messages |= core::mem::take(&mut self.sending) > 0;

@@ -30,6 +30,14 @@ impl Goals {
             return None;
         }
 
+        if let Some(witness) = self.witness(view) {
+            let remaining = members().find(|who| fate(*who) != Fate::Absent);
+            return match remaining.filter(|_| fate(witness) != Fate::Absent) {
+                Some(member) => self.wait_with_witness(view, scenario, member, fate(member)),
+                None => Some(Excuse::MajorityLost),
+            };
+        }
+
         // One half continues if it has the first member, unless the group is still being created.
         let has_begun =
             members().any(|who| fate(who) != Fate::Absent && self.beats.contains_key(&who));
@@ -54,6 +62,22 @@ impl Goals {
             return Some(Excuse::WitnessLost);
         }
         self.wait_after_restart(view, scenario, &restarted, !running.is_empty())
+    }
+
+    /// A member and the witness may wait only if that member lacks messages, and the group cannot announce a loss.
+    fn wait_with_witness(
+        &self,
+        view: &View,
+        scenario: &Scenario,
+        member: Instance,
+        fate: Fate,
+    ) -> Option<Excuse> {
+        let has_memory = fate == Fate::Running || scenario.has_log(member.node);
+        let remembers = has_memory && self.has_caught_up(member, view);
+        let may_lose =
+            fate == Fate::Restarted && view.members.iter().any(|it| roles::lacks_log(it.life));
+
+        (self.has_messages && !remembers && !may_lose).then_some(Excuse::WitnessLost)
     }
 
     /// A restarted majority may wait only if some members remember the messages, but fewer than half.
@@ -108,6 +132,20 @@ mod tests {
         assert_eq!(standstill(&[Absent, Running, Running], true), None);
         assert_eq!(standstill(&[Running, Absent], true), None);
         assert_eq!(standstill(&[Absent, Running], true), Some(Excuse::MajorityLost));
+    }
+
+    #[test]
+    fn witness_counts_as_third_voter() {
+        let view = view_of(2, &[1, 2], &[]);
+        let goals = Goals { witnesses: [(2, who(3))].into(), ..Goals::default() };
+        let scenario = Scenario::new(1);
+        let without = |absent: &[u64]| {
+            let fate = |it| if absent.iter().any(|n| who(*n) == it) { Absent } else { Running };
+            goals.standstill(&view, &scenario, fate)
+        };
+
+        assert_eq!([without(&[1]), without(&[2]), without(&[3])], [None; 3]);
+        assert_eq!(without(&[2, 3]), Some(Excuse::MajorityLost));
     }
 
     #[test]

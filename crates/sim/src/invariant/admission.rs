@@ -120,7 +120,9 @@ impl Admission {
             self.listed.remove(&who);
         }
 
-        if places::suit(plan, who.id) {
+        // A witness joins whatever its storage, because it has been a member (W4).
+        let is_witness = plan.absent.witness().is_some_and(|it| it.name.id() == who.node);
+        if is_witness || places::suit(plan, who.id) {
             self.accepted.insert(who);
             self.observers.entry(who).and_modify(|was_accepted| *was_accepted = true);
         } else {

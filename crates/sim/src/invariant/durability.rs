@@ -41,6 +41,8 @@ struct Log {
     kept: Vec<u64>,
     /// The view and the ballot that were accepted last.
     accepted: Option<(u64, Ballot)>,
+    /// The last view in which the instance has voted as a witness, which holds no cut.
+    witnessed: u64,
 }
 
 impl Invariant for Durability {
@@ -56,6 +58,9 @@ impl Invariant for Durability {
             }
             Seen::Saved(record) => {
                 self.members.insert(who.node);
+                if record.installed.view.position(who.node).is_none() {
+                    self.logs.entry(who).or_default().witnessed = record.installed.view.number;
+                }
                 // With `force`, an operator declares disks lost.
                 self.has_lost_disk |= record.installed.lineage.is_some();
             }
@@ -127,7 +132,7 @@ impl Log {
                     let is_safe = order.as_ref().is_none_or(|order| is_durable(&order.received));
                     ensure!(is_safe, "reports {order:?} with only {kept:?} on disk");
                 }
-                change::Body::Accepted { ballot } => {
+                change::Body::Accepted { ballot } if *view != self.witnessed => {
                     let again = self.accepted.replace((*view, *ballot)) == Some((*view, *ballot));
                     let (durable, last) = (self.durable, self.last);
                     let is_safe = again || durable >= last;

@@ -3,8 +3,9 @@
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     change::{Body, Message},
-    id::InstanceId,
+    id::{InstanceId, NodeId},
     protocol::Input,
+    roles::Absent,
     stack,
     view::{Ballot, EPOCH_VIEWS, Member, Record, Saved, Value, View},
 };
@@ -87,7 +88,10 @@ impl OneChain {
             Some((before, base, _)) if position < *base => {
                 Err(format!("view {number} begins at {position}, {before:?} at {base}"))
             }
-            Some((before, ..)) if loss => expect_new_incarnations(before, view),
+            Some((before, ..)) if loss => {
+                let absent = self.values.get(&before.number).map(Absent::of).unwrap_or_default();
+                expect_new_incarnations(before, absent.witness().map(|it| it.name.id()), view)
+            }
             Some((before, base, _)) => self.expect_succession((before, *base), view, facts),
             None => Ok(()),
         }
@@ -209,12 +213,13 @@ fn expect_ring(view: &View) -> Checked {
 }
 
 /// Checks that a quorum of a view continues in the next one as new members, and nobody else (V5).
-fn expect_new_incarnations(before: &View, view: &View) -> Checked {
+fn expect_new_incarnations(before: &View, witness: Option<NodeId>, view: &View) -> Checked {
     let all_new = view.members.iter().all(|member| member.incarnation == view.number);
     ensure!(all_new, "keeps an incarnation after a loss: {view:?} after {before:?}");
 
-    let places: Option<Vec<usize>> =
-        view.members.iter().map(|member| before.position(member.id)).collect();
+    // The witness counts as the third member of its view.
+    let place = |id| before.position(id).or((Some(id) == witness).then_some(before.len()));
+    let places: Option<Vec<usize>> = view.members.iter().map(|member| place(member.id)).collect();
     let is_quorum = |places: Vec<usize>| {
         places.is_sorted() && before.is_quorum(places.iter().fold(0, |all, at| all | 1 << at))
     };

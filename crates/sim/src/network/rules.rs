@@ -8,6 +8,11 @@ use std::collections::BTreeMap;
 /// A shuffled jam delivers its messages within this time.
 pub(super) const AT_ONCE: Duration = Duration::from_micros(1);
 
+/// TCP repeats a lost packet after this time.
+const FIRST_REPETITION: Duration = Duration::from_millis(200);
+/// A stall ends after this many repetitions at the latest, which take 12.6 s.
+const REPETITIONS_MAX: usize = 6;
+
 /// The verdict of a rule on one copy of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -87,6 +92,24 @@ impl<M> Rule<M> {
             } else {
                 Verdict::Pass
             }
+        })
+    }
+
+    /// Loses this many of a thousand packets from and to a machine. As with TCP, its connection then stalls until a
+    /// repetition gets through, and each further repetition waits twice as long.
+    pub(crate) fn stalls(machine: NodeId, per_mille: u32) -> Self {
+        let mut stalled_until = BTreeMap::new();
+        Self::new(Some(Fault::Jam), move |packet, dice| {
+            if packet.from != machine && packet.to != machine {
+                return Verdict::Pass;
+            }
+
+            let until = stalled_until.entry((packet.from, packet.to)).or_insert(Time::ZERO);
+            if *until <= packet.sent {
+                let losses = (0..REPETITIONS_MAX).take_while(|_| dice.chance(per_mille)).count();
+                *until = packet.sent + FIRST_REPETITION * ((1 << losses) - 1);
+            }
+            if *until > packet.sent { Verdict::HoldUntil(*until) } else { Verdict::Pass }
         })
     }
 

@@ -4,10 +4,12 @@
 //! * `goals` says when the roles are right.
 //! * `incidents` come one at a time after the faults, and the group must overcome each of them.
 //! * `shutdown` stops machines one by one, or all at once.
+//! * `trio` takes one of three machines away.
 
 mod goals;
 mod incidents;
 mod shutdown;
+mod trio;
 
 use super::{Control, Run};
 use crate::{

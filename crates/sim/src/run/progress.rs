@@ -127,21 +127,25 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Fate::Restarted => self.scenario.has_log(who.node),
             Fate::Absent => false,
         };
-        let accepted = |who: Instance| self.sim.disk(who.node).record()?.accepted.as_ref();
-
-        let present = || members().filter(|who| self.fate(*who) != Fate::Absent);
-        let Some((_, value)) = present().filter_map(accepted).max_by_key(|(ballot, _)| *ballot)
-        else {
-            return false;
+        let accepted = |who: Instance| {
+            let record = self.sim.disk(who.node).record()?;
+            record.accepted.as_ref().filter(|_| record.installed.view.number == view.number)
         };
 
+        let is_present = |who: &Instance| self.fate(*who) != Fate::Absent;
+        let voters = || members().chain(self.goals.witness(view));
+        let votes = voters().filter(is_present).filter_map(accepted);
+        let Some((_, value)) = votes.max_by_key(|(ballot, _)| *ballot) else { return false };
+
         // A member with memory has its own messages, the stable ones, and all of a cut that it has accepted.
-        let with_memory = || present().filter(|who| has_memory(*who));
+        let with_memory = || members().filter(|who| has_memory(*who));
         let is_unstable = value.order.ends.iter().zip(&value.order.stable).map(|(a, b)| a > b);
         let may_be_missing = members().zip(is_unstable).any(|(who, it)| it && !has_memory(who));
+        // A member may lack any message of a cut that was computed from the report of the other one alone (W5).
+        let is_witnessed = self.goals.witness(view).is_some() && value.order.position > 0;
 
-        may_be_missing
-            && present().count() < view.len()
+        (may_be_missing || is_witnessed)
+            && !voters().all(|who| is_present(&who))
             && with_memory().count() > 0
             && with_memory().filter_map(accepted).all(|(_, own)| own != value)
     }

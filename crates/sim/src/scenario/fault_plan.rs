@@ -187,6 +187,23 @@ impl FaultPlan {
         self.outages.extend(times.map(crash));
     }
 
+    /// Lets the network of one machine fade in some runs: it loses its peers one after the other, until the faults end.
+    pub(super) fn draw_fading(&mut self, dice: &mut Dice, nodes: &[NodeId], time: Duration) {
+        if !dice.chance(200) {
+            return;
+        }
+
+        let sick = dice.pick(nodes);
+        let until = Time::ZERO + time;
+        for peer in nodes.iter().copied().filter(|peer| *peer != sick) {
+            let since = Time::ZERO + dice.span(time / 4, time);
+            let cuts =
+                [(sick, peer), (peer, sick)].map(|(from, to)| Cut { from, to, since, until });
+            let silent = |cut| Blackout { cut, reported_down: None, reported_up: None };
+            self.blackouts.extend(cuts.map(silent));
+        }
+    }
+
     /// Makes every message unreliable: it may be lost, duplicated or late.
     pub(super) fn worsen(&mut self) {
         self.loss = 300;

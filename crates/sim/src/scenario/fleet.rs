@@ -1,4 +1,4 @@
-//! Draws a fleet: more machines than the group has places, with the timing of agents.
+//! Draws a fleet with the timing of agents: more machines than the group has places, or three with disks.
 //!
 //! The second half of the nodes are spare machines, which start only to replace those of the first half.
 
@@ -30,6 +30,9 @@ use std::collections::BTreeMap;
 const FLEET: u64 = 0x615f_666c_6565_7421;
 /// Each machine may wait half a minute until it counts as steady, and several may have to replace a member.
 const PATIENCE: Duration = Duration::from_mins(3);
+
+/// The number of machines that most groups have. Any other fleet has more.
+const TRIO: usize = 3;
 
 /// The parts of a scenario that only a fleet has.
 #[derive(Clone, Debug)]
@@ -90,6 +93,21 @@ pub(crate) enum Incident {
     Shutdown(Shutdown),
     /// All machines stop one by one, and the last member never returns.
     LostLastMember,
+    /// One of three machines is gone, and the other two continue.
+    OneOfThree(Absence),
+}
+
+/// How one of three machines fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// It loses its links one after the other.
+    Fading,
+    /// It loses packets, and then its links.
+    Lossy,
+    /// It dies while another one restarts.
+    DuringReboot,
+    /// It has been the only member, and dies when one of the others has returned.
+    AfterLastMember,
 }
 
 /// How all machines of a fleet stop. Their order is random.
@@ -157,18 +175,31 @@ impl Machine {
 }
 
 impl Scenario {
-    /// Draws the run that `roundelay sim` has for this seed. Without restrictions, a seed that ends in 9 is a fleet.
+    /// Draws the run that `roundelay sim` has for this seed. Without restrictions, a seed that ends in 9 is a fleet, and one
+    /// that ends in 29, 59 or 89 has three machines.
     pub fn of_sweep(seed: u64, selection: Selection) -> Self {
-        let is_fleet = selection == Selection::ALL && seed % 10 == 9;
-        if is_fleet { Self::fleet(seed) } else { Self::with(seed, selection) }
+        if selection != Selection::ALL || seed % 10 != 9 {
+            return Self::with(seed, selection);
+        }
+
+        if matches!(seed % 100, 29 | 59 | 89) { Self::trio(seed) } else { Self::fleet(seed) }
     }
 
     /// Draws a fleet, whose group keeps its own voters.
     pub fn fleet(seed: u64) -> Self {
+        Self::draw_fleet(seed, false)
+    }
+
+    /// Draws a fleet of three machines with disks.
+    pub fn trio(seed: u64) -> Self {
+        Self::draw_fleet(seed, true)
+    }
+
+    fn draw_fleet(seed: u64, is_trio: bool) -> Self {
         let mut dice = Dice::new(seed ^ FLEET);
         let size = dice.pick(&[3, 3, 3, 3, 3, 3, 5, 5, 7]);
-        let machines = size + dice.pick(&[1, 2, 2, 3, 4]);
-        let founders = if dice.chance(500) { 1 } else { dice.pick(&[3, size]) };
+        let machines = if is_trio { TRIO } else { size + dice.pick(&[1, 2, 2, 3, 4]) };
+        let founders = if dice.chance(500) { 1 } else { dice.pick(&[3, size.min(machines)]) };
 
         // Only a steady observer replaces a member, so some faults last beyond its youth.
         let is_long = dice.chance(150);
@@ -186,7 +217,11 @@ impl Scenario {
             founders,
             zones: draw_zones(&mut dice, &nodes, machines),
             interventions: draw_interventions(&mut dice, size, fault_time, is_harsh),
-            incidents: draw_incidents(&mut dice, size),
+            incidents: if is_trio {
+                draw_absences(&mut dice)
+            } else {
+                draw_incidents(&mut dice, size)
+            },
         };
 
         let mut scenario = Self {
@@ -294,6 +329,10 @@ fn draw_machines(
     founders: usize,
     usual: Storage,
 ) -> Vec<Machine> {
+    if machines == TRIO {
+        return vec![Machine::Automatic(usual.max(Storage::DataDir)); 2 * machines];
+    }
+
     let mut kinds = vec![Machine::Automatic(usual); machines];
 
     if dice.chance(300) {
@@ -346,6 +385,7 @@ fn draw_faults(
     let mut fault_plan = FaultPlan::draw(dice, &ids, fault_time, crashes_max);
     fault_plan.draw_bandwidth(dice);
     fault_plan.draw_crash_loop(dice, &ids, fault_time);
+    fault_plan.draw_fading(&mut dice.named(2), &ids, fault_time);
 
     if dice.chance(150) && is_harsh {
         fault_plan.draw_power_cuts(dice, &ids, fault_time);
@@ -393,6 +433,11 @@ fn draw_stop(dice: &mut Dice, is_harsh: bool) -> Stop {
 
     let is_crash = dice.chance(300) && (is_harsh || targets == Targets::Observers);
     Stop { targets, is_crash, spread: dice.pick(&[ms(0), ms(100), ms(1000), ms(5000)]) }
+}
+
+fn draw_absences(dice: &mut Dice) -> Vec<Incident> {
+    let all = [Absence::Fading, Absence::Lossy, Absence::DuringReboot, Absence::AfterLastMember];
+    dice.shuffled(all).into_iter().take(3).map(Incident::OneOfThree).collect()
 }
 
 fn draw_incidents(dice: &mut Dice, size: usize) -> Vec<Incident> {

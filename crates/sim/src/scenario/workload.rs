@@ -3,7 +3,7 @@
 use super::Protocols;
 use crate::{
     dice::{Dice, ms},
-    work::{Plan, Task},
+    work::{Plan, SLOW_READ, Task},
 };
 use core::time::Duration;
 use roundelay_core::tokenring::{Access, LockName, Mode, Wait};
@@ -61,7 +61,7 @@ impl Plan {
         period: WorkPeriod,
         fault_time: Duration,
     ) -> Self {
-        let mut plan = Self { read: dice.pick(&[ms(0), ms(1), ms(100)]), ..Self::default() };
+        let mut plan = Self { read: dice.pick(&[ms(0), ms(1), SLOW_READ]), ..Self::default() };
         if protocols.lock {
             plan.draw_locks(dice, locks, period);
         }

@@ -34,6 +34,7 @@
 use super::{
     member::{Counts, Member},
     shared::{Shared, digest},
+    witness::Return,
 };
 use roundelay_core::{
     bootstrap, change, detector, holds,
@@ -41,6 +42,7 @@ use roundelay_core::{
     multicast,
     mutation::{Mutation, RestartMutation},
     protocol::{Effect, EffectOf, Input, InputOf},
+    roles::{self, Storage},
     stack::{Command, Config, GroupConfig, Message, Stack, Timer},
     time::Time,
     tokenring::{self, LockName, Mode, Ticket},
@@ -87,10 +89,16 @@ pub(crate) struct Setup {
     pub(crate) suspects: Vec<Vec<usize>>,
     /// The number of times that each node may restart with its disk.
     pub(crate) restarts: Vec<u8>,
+    /// How a node returns when it restarts.
+    pub(crate) returns: Return,
+    /// Whether the instances are automatic and have data directories, so that a view of two can have a witness.
+    pub(crate) is_automatic: bool,
     /// Whether the members have durable logs.
     pub(crate) durable: bool,
     /// The number of nodes, from the first on, that may be lost for good at any time. The others then use `force`.
     pub(crate) lost: usize,
+    /// Changes the group once it exists.
+    pub(crate) prepare: fn(&SmallGroup, State) -> State,
     /// Steps that precede the exploration.
     pub(crate) opening: Vec<Action>,
     /// Selects the timers that can fire.
@@ -114,8 +122,11 @@ impl Setup {
             scripts: scripts.iter().map(|script| script.to_vec()).collect(),
             suspects: vec![Vec::new(); scripts.len()],
             restarts: vec![0; scripts.len()],
+            returns: Return::WithDisk,
+            is_automatic: false,
             durable: false,
             lost: 0,
+            prepare: |_, state| state,
             opening: Vec::new(),
             fires: |timer| !matches!(timer, Timer::Detector(_) | Timer::Change(_)),
             carries: |message| !matches!(message, Message::Detector(_)),
@@ -301,7 +312,8 @@ impl SmallGroup {
         let mut next = State { invariants, violation, ..state.clone() };
         next.members[node] = outcome.member.clone();
         if next.violation.is_none() {
-            next.violation = super::holds::violation(&next).map(Arc::new);
+            let found = super::holds::violation(&next).or_else(|| super::witness::violation(&next));
+            next.violation = found.map(Arc::new);
         }
         if !packets.is_empty() {
             packets.extend(state.network.iter().cloned());
@@ -315,8 +327,7 @@ impl SmallGroup {
     /// Returns the first state: all nodes have started and are connected.
     fn start(&self) -> State {
         let nodes = 0..self.names.len();
-        let config =
-            |node| Shared::new(Member::new(self.config(node, InstanceId(node as u128 + 1))));
+        let config = |node| Shared::new(Member::new(self.config(node, self.first_instance(node))));
         let ring = nodes.clone().map(|node| node as u16).collect();
         let state = State {
             members: nodes.clone().map(config).collect(),
@@ -336,7 +347,31 @@ impl SmallGroup {
             assert!(state.counts().all(|counts| counts.views > 0), "the bootstrap has not ended");
             assert_eq!(state.violation, None);
         }
-        self.apply(state, self.setup.opening.clone())
+        self.apply((self.setup.prepare)(self, state), self.setup.opening.clone())
+    }
+
+    fn first_instance(&self, node: usize) -> InstanceId {
+        let id = InstanceId(node as u128 + 1);
+        if self.setup.is_automatic { roles::automatic(id, Storage::DataDir) } else { id }
+    }
+
+    /// Delivers each message to these nodes once, and syncs their logs, until they are silent.
+    pub(crate) fn exchange(&self, mut state: State, nodes: &[usize]) -> State {
+        while !state.network.is_empty() {
+            let packets = std::mem::take(&mut state.network);
+            let arriving = packets.iter().filter(|packet| nodes.contains(&packet.to));
+            state = self.sync(self.apply(state, arriving.cloned().map(Action::Arrive)), nodes);
+        }
+        state
+    }
+
+    /// Makes the logs of these nodes durable.
+    pub(crate) fn sync(&self, mut state: State, nodes: &[usize]) -> State {
+        for node in nodes {
+            let sync = state.members[*node].next_sync();
+            state = self.apply(state, sync.map(|input| Action::Prepare(*node, input)));
+        }
+        state
     }
 
     /// Returns the state after these steps, or after the first violation.
@@ -526,7 +561,7 @@ impl Model for SmallGroup {
                 actions.push(Action::Request(node, member.requested));
             }
             actions.extend(member.next_sync().map(|input| Action::Prepare(node, input)));
-            if member.restarts < self.setup.restarts[node] {
+            if member.restarts < self.setup.restarts[node] && self.may_return(member) {
                 actions.push(Action::Restart(node));
             }
             if member.suspected < self.setup.suspects[node].len() {

@@ -103,7 +103,7 @@ fn counterexample(checker: &impl Checker<SmallGroup>) -> Option<Counterexample> 
 /// Describes a step in the words of a trace.
 fn describe(group: &SmallGroup, state: &State, action: &Action) -> String {
     if let Action::Restart(node) = action {
-        return format!("{}  restarts with its disk", group.names[*node]);
+        return format!("{}  restarts", group.names[*node]);
     }
     if let Action::Force(node, _) = action {
         return format!("{}  recovers the group without the nodes before it", group.names[*node]);

@@ -27,30 +27,30 @@ fn kept(state: &State) -> Option<u64> {
 impl SmallGroup {
     /// Returns the state after `first` has recovered the group without the nodes before it. Logs lose power first.
     pub(crate) fn forced(&self, mut state: State, first: usize, beats: bool) -> State {
-        let survivors = first..self.ids.len();
+        let survivors: &[usize] = &(first..self.ids.len()).collect::<Vec<_>>();
         if beats {
             state = self.at_survivors(state, &Input::Timer(Timer::Detector(detector::Timer::Tick)));
-            state = self.sync_survivors(state);
+            state = self.sync(state, survivors);
         }
 
         state.drop_packets(|_| true);
         for lost in &self.ids[..first] {
             state = self.at_survivors(state, &Input::LinkDown(*lost));
         }
-        for node in survivors.clone().filter(|_| self.setup.durable) {
+        for node in survivors.iter().copied().filter(|_| self.setup.durable) {
             state = self.restarted(state, node, first);
         }
-        state = self.exchange(state);
+        state = self.exchange(state, survivors);
         state = self.at_survivors(state, &Input::Timer(Timer::Change(change::Timer::Grace)));
 
         let force = Input::Command(Command::Force(self.names[..first].to_vec()));
-        state = self.apply(self.exchange(state), [Action::Prepare(first, force)]);
+        state = self.apply(self.exchange(state, survivors), [Action::Prepare(first, force)]);
         for _ in 0..ROUNDS {
             let repeat = Input::Timer(Timer::Order(multicast::Timer::Learn));
-            state = self.exchange(self.at_survivors(state, &repeat));
+            state = self.exchange(self.at_survivors(state, &repeat), survivors);
         }
 
-        let has_recovered = survivors.into_iter().all(|it| state.members[it].counts.losses == 1);
+        let has_recovered = survivors.iter().all(|it| state.members[*it].counts.losses == 1);
         assert!(has_recovered || state.violation.is_some(), "`force` has failed");
         state
     }
@@ -58,24 +58,6 @@ impl SmallGroup {
     fn at_survivors(&self, state: State, input: &InputOf<Stack>) -> State {
         let survivors = self.setup.lost..self.ids.len();
         self.apply(state, survivors.map(|node| Action::Prepare(node, input.clone())))
-    }
-
-    fn sync_survivors(&self, mut state: State) -> State {
-        for node in self.setup.lost..self.ids.len() {
-            let sync = state.members[node].next_sync();
-            state = self.apply(state, sync.map(|input| Action::Prepare(node, input)));
-        }
-        state
-    }
-
-    /// Delivers each message between the survivors once, until they are silent.
-    fn exchange(&self, mut state: State) -> State {
-        while !state.network.is_empty() {
-            let packets = std::mem::take(&mut state.network);
-            let arriving = packets.iter().filter(|packet| packet.to >= self.setup.lost);
-            state = self.sync_survivors(self.apply(state, arriving.cloned().map(Action::Arrive)));
-        }
-        state
     }
 }
 

@@ -1,4 +1,5 @@
-//! Leaves out the rules about stops and restarts. `stack/tests/departures.rs` in the core has a script for V14.
+//! Leaves out the rules about stops, restarts and the witness. `stack/tests` in the core has scripts for V14 and W2, and
+//! `model/witness.rs` leaves out the other rules of the witness.
 
 use super::ORDER;
 use roundelay_core::mutation::RestartMutation;
@@ -9,7 +10,7 @@ const SEEDS: u64 = 300;
 type Draw = fn(u64) -> Scenario;
 
 /// Each mutation with the property that it violates, and the runs that show it.
-pub(super) const TESTED: [(RestartMutation, &str, Draw); 9] = [
+pub(super) const TESTED: [(RestartMutation, &str, Draw); 12] = [
     (RestartMutation::LossWaitsForAll, "majority_continues", Scenario::fleet),
     (RestartMutation::LossWaitsForNobody, "one_chain", group),
     (RestartMutation::LossWithoutMargin, "view_synchrony", Scenario::fleet),
@@ -19,6 +20,9 @@ pub(super) const TESTED: [(RestartMutation, &str, Draw); 9] = [
     (RestartMutation::GuessesOrder, "kept_order", group),
     (RestartMutation::ForgetsPosition, "kept_order", group),
     (RestartMutation::KeepsOwnOrder, "kept_order", group),
+    (RestartMutation::LeaseWithoutPeer, "fences", Scenario::trio),
+    (RestartMutation::LastMemberForgets, "majority_continues", Scenario::trio),
+    (RestartMutation::SecondVoterJoinsLater, "two_of_three", Scenario::trio),
 ];
 
 fn group(seed: u64) -> Scenario {

@@ -1,8 +1,8 @@
-//! Wrong claims about a node itself: it refutes them, or gives up its name to an older process.
+//! Wrong claims about a node itself: it refutes them, or gives up its name to another process.
 
-use crate::{gossip::Member, id::InstanceId};
+use crate::{gossip::Member, id::InstanceId, rules};
 
-/// How often a process of the same name has to answer a refutation before the later one gives up. A
+/// How often a process of the same name has to answer a refutation before this one may give up. A
 /// stale record of an earlier instance can look like one answer, but not like several.
 const ANSWERS: u32 = 4;
 
@@ -28,9 +28,10 @@ impl Identity {
         self.claim.take()
     }
 
-    /// Whether the record comes from an older process of the same name that keeps answering. Only
-    /// the process itself raises its incarnation.
-    pub(super) fn yields_to(&mut self, claim: &Member, own: &Member) -> bool {
+    /// Whether the record comes from a process of the same name that keeps answering, and has the better right to it.
+    /// Only the process itself raises its incarnation. `is_admitted` says whether most members of the group have a link
+    /// to this node.
+    pub(super) fn yields_to(&mut self, claim: &Member, own: &Member, is_admitted: bool) -> bool {
         if claim.life == own.life || claim.incarnation <= own.incarnation {
             return false;
         }
@@ -41,7 +42,29 @@ impl Identity {
         };
         self.rival = Some((claim.life, answers));
 
-        answers >= ANSWERS && own.life > claim.life
+        patience(claim, own, is_admitted).is_some_and(|patience| answers >= patience)
+    }
+}
+
+/// Returns after how many answers this node gives up its name, if it ever does.
+///
+/// Suppose a machine is cut off together with an observer, and is replaced under its name. When the network heals, the
+/// members refuse the old process, but the observer passes on its records. The start times would stop the replacement.
+/// A member links to only one process of a name, so the links tell which one has come first.
+///
+/// Neither process knows the links of the other. But both count about the same number of answers, so the one with less
+/// patience gives up, and the other one gets no further answer.
+fn patience(claim: &Member, own: &Member, is_admitted: bool) -> Option<u32> {
+    let is_later = own.life > claim.life;
+    if [claim, own].iter().any(|it| rules::known_to(it.life) < rules::NAMES_BY_LINKS) {
+        return is_later.then_some(ANSWERS);
+    }
+
+    match (is_admitted, is_later) {
+        (false, true) => Some(ANSWERS),
+        (false, false) => Some(2 * ANSWERS),
+        (true, true) => Some(3 * ANSWERS),
+        (true, false) => None,
     }
 }
 
@@ -59,7 +82,7 @@ mod tests {
         (1..100).find(|_| {
             let incarnation = own.incarnation + u64::from(raises_incarnation);
             let claim = Member { life: instance_id(other), incarnation, ..own.clone() };
-            let gives_up = identity.yields_to(&claim, &own);
+            let gives_up = identity.yields_to(&claim, &own, false);
             own.incarnation = incarnation + 1;
             gives_up
         })
@@ -71,5 +94,25 @@ mod tests {
         assert_eq!(answers_until_giving_up(7, true), None, "the other one is later");
         assert_eq!(answers_until_giving_up(5, true), None, "wrong news of this instance");
         assert_eq!(answers_until_giving_up(3, false), None, "old news of an earlier instance");
+    }
+
+    #[test]
+    fn links_count_before_start_times_if_both_know_the_rule() {
+        let member = |life| Member::alive(Name::new("a").unwrap(), life, "h:1".into());
+        let [older, later] = [3, 5].map(|number| member(rules::current(InstanceId(number << 100))));
+
+        let order = [
+            patience(&older, &later, false),
+            patience(&later, &older, false),
+            patience(&older, &later, true),
+            patience(&later, &older, true),
+        ];
+        assert_eq!(order, [Some(4), Some(8), Some(12), None]);
+
+        let released = member(instance_id(4 << 100));
+        for is_admitted in [false, true] {
+            assert_eq!(patience(&released, &older, is_admitted), None);
+            assert_eq!(patience(&older, &released, is_admitted), Some(4));
+        }
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct Replaced {
 pub(super) enum Refutation {
     /// It spreads this record.
     Record(Member),
-    /// It has left the network, because an older process at this address uses its name.
+    /// It has left the network, because another process at this address uses its name.
     NameTaken { address: String },
 }
 
@@ -300,11 +300,12 @@ impl Members {
     }
 
     /// Reacts to the wrong claims since the last call, if there are any.
-    pub(super) fn refute(&mut self) -> Option<Refutation> {
+    pub(super) fn refute(&mut self, neighbors: &NeighborTable) -> Option<Refutation> {
         let claim = self.identity.take_claim()?;
         let own = self.own().clone();
+        let is_admitted = self.is_linked_to_most_of_group(neighbors);
 
-        if self.identity.yields_to(&claim, &own) {
+        if self.identity.yields_to(&claim, &own, is_admitted) {
             self.leave();
             return Some(Refutation::NameTaken { address: claim.address });
         }
@@ -336,6 +337,13 @@ impl Members {
 
         let listed = self.live().len() + self.departed.len() + self.departed_of_group.len();
         assert!(listed <= self.table.records().len(), "live and former members have records");
+    }
+
+    /// Whether this node has links to most other members of the group. One that was wrongly reported dead counts, too.
+    fn is_linked_to_most_of_group(&self, neighbors: &NeighborTable) -> bool {
+        let linked = self.others_of_group().filter(|it| neighbors.is_active(it.id())).count();
+        let unlinked = self.peers_of_group().filter(|id| !neighbors.is_active(*id)).count();
+        linked > unlinked
     }
 
     /// Lists a member as departed. Returns the earlier ones that are forgotten to make room.

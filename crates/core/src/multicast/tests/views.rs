@@ -368,3 +368,12 @@ fn repeated_answers_do_not_hide_unavailable_messages() {
         assert_eq!(is_reported, round == 17, "round {round}");
     }
 }
+
+#[test]
+fn withheld_send_has_no_result_outside_of_the_view() {
+    let mut a = Driver::new(0, 2);
+    a.machine.membership.as_mut().unwrap().order.unanswered = Some(vec![(7, 1)]);
+
+    let effects = a.command(Command::Out);
+    assert!(effects.contains(&refused(7, Refusal::Unknown)) && !effects.contains(&sent(7, 1)));
+}

@@ -5,6 +5,46 @@ use super::*;
 /// The two kinds of a nightly job.
 const NIGHTLY: [fn(u64) -> Request; 2] = [daily, |time_ms| every(DAY, time_ms)];
 
+/// Runs a nightly job out of turn, and returns the time and the attempt that the run is told.
+fn told(cron: &mut Cron, time_ms: u64, exit_code: u32) -> Option<(u64, u32)> {
+    let Answer::Started { attempt, .. } = cron.begin(now(time_ms)) else { panic!("it must run") };
+    let slot = cron.job_at(0).slot_due_at(&attempt, None, |_, time_ms| {
+        let night_ms = time_ms - time_ms % DAY;
+        Some(night_ms..night_ms + DAY)
+    });
+
+    cron.report(attempt.run.fence, Report::Ended(Outcome { duration_ms: 1, exit_code }));
+    slot.map(|slot| (slot.time_ms, slot.attempt))
+}
+
+#[test]
+fn run_is_told_the_night_that_is_due() {
+    for nightly in NIGHTLY {
+        let mut cron = Cron::new();
+        assert_eq!(told(&mut cron, HOUR, 1), None, "the job has no definition");
+
+        cron.call(nightly(DAY), 0);
+        assert_eq!(told(&mut cron, DAY + 9 * HOUR, 0), None, "the night has succeeded");
+
+        cron.call(nightly(2 * DAY), 1);
+        assert_eq!(told(&mut cron, 2 * DAY + 9 * HOUR, 1), Some((2 * DAY, 2)));
+        assert_eq!(told(&mut cron, 2 * DAY + 10 * HOUR, 0), Some((2 * DAY, 2)));
+        assert_eq!(told(&mut cron, 2 * DAY + 11 * HOUR, 0), None, "the night is made up for");
+
+        cron.pause(true);
+        assert_eq!(told(&mut cron, 5 * DAY + 9 * HOUR, 0), Some((5 * DAY, 1)));
+    }
+}
+
+#[test]
+fn run_is_told_the_night_that_a_clock_ahead_has_tried() {
+    for nightly in NIGHTLY {
+        let mut cron = Cron::new();
+        cron.call(nightly(2 * DAY), 1);
+        assert_eq!(told(&mut cron, 2 * DAY - MINUTE, 0), Some((2 * DAY, 2)));
+    }
+}
+
 #[test]
 fn success_stands_for_the_night_that_was_due_and_no_later_one() {
     for nightly in NIGHTLY {

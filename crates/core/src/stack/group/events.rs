@@ -14,6 +14,7 @@ use crate::{
     view::{Value, View},
 };
 use alloc::vec;
+use core::mem::replace;
 
 impl Group {
     /// Returns whether a protocol has an event that the stack must handle.
@@ -150,8 +151,17 @@ impl Group {
     fn on_installed(&mut self, value: Value, joins: bool, cx: &mut Cx<'_>) {
         self.change_group(&value, cx);
 
+        let had_witness = replace(&mut self.has_witness, self.change.machine.has_witness());
+        if let Some(lock) = &mut self.lock {
+            lock.machine.set_witness(self.has_witness);
+        }
+
         let Value { view, order: cut, lock: placement, loss, later, .. } = value;
         if !joins && view.number > 1 {
+            if let Some(order) = self.order.as_mut().filter(|_| had_witness || self.has_witness) {
+                order.step(cx, |order, cx| order.withhold_answers(cx));
+            }
+
             let close = multicast::Command::Close { cut: cut.clone().into() };
             self.drive_order(Input::Command(close), cx);
         }

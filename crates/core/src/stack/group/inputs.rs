@@ -23,7 +23,12 @@ impl Group {
         self.drive_lock(Input::Start(None), cx);
         self.drive_order(Input::Start(saved), cx);
 
+        let me = self.change.machine.config().name.id();
         match &record {
+            // This node has voted as a witness (W3).
+            Some(record) if record.installed.view.position(me).is_none() => {
+                self.enter_branch(&record.installed);
+            }
             Some(record) if !record.is_blank() => self.restore_order(record, cx),
             Some(record) if record.gave_way() => {
                 self.enter_branch(&record.installed);

@@ -15,7 +15,7 @@ use rand_core::SeedableRng as _;
 
 impl Group<Stack> {
     /// Lets these nodes leave at once, and ends each of them when it is done.
-    fn shut_down(&mut self, nodes: &[usize]) {
+    pub(super) fn shut_down(&mut self, nodes: &[usize]) {
         self.events.clear();
         for i in nodes {
             self.command(*i, Command::Leave);
@@ -32,7 +32,7 @@ impl Group<Stack> {
         assert!(self.running().iter().all(|i| !nodes.contains(i)));
     }
 
-    fn boot(&mut self, nodes: &[usize]) {
+    pub(super) fn boot(&mut self, nodes: &[usize]) {
         for i in nodes {
             self.restart(automatic(*i, 1, 100 + *i as u128, Storage::DataDir));
         }
@@ -40,7 +40,12 @@ impl Group<Stack> {
     }
 
     /// Returns the refusal, if there is one.
-    fn recover(&mut self, i: usize, dead: &[usize], fence_above: u64) -> Option<ForceError> {
+    pub(super) fn recover(
+        &mut self,
+        i: usize,
+        dead: &[usize],
+        fence_above: u64,
+    ) -> Option<ForceError> {
         self.events.clear();
         self.command(
             i,
@@ -250,7 +255,7 @@ fn older_plan_does_not_win_because_a_clock_was_set_back() {
     let newest = fleet.node(observer).plan().unwrap().clone();
     let earlier_instance = InstanceId(fleet.node(observer).instance().0 + 1);
     let voters = vec![roles::Voter::new(name(observer), earlier_instance, None)];
-    let older = roles::Plan { view: newest.view - 1, voters, ..*newest };
+    let older = roles::Plan { view: newest.view - 1, ..newest.with_voters(voters) };
 
     let message = Message::Roles(roles::Message::Plan(older.into()));
     fleet.input(observer, Input::Message { from: id(0), message });

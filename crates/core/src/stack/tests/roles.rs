@@ -24,7 +24,7 @@ pub(super) fn automatic(i: usize, founders: usize, instance: u128, storage: Stor
 }
 
 /// Returns a group that the first node has created, and that all others have joined or observe.
-fn fleet_with(n: usize, seed: u64, storage: impl Fn(usize) -> Storage) -> Group<Stack> {
+pub(super) fn fleet_with(n: usize, seed: u64, storage: impl Fn(usize) -> Storage) -> Group<Stack> {
     let mut fleet = starting(n, seed, |i| automatic(i, 1, i as u128, storage(i)));
     fleet.run(10_000 * MS);
     fleet
@@ -271,9 +271,9 @@ fn members_wait_for_a_slow_volunteer() {
         fleet.node(i).gossip().unwrap().member(id(observer)).unwrap().in_group
     };
     let last = members[0];
+    fleet.cut.insert((last, observer));
     fleet.run_until(|fleet| is_volunteer(fleet, last));
 
-    fleet.cut.insert((last, observer));
     fleet.run(2500 * MS);
     assert!(!fleet.events.contains(&(last, Event::LeaveDone)));
     assert!(fleet.node(last).has_slow_transfers());

@@ -16,6 +16,8 @@ use core::time::Duration;
 
 /// The pause between two requests of a round.
 const REPEAT: Duration = Duration::from_millis(250);
+/// One round reads the tables of the others. In a view of two, the next one ends when both disks have those values.
+const ROUNDS_PER_COPY: u8 = 2;
 
 /// The exchanges of one node: its own, and those that it answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,6 +27,8 @@ pub(super) struct Exchanges {
     requested: u64,
     finished: u64,
     round: Option<Round>,
+    /// How many rounds a copy still needs, if one was requested in this view.
+    copy_rounds: Option<u8>,
     /// The requests of other members that have no final answer yet.
     owed: BTreeMap<NodeId, Owed>,
     /// Whether this node has had all confirmed values at some time since it has become a member (K11).
@@ -67,6 +71,12 @@ struct Owed {
     is_asked: bool,
 }
 
+impl Exchanges {
+    fn needs_round(&self) -> bool {
+        self.finished < self.requested || self.copy_rounds.is_some_and(|left| left > 0)
+    }
+}
+
 impl Values {
     /// Takes the view of the node with this id, or None while it is no member.
     pub(crate) fn on_view(&mut self, view: Option<&View>, id: NodeId, cx: &mut Cx<'_>) {
@@ -85,8 +95,20 @@ impl Values {
 
         // Answers count for one view. The members that remain are asked again.
         exchanges.round = None;
+        exchanges.copy_rounds = None;
         exchanges.owed.clear();
         self.advance_exchanges(cx);
+    }
+
+    /// Begins to copy the values that the other one of two members has now, once per view (W2).
+    pub(crate) fn request_copy(&mut self, cx: &mut Cx<'_>) {
+        self.exchanges.copy_rounds.get_or_insert(ROUNDS_PER_COPY);
+        self.advance_exchanges(cx);
+    }
+
+    /// Whether that copy is on the own disk. Later changes do not delay it.
+    pub(crate) fn has_copy(&self) -> bool {
+        self.exchanges.copy_rounds == Some(0)
     }
 
     pub(super) fn request_exchange(&mut self, ticket: u64) {
@@ -155,7 +177,7 @@ impl Values {
         }
         self.answer_exchanges(cx);
 
-        while self.exchanges.finished < self.exchanges.requested {
+        while self.exchanges.needs_round() {
             if self.exchanges.round.is_none() {
                 self.begin_round(cx);
             }
@@ -226,6 +248,7 @@ impl Values {
 
         self.exchanges.is_complete |= members.know_exchanges;
         self.exchanges.finished = round.ticket;
+        self.exchanges.copy_rounds = self.exchanges.copy_rounds.map(|left| left.saturating_sub(1));
         self.exchanges.round = None;
 
         cx.cancel_timer(Timer::Exchange);

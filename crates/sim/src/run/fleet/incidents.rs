@@ -66,6 +66,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
                 Incident::Shutdown(shutdown) => self.stop_fleet(*shutdown, dice)?,
                 Incident::LostLastMember => self.lose_last_member(&mut machines, dice)?,
                 Incident::LostMajority => self.lose_majority(&mut machines, dice)?,
+                Incident::OneOfThree(absence) => self.go_on_without_one(*absence, dice)?,
             }
 
             if self.standstill.is_some() {

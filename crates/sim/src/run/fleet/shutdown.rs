@@ -19,6 +19,7 @@ use roundelay_core::{
     stack::Command,
     view::View,
 };
+use std::collections::BTreeSet;
 
 /// The applications count their tickets from 1, and never reach this one.
 const LAST_TICKET: u64 = 1 << 40;
@@ -56,7 +57,22 @@ impl<P: SystemUnderTest> Run<'_, P> {
         if !is_redundant && self.has_outgrown(&candidates, first, size) {
             return self.skip(Excuse::StorageRose);
         }
+        if !is_redundant && self.lacks_only_slow_readers(&leavers, first, size) {
+            return self.skip(Excuse::SlowReader);
+        }
         self.ensure(REDUNDANT, "a member leaves before its successor is in the view", is_redundant)
+    }
+
+    /// Whether all views since this one would have their size with the slow readers that they have lost (V11, R10).
+    fn lacks_only_slow_readers(&self, leavers: &[NodeId], first: u64, size: usize) -> bool {
+        let is_slow = |id: &NodeId| self.applications[id].reads_slowly() && !leavers.contains(id);
+        let mut slow = BTreeSet::new();
+
+        self.goals.views_since(first).all(|view| {
+            slow.extend(view.members.iter().map(|member| member.id).filter(is_slow));
+            let lost = slow.iter().filter(|id| view.position(**id).is_none()).count();
+            view.len() + lost >= size
+        })
     }
 
     /// Whether a view since this one has needed more storage than one of these machines has (R2).
@@ -213,7 +229,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.await_exit(machines)
     }
 
-    fn stop_one_by_one(&mut self, machines: &[NodeId]) -> Outcome {
+    pub(super) fn stop_one_by_one(&mut self, machines: &[NodeId]) -> Outcome {
         for node in machines {
             // Machines that only observe may outlast the last member.
             if !self.members().is_empty() {

@@ -2,7 +2,8 @@
 
 use crate::{
     scenario::{
-        Fleet, Incident, Intervention, Machine, NodePlan, Scenario, Shutdown, Stop, Targets,
+        Absence, Fleet, Incident, Intervention, Machine, NodePlan, Scenario, Shutdown, Stop,
+        Targets,
     },
     trace::Timestamp,
     words::lower,
@@ -61,6 +62,12 @@ pub(super) fn incident(scenario: &Scenario, number: usize) -> String {
         Incident::Shutdown(Shutdown::PowerFailure) => "the power fails, and some machines return",
         Incident::LostLastMember => "the last member is lost, and a former one recovers the group",
         Incident::LostMajority => "a majority dies, and an operator uses force",
+        Incident::OneOfThree(Absence::Fading) => "the network of one machine fades",
+        Incident::OneOfThree(Absence::Lossy) => "one machine loses packets, and then its network",
+        Incident::OneOfThree(Absence::DuringReboot) => "one machine dies while another restarts",
+        Incident::OneOfThree(Absence::AfterLastMember) => {
+            "two machines stop, one returns, and the third dies"
+        }
     };
     format!("after the faults, {text}")
 }
