@@ -175,10 +175,10 @@ pub enum Failure {
     /// The node could not write to its data directory, or has lost it. Solve the problem, then start the node again.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Another node has the same name. The newer one of the two stops.
+    /// Another node has the same name. The one that has come second stops.
     #[error(
-        "the name {name} is already used by the node at {address}; stop that node, or choose another name for \
-         this one"
+        "the name {name} is already used by the node at {address}, which came first; stop the one that is no \
+         longer needed, or choose another name for this one"
     )]
     NameTaken {
         /// The name.
@@ -434,11 +434,11 @@ pub enum ForgetError {
     /// The member is running. Call [`Node::leave`](crate::Node::leave) there instead.
     #[error("the member is running; use `leave` on its machine instead")]
     Alive,
-    /// The node is still a member. A majority removes it within seconds. Otherwise start it, or see
-    /// [`Node::force`](crate::Node::force).
+    /// The node is still a member, or the witness of a view without a majority. A majority removes a member within
+    /// seconds. Otherwise start it, or see [`Node::force`](crate::Node::force).
     #[error(
-        "it is still a member; if the group has no majority without this member, start it. Only if it is switched \
-         off for good, use `force`"
+        "it is still a member, or the witness; if the group has no majority without it, start it. Only if it is \
+         switched off for good, use `force`"
     )]
     Needed,
     /// This node is not in a group at the moment. Ask another one.

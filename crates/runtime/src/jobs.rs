@@ -41,7 +41,7 @@ pub use roundelay_core::{
         Notice, Pause, Report, Request, Schedule, Skip, Slot, Timing,
     },
 };
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// Whether the holder of the lock has to run the job.
@@ -63,6 +63,7 @@ pub struct Running {
     job: LockName,
     fence: u64,
     slot: Option<Box<Slot>>,
+    is_out_of_turn: bool,
     previous: Option<Box<Attempt>>,
     since: Instant,
 }
@@ -70,6 +71,11 @@ pub struct Running {
 impl Running {
     /// Returns the time that this run counts for, and its attempt. None for a run out of turn.
     pub fn slot(&self) -> Option<&Slot> {
+        self.stands_for().filter(|_| !self.is_out_of_turn)
+    }
+
+    /// Like [`Self::slot`], but a run out of turn has the time that was due at its start, if there was one.
+    pub fn stands_for(&self) -> Option<&Slot> {
         self.slot.as_deref()
     }
 
@@ -338,8 +344,10 @@ impl Guard {
         let begin = |ticket, lock| Command::Begin { ticket, lock, fence, request, waited };
         match self.ask(begin).await? {
             Answer::Started { attempt, previous } => {
-                let slot = attempt.slot.map(Box::new);
-                Ok(Turn::Due(Running { job, fence, slot, previous, since: Instant::now() }))
+                let slot = self.slot_of(&job, &attempt).await?.map(Box::new);
+                let is_out_of_turn = attempt.is_out_of_turn;
+                let since = Instant::now();
+                Ok(Turn::Due(Running { job, fence, slot, is_out_of_turn, previous, since }))
             }
             Answer::Skipped(skip) => Ok(Turn::NotDue(skip)),
             answer => unreachable!("{answer:?} does not answer the beginning of a job"),
@@ -382,6 +390,18 @@ impl Guard {
         let fence = self.fence();
         self.ask(|ticket, _| Command::Forget { ticket, job, fence }).await?;
         Ok(())
+    }
+
+    /// Returns the time that a run stands for. The record does not store it for a run out of turn (J11).
+    async fn slot_of(&self, name: &LockName, attempt: &Attempt) -> Result<Option<Slot>, JobError> {
+        if !attempt.is_out_of_turn {
+            return Ok(attempt.slot.clone());
+        }
+
+        let job = self.while_held(async { Ok(self.node().job(name.clone()).await) }).await?;
+        let started_ms = attempt.run.call.time_ms.saturating_add(attempt.waited_ms);
+        let jump = Zone::local().ok().and_then(|zone| zone.last_jump(started_ms));
+        Ok(job.and_then(|job| job.slot_due_at(attempt, jump, times_around)))
     }
 
     /// Returns how long ago a call was made. Only the clock that made it can tell, so the call of another machine
@@ -427,6 +447,13 @@ fn has_same_times(schedule: &Schedule, request: &Request) -> bool {
 
     let calendars = Calendar::of(schedule).ok().zip(Calendar::of(own).ok());
     calendars.is_some_and(|(one, other)| one.agrees_with(&other, time_ms.saturating_sub(1)))
+}
+
+/// Returns the latest time of a schedule up to a moment, and the next one.
+fn times_around(schedule: &Schedule, time_ms: u64) -> Option<Range<u64>> {
+    let calendar = Calendar::of(schedule).ok()?;
+    let latest_ms = calendar.latest(time_ms)?;
+    Some(latest_ms..calendar.next_after(latest_ms)?)
 }
 
 fn millis(time: Duration) -> u64 {

@@ -158,14 +158,18 @@ impl Node {
         outcome.map_err(ForceError::Refused)
     }
 
-    /// Removes a dead member from the member list of every node. If the member returns, the group admits it again.
+    /// Removes a dead or stopped member from the member list of every node, and from the [absent](crate::roles::Absent)
+    /// members of the group. If the member returns, the group admits it again.
     ///
     /// # Errors
     ///
     /// The member is unknown, alive, or needed for a majority.
     pub async fn forget(&self, member: Name) -> Result<(), ForgetError> {
+        let id = member.id();
         let answer = self.ask(|reply| Request::Forget { member, reply }).await;
-        answer.unwrap_or(Err(ForgetError::Stopped))
+        answer.unwrap_or(Err(ForgetError::Stopped))?;
+
+        self.wait_until_retired(id).await
     }
 
     /// Adds a neighbor for gossip, and connects to it at this address, `host:port`. This is only

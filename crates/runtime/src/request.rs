@@ -25,6 +25,7 @@ use roundelay_core::{
 use std::{
     sync::Arc,
     task::{Poll, ready},
+    time::Duration,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
@@ -131,6 +132,8 @@ pub(crate) enum Publication {
     /// The new value of the topic, or None to remove it.
     Value {
         payload: Option<Bytes>,
+        /// The node refuses the change from this time of the boot clock on.
+        deadline: Option<Duration>,
         reply: Reply<u64, RetainError>,
     },
 }

@@ -18,15 +18,18 @@
 //! ```
 
 pub use roundelay_core::roles::{
-    HAND_OVER_TIMEOUT, Plan, SIZE_DEFAULT, SIZE_MIN, Storage, Voter, storage_of,
+    Absent, HAND_OVER_TIMEOUT, Plan, SIZE_DEFAULT, SIZE_MIN, Storage, Voter, storage_of,
 };
 
-use crate::{node::Node, request::Request};
-use roundelay_core::{Name, roles::Command, rules, view::MEMBERS_MAX};
+use crate::{error::ForgetError, node::Node, request::Request};
+use roundelay_core::{Name, NodeId, roles::Command, rules, view::MEMBERS_MAX};
 use std::{sync::Arc, time::Duration};
 
 /// How long a caller waits for the new size. The core gives up a little earlier.
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(13);
+
+/// How long a caller waits for the view that forgets an absent member.
+const RETIRE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The reason why [`Node::resize`] did not change the size of the group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -124,10 +127,29 @@ impl Node {
         }
     }
 
-    /// Notes that this node will start again with its data, so it does not leave the group to nodes that store less.
+    /// Notes that this node will start again with its data. The group then expects it back, and the node does not leave the
+    /// group to nodes that store less.
     #[doc(hidden)]
     pub fn keep_storage(&self) {
         self.requests().send_now(Request::Roles(Command::KeepStorage));
+    }
+
+    /// Waits until the group has forgotten an absent member. That needs a majority, so it fails for a witness without which
+    /// there is none. Any other member is forgotten when the majority is back.
+    pub(crate) async fn wait_until_retired(&self, member: NodeId) -> Result<(), ForgetError> {
+        if self.plan().is_none() {
+            return Ok(());
+        }
+
+        tokio::select! {
+            biased;
+            _ = self.wait_plan(|plan| plan.absent.find(member).is_none()) => {}
+            () = self.shared().sleep(RETIRE_TIMEOUT) => {}
+        }
+
+        let is_witness =
+            |plan: Arc<Plan>| plan.absent.witness().map(|it| it.name.id()) == Some(member);
+        if self.plan().is_some_and(is_witness) { Err(ForgetError::Needed) } else { Ok(()) }
     }
 
     async fn check_resizable(&self) -> Result<(), ResizeError> {

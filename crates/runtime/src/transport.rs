@@ -39,7 +39,7 @@ use inbound::Inbound;
 use outbox::Outbox;
 use reverse::ReverseLink;
 use roundelay_core::{InstanceId, Name, NodeId};
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 /// How long each step may take: resolving a name, connecting, and the introduction.
@@ -98,8 +98,15 @@ pub(crate) struct Arrival {
     /// The address of the peer, if it can be dialed.
     pub(crate) dial: Option<String>,
     pub(crate) inbound: Inbound,
-    /// Whether this node has dialed the connection.
-    pub(crate) reverse: bool,
+    /// The source address of the connection, or `None` if this node has dialed it.
+    pub(crate) source: Option<IpAddr>,
+}
+
+impl Arrival {
+    /// Returns whether this node has dialed the connection.
+    pub(crate) fn is_reverse(&self) -> bool {
+        self.source.is_none()
+    }
 }
 
 pub(crate) type LinkEvents = mpsc::Sender<LinkEvent>;

@@ -31,7 +31,7 @@ use roundelay_core::{
     stack::{Progress, Stack},
     values::{Command, Refusal},
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::{oneshot, watch};
 
 /// The reason why a value was not changed, or not saved.
@@ -58,6 +58,10 @@ pub enum RetainError {
     /// The value is published, but it is not in the data directory yet. The node keeps trying.
     #[error("the value is published, but may not survive a restart: {0}")]
     Unsaved(String),
+    /// The deadline of [`Publisher::change`] has passed.
+    #[doc(hidden)]
+    #[error("the lock has expired before the agent could change the value")]
+    Expired,
 }
 
 impl RetainError {
@@ -83,7 +87,7 @@ impl Publisher<'_> {
     ///
     /// A limit is reached, or the value cannot be published or saved. See [`RetainError`].
     pub async fn retain(&self, payload: impl Into<Bytes>) -> Result<u64, RetainError> {
-        self.change(Some(payload.into())).await
+        self.change(Some(payload.into()), None).await
     }
 
     /// Removes the value of the topic from all nodes. Subscribers get an empty rumor, whose stamp says so.
@@ -92,16 +96,22 @@ impl Publisher<'_> {
     ///
     /// The removal cannot be published or saved.
     pub async fn remove(&self) -> Result<u64, RetainError> {
-        self.change(None).await
+        self.change(None, None).await
     }
 
-    async fn change(&self, payload: Option<Bytes>) -> Result<u64, RetainError> {
+    /// Sets or removes the value, unless the boot clock reaches the deadline first.
+    #[doc(hidden)]
+    pub async fn change(
+        &self,
+        payload: Option<Bytes>,
+        deadline: Option<Duration>,
+    ) -> Result<u64, RetainError> {
         if !self.node.shared().services.values {
             return Err(RetainError::NoValues);
         }
 
         let (reply, answer) = oneshot::channel();
-        self.push(Publication::Value { payload, reply }).await?;
+        self.push(Publication::Value { payload, deadline, reply }).await?;
         let sequence = answer.await.map_err(|_| PublishError::Stopped)??;
 
         self.node.save_values().await?;

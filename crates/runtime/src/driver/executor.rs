@@ -291,7 +291,10 @@ impl Executor {
             self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
             self.input(Input::Timer(timer));
             self.announce_holds();
-            self.links.follow_group(self.machine.stack().knows_running_member());
+
+            // A fixed member may know no plan.
+            let stack = self.machine.stack();
+            self.links.follow_group(stack.view().is_some() || stack.knows_running_member());
         }
 
         if let Err(error) = self.data_dir.check(self.now) {

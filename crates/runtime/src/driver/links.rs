@@ -136,7 +136,8 @@ impl Links {
     /// Searches for as long as the network has no member of the group.
     ///
     /// A plan alone is not enough. A member that is cut off can pass an old one to joiners, and then stop. Those know
-    /// only each other, and the group does not know them.
+    /// only each other, and the group does not know them. Nor is a saved group enough: former members that return may
+    /// find each other first, and all members that they remember may have been replaced.
     pub(crate) fn follow_group(&mut self, has_member: bool) {
         if self.admission().set_has_member(has_member) && self.search.is_some() {
             self.join_again();
@@ -320,7 +321,7 @@ impl Links {
         };
 
         if let Some(dialer) = &peer.dialer {
-            self.connector.me.admission.reached(id, instance, dialer.address());
+            self.connector.me.admission.reached(id, instance, dialer.address(), peer.call());
         }
         self.replace(id, OutgoingLink::dialed(outbox, instance))
     }
@@ -355,7 +356,9 @@ impl Links {
 
     /// Adds an incoming link. Returns a log line if there is a problem.
     pub(crate) fn on_arrival(&mut self, arrival: Arrival) -> Option<String> {
-        let Arrival { name, instance, dial, inbound, reverse } = arrival;
+        let incoming = IncomingLink::new(&arrival);
+        let reverse = arrival.is_reverse();
+        let Arrival { name, instance, dial, inbound, .. } = arrival;
         let id = name.id();
         if reverse && !self.peers.get(&id).is_some_and(Peer::needs_reverse_incoming) {
             // The peer has dialed by itself meanwhile, or is no longer needed.
@@ -373,8 +376,11 @@ impl Links {
             return Some(line);
         }
 
-        let line = peer.replace_incoming(IncomingLink::new(&inbound, instance, reverse));
+        let line = peer.replace_incoming(incoming);
         self.inbound.push(inbound);
+        if let Some(call) = peer.call() {
+            self.connector.me.admission.note_call(id, call);
+        }
 
         let address = self.book.get(&id).cloned().or(dial);
         if let Some(dialer) = &peer.dialer {
@@ -423,8 +429,11 @@ impl Links {
     pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> LinkChange {
         let id = reverse.peer;
         let instance = reverse.instance;
-        if !self.peers.get(&id).is_some_and(|peer| peer.accepts_reverse_outgoing(instance)) {
-            return LinkChange::Unchanged;
+        let peer = self.peers.get(&id).filter(|peer| peer.accepts_reverse_outgoing(instance));
+        let Some(peer) = peer else { return LinkChange::Unchanged };
+
+        if let Some(address) = peer.caller_address().or_else(|| peer.address()) {
+            self.admission().reached(id, instance, address, peer.call());
         }
 
         let (outbox, stop) = self.connector.send_on_reverse(reverse);

@@ -81,7 +81,7 @@ impl Peers {
             }
             LinkEvent::Inbound(arrival) => {
                 self.shared.learn(&arrival.name);
-                self.note_arrival(arrival.reverse, executor);
+                self.note_arrival(arrival.is_reverse(), executor);
                 if let Some(line) = executor.links().on_arrival(*arrival) {
                     self.log(line, executor);
                 }

@@ -6,10 +6,11 @@ use super::{departure::Departure, executor::Executor};
 use crate::{
     error::ForgetError,
     event::LinkStatus,
-    host::clock::wall_ms,
+    host::clock::{boot_time, wall_ms},
     request::{Incoming, Publication, Publish, Reply, Request, Submit},
     rumor::Reach,
     shared::Shared,
+    values::RetainError,
 };
 use bytes::Bytes;
 use roundelay_core::{
@@ -128,7 +129,13 @@ impl RequestHandler {
                 replies.await_publication(ticket, reply);
                 Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
             }
-            Publication::Value { payload, reply } => {
+            // Suppose the process freezes right after this check, and the next holder of the lock changes the value. This
+            // change still gets the lower version: `time_ms` was read before, and no message comes in between (K12).
+            Publication::Value { deadline: Some(end), reply, .. } if end <= boot_time() => {
+                drop(reply.send(Err(RetainError::Expired)));
+                return;
+            }
+            Publication::Value { payload, reply, .. } => {
                 replies.await_value(ticket, reply);
                 Command::Values(values::Command::Set { ticket, topic, payload })
             }
@@ -267,11 +274,13 @@ impl RequestHandler {
     fn forget(&self, name: &Name, executor: &mut Executor) -> Result<(), ForgetError> {
         let id = name.id();
         let gossip = executor.stack().gossip().ok_or(ForgetError::Unknown)?;
-        if gossip.member(id).is_none() {
-            return Err(ForgetError::Unknown);
-        }
-        if !gossip.is_gone(id) {
-            return Err(ForgetError::Alive);
+
+        // After a restart of all members, only their view knows of an absent one.
+        let is_absent = executor.stack().plan().is_some_and(|plan| plan.absent.find(id).is_some());
+        match gossip.member(id) {
+            None if !is_absent => return Err(ForgetError::Unknown),
+            Some(_) if !gossip.is_gone(id) => return Err(ForgetError::Alive),
+            _ => {}
         }
 
         let has_group = self.shared.services.lock || self.shared.services.order;
@@ -283,11 +292,15 @@ impl RequestHandler {
             (None, _) if has_group => return Err(ForgetError::Outside),
             (None, _) => false,
         };
-        if is_needed {
+        let witness = stack.plan().and_then(|plan| plan.absent.witness());
+        let change = stack.view().and(stack.brief_status().change);
+        let lacks_quorum = change.is_some_and(|change| !change.quorum);
+        if is_needed || (lacks_quorum && witness.is_some_and(|it| it.name == *name)) {
             return Err(ForgetError::Needed);
         }
 
         executor.command(Command::Gossip(gossip::Command::Forget(id)));
+        executor.command(Command::Roles(roundelay_core::roles::Command::Retire(name.clone())));
         Ok(())
     }
 }

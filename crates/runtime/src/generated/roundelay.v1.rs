@@ -366,7 +366,7 @@ pub struct Holder {
 /// A message about who votes, and who observes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roles {
-    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5, 6")]
     pub body: ::core::option::Option<roles::Body>,
 }
 /// Nested message and enum types in `Roles`.
@@ -386,9 +386,12 @@ pub mod roles {
         /// The sender is a member, and its last sync has taken this many milliseconds.
         #[prost(uint32, tag = "5")]
         SlowDiskMs(u32),
+        /// These members or absent members never return.
+        #[prost(message, tag = "6")]
+        Retired(super::Leavers),
     }
 }
-/// The members that are about to stop, so that their places are open.
+/// Members that are about to stop, so that their places are open, or that never return.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Leavers {
     /// 16 bytes each.
@@ -422,6 +425,12 @@ pub struct Plan {
     /// For how many views the size has only been remembered, because proposers of an earlier version dropped it.
     #[prost(uint64, tag = "6")]
     pub size_age: u64,
+    /// The former members whose places are empty, the latest first.
+    #[prost(message, repeated, tag = "7")]
+    pub absent: ::prost::alloc::vec::Vec<Voter>,
+    /// Whether the first of them keeps its vote in a view of two.
+    #[prost(bool, tag = "8")]
+    pub has_witness: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Voter {

@@ -1,10 +1,11 @@
-//! Decides which nodes may connect to this one.
+//! Decides which nodes may have links with this one.
 
 use crate::{plan::GroupOptions, stray::Strays, sync::lock, wire::Hello};
 use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem::replace,
+    net::IpAddr,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -37,7 +38,7 @@ struct State {
     has_member: bool,
     /// The addresses of the nodes that gossip has reported alive, while this one has no group.
     network: BTreeSet<String>,
-    /// The peers that this node has dialed successfully.
+    /// The peers that this node has an outgoing link to, whichever side has dialed it.
     reached: BTreeMap<NodeId, Reached>,
 }
 
@@ -47,11 +48,28 @@ impl State {
     }
 }
 
+/// An instance that has dialed this node.
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    pub(crate) instance: InstanceId,
+    /// The source address of its connection.
+    pub(crate) source: IpAddr,
+}
+
+/// The instance that has a name. It keeps the name for as long as it is linked and responds.
 struct Reached {
     instance: InstanceId,
     address: String,
+    /// The last admitted call under this name. After a restart, it precedes the link to the new instance.
+    call: Option<Call>,
     /// Whether the peer has sent anything recently.
     is_responsive: bool,
+}
+
+impl Reached {
+    fn has_admitted(&self, instance: InstanceId) -> bool {
+        self.instance == instance || self.call.is_some_and(|call| call.instance == instance)
+    }
 }
 
 impl Admission {
@@ -77,17 +95,17 @@ impl Admission {
         }
     }
 
-    /// Returns whether this node still has to find its group.
+    /// Returns whether this node still has to find a member of its group. A saved group does not end that search.
     pub(crate) fn needs_group(&self) -> bool {
         let state = lock(&self.state);
-        state.lacks_group() && !state.has_member
+        state.wants_group && !state.has_member
     }
 
     /// Notes whether the network has a member of the group. Returns whether this node has to search for one again.
     pub(crate) fn set_has_member(&self, has_member: bool) -> bool {
         let mut state = lock(&self.state);
         let had_member = replace(&mut state.has_member, has_member);
-        state.lacks_group() && had_member && !has_member
+        state.wants_group && had_member && !has_member
     }
 
     /// Notes that another node has arrived in the network, or is gone.
@@ -130,8 +148,23 @@ impl Admission {
         self.group_changed.notify_one();
     }
 
-    pub(crate) fn reached(&self, peer: NodeId, instance: InstanceId, address: String) {
-        lock(&self.state).reached.insert(peer, Reached { instance, address, is_responsive: true });
+    /// Notes a new outgoing link. `call` has opened the incoming link of that peer.
+    pub(crate) fn reached(
+        &self,
+        peer: NodeId,
+        instance: InstanceId,
+        address: String,
+        call: Option<Call>,
+    ) {
+        let reached = Reached { instance, address, call, is_responsive: true };
+        lock(&self.state).reached.insert(peer, reached);
+    }
+
+    /// Notes a new incoming link that the peer has dialed.
+    pub(crate) fn note_call(&self, peer: NodeId, call: Call) {
+        if let Some(reached) = lock(&self.state).reached.get_mut(&peer) {
+            reached.call = Some(call);
+        }
     }
 
     /// Notes whether this peer has sent anything recently. If so, no other node can use its name.
@@ -205,8 +238,13 @@ impl Admission {
             .then(|| format!("this node has given up the group of {peer}, and joins another one"))
     }
 
-    /// Returns why a caller that listens at `dial` is refused, if it is.
-    pub(crate) fn refuses(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
+    /// Returns why a caller that connects from `source` and listens at `dial` is refused, if it is.
+    pub(crate) fn refuses(
+        &self,
+        hello: &Hello,
+        dial: Option<&str>,
+        source: IpAddr,
+    ) -> Option<String> {
         let is_joining = hello.callee.is_none();
         if let Some((own, its)) = self.unrelated(hello) {
             if is_joining {
@@ -219,18 +257,39 @@ impl Admission {
             return Some(reason);
         }
 
+        self.refuses_name(hello, dial, source)
+    }
+
+    /// Returns why there may be no link to an instance that has answered a dial, if another one has its name.
+    ///
+    /// Suppose a machine was replaced, and boots once more. This node may still dial its address.
+    pub(crate) fn refuses_answer(&self, name: &Name, instance: InstanceId) -> Option<String> {
         let state = lock(&self.state);
-        // A caller may take over a name if it has the same address as the earlier instance, or if
-        // that instance is silent. A caller that wants to join waits until the link to the earlier
-        // instance is gone.
+        let reached = state.reached.get(&name.id())?;
+
+        let is_taken = reached.is_responsive && !reached.has_admitted(instance);
+        is_taken.then(|| explain_name_taken(name, &reached.address))
+    }
+
+    /// Returns why a caller is refused, if another instance has its name.
+    fn refuses_name(&self, hello: &Hello, dial: Option<&str>, source: IpAddr) -> Option<String> {
+        let state = lock(&self.state);
         let reached = state.reached.get(&hello.name.id())?;
-        let is_present = is_joining || reached.is_responsive;
-        let is_other = reached.instance != hello.instance && dial != Some(reached.address.as_str());
-        if !(is_present && is_other) {
+        if reached.has_admitted(hello.instance) {
             return None;
         }
 
-        Some(explain_name_taken(&hello.name, &reached.address))
+        if dial == Some(reached.address.as_str()) {
+            // Two processes of one machine cannot listen at the same address, so the earlier one has ended. But two
+            // machines can advertise the same address, such as a host name that has moved to the replacement.
+            let other =
+                reached.call.filter(|call| call.source != source && reached.is_responsive)?;
+            return Some(explain_name_taken(&hello.name, &other.source.to_string()));
+        }
+
+        // A caller that wants to join waits until the link to a silent instance is gone.
+        let is_taken = reached.is_responsive || hello.callee.is_none();
+        is_taken.then(|| explain_name_taken(&hello.name, &reached.address))
     }
 }
 
@@ -242,8 +301,8 @@ fn expected_member(hello: &Hello) -> Option<&Name> {
 
 fn explain_name_taken(name: &Name, address: &str) -> String {
     format!(
-        "the name {name} is already used by the node at {address}; stop that node, or \
-         choose another name"
+        "the name {name} is already used by the node at {address}, which came first; stop the one that \
+         is no longer needed, or give it another name"
     )
 }
 
@@ -270,6 +329,10 @@ fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
 mod tests {
     use super::*;
     use crate::testing::name;
+    use std::net::Ipv4Addr;
+
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
+    const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
 
     fn hello(instance: u128, callee: Option<&str>, group: Option<GroupId>) -> Hello {
         Hello { callee: callee.map(name), group, ..Hello::of(name("a"), InstanceId(instance)) }
@@ -279,32 +342,61 @@ mod tests {
     fn name_stays_taken_while_its_node_is_reached() {
         let admission = Admission::default();
         let a = hello(2, None, None);
-        assert_eq!(admission.refuses(&a, Some("h:1")), None);
+        assert_eq!(admission.refuses(&a, Some("h:1"), HERE), None);
 
-        admission.reached(a.name.id(), InstanceId(1), "h:2".into());
-        assert!(admission.refuses(&a, Some("h:1")).unwrap().contains("used by the node at h:2"));
+        admission.reached(a.name.id(), InstanceId(1), "h:2".into(), None);
+        assert!(
+            admission.refuses(&a, Some("h:1"), HERE).unwrap().contains("used by the node at h:2")
+        );
 
         // Two processes cannot listen at the same address, so the earlier one has ended.
-        assert_eq!(admission.refuses(&a, Some("h:2")), None);
-        assert_eq!(admission.refuses(&hello(1, None, None), Some("h:1")), None);
+        assert_eq!(admission.refuses(&a, Some("h:2"), HERE), None);
+        assert_eq!(admission.refuses(&hello(1, None, None), Some("h:1"), HERE), None);
 
         // A peer that restarts at another address can connect once the earlier instance is silent.
         let peer = hello(2, Some("b"), None);
-        assert!(admission.refuses(&peer, Some("h:1")).is_some());
+        assert!(admission.refuses(&peer, Some("h:1"), HERE).is_some());
 
         admission.set_responsive(a.name.id(), false);
-        assert_eq!(admission.refuses(&peer, Some("h:1")), None);
-        assert!(admission.refuses(&a, Some("h:1")).is_some());
+        assert_eq!(admission.refuses(&peer, Some("h:1"), HERE), None);
+        assert!(admission.refuses(&a, Some("h:1"), HERE).is_some());
 
         admission.lost(a.name.id());
-        assert_eq!(admission.refuses(&a, Some("h:1")), None);
+        assert_eq!(admission.refuses(&a, Some("h:1"), HERE), None);
+    }
+
+    #[test]
+    fn same_address_means_a_restart_only_on_the_same_machine() {
+        let admission = Admission::default();
+        let a = hello(2, None, None);
+        let call = Call { instance: InstanceId(1), source: HERE };
+        admission.reached(a.name.id(), call.instance, "h:1".into(), Some(call));
+
+        assert_eq!(admission.refuses(&a, Some("h:1"), HERE), None);
+        assert!(admission.refuses(&a, Some("h:1"), THERE).unwrap().contains("at 10.0.0.1,"));
+
+        admission.set_responsive(a.name.id(), false);
+        assert_eq!(admission.refuses(&a, Some("h:1"), THERE), None);
+    }
+
+    #[test]
+    fn second_instance_may_answer_once_it_is_admitted() {
+        let admission = Admission::default();
+        let a = name("a");
+        admission.reached(a.id(), InstanceId(1), "h:1".into(), None);
+
+        assert_eq!(admission.refuses_answer(&a, InstanceId(1)), None);
+        assert!(admission.refuses_answer(&a, InstanceId(2)).is_some());
+
+        admission.note_call(a.id(), Call { instance: InstanceId(2), source: HERE });
+        assert_eq!(admission.refuses_answer(&a, InstanceId(2)), None);
     }
 
     #[test]
     fn other_groups_are_refused() {
         let admission = Admission::default();
         let group = |id, lineage| Some(GroupId { run: id, lineage });
-        let refuses = |group| admission.refuses(&hello(1, Some("b"), group), None).is_some();
+        let refuses = |group| admission.refuses(&hello(1, Some("b"), group), None, HERE).is_some();
         assert!(!refuses(group(7, 0)));
 
         admission.set_group(group(8, 0), 5);
@@ -315,7 +407,7 @@ mod tests {
         assert!(!admission.is_mistaken_for_member(&joiner));
 
         let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
-        assert_eq!(admission.refuses(&sibling, None), None);
+        assert_eq!(admission.refuses(&sibling, None, HERE), None);
 
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));
         assert!(!admission.is_mistaken_for_member(&hello(1, Some("b"), group(8, 0))));
@@ -327,7 +419,7 @@ mod tests {
         admission.set_group(Some(GroupId { run: 8, lineage: 1 }), 5);
         let refuses = |callee, origin| {
             let group = Some(GroupId { run: 7, lineage: 0 });
-            admission.refuses(&Hello { origin, ..hello(1, callee, group) }, None).is_some()
+            admission.refuses(&Hello { origin, ..hello(1, callee, group) }, None, HERE).is_some()
         };
 
         assert!(refuses(None, 7));
@@ -335,7 +427,7 @@ mod tests {
 
         let group = Some(GroupId { run: 7, lineage: 0 });
         let stray = Hello { origin: 7, has_doubts: true, ..hello(1, Some("b"), group) };
-        assert!(admission.refuses(&stray, None).unwrap().contains("groups never merge"));
+        assert!(admission.refuses(&stray, None, HERE).unwrap().contains("groups never merge"));
         assert!(!admission.is_mistaken_for_member(&stray));
     }
 }

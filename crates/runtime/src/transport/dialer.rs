@@ -156,7 +156,12 @@ impl Connector {
         callee: Option<&Name>,
         reverse: bool,
     ) -> Result<(Welcome, Channel, Reader), DialError> {
-        self.call(address, || self.hello(callee, reverse)).await
+        let (welcome, io, answers) = self.call(address, || self.hello(callee, reverse)).await?;
+        if let Some(reason) = self.me.admission.refuses_answer(&welcome.name, welcome.instance) {
+            return Err(DialError::NameTaken(reason));
+        }
+
+        Ok((welcome, io, answers))
     }
 
     /// Returns the introduction of this node.
@@ -171,7 +176,7 @@ impl Connector {
             group,
             origin,
             reverse,
-            // A node that has peers already needs no link to a join address.
+            // A node that has peers already needs no link to a join address. It could replace one that works.
             wants_link: callee.is_none() && self.me.admission.has_no_links(),
             has_doubts: callee.is_some_and(|callee| self.me.admission.strays.doubts(callee)),
             used_origin: self.me.admission.used_origin(),
@@ -216,8 +221,8 @@ impl Connector {
     pub(super) fn note_failure(&self, callee: Option<&Name>, address: &str, reason: &DialError) {
         let peer = callee.map(Name::as_str);
 
-        // The name of a machine that is switched off may not resolve.
-        if reason.is_down() || matches!(reason, DialError::Resolve(_)) {
+        // The name of a machine that is switched off may not resolve. If a name is taken, its link works.
+        if reason.is_down() || matches!(reason, DialError::Resolve(_) | DialError::NameTaken(_)) {
             self.failed.clear(peer, address);
             return;
         }
@@ -319,6 +324,8 @@ pub(super) enum DialError {
     Untrusted,
     #[error("{0}")]
     Rejected(String),
+    #[error("{0}")]
+    NameTaken(String),
     #[error("{0}")]
     Clock(String),
     #[error("that is the address of this node itself")]

@@ -19,7 +19,12 @@ use crate::{
 };
 use bytes::Bytes;
 use prost::Message as _;
-use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
@@ -298,7 +303,8 @@ impl Caller<'_> {
             LinkEvent::Reverse(Box::new(ReverseLink { peer, instance, io, answers: frames }))
         } else {
             let inbound = Inbound::new(peer, io, frames);
-            LinkEvent::Inbound(Box::new(Arrival { name, instance, dial, inbound, reverse: false }))
+            let source = Some(self.source());
+            LinkEvent::Inbound(Box::new(Arrival { name, instance, dial, inbound, source }))
         };
 
         // The send fails if this node is stopping.
@@ -354,7 +360,7 @@ impl Caller<'_> {
             return None;
         }
 
-        let reason = self.me.admission.refuses(hello, dial)?;
+        let reason = self.me.admission.refuses(hello, dial, self.source())?;
         self.log_refusal(&reason);
 
         if let Some(address) = dial
@@ -371,8 +377,12 @@ impl Caller<'_> {
         Some(reason)
     }
 
+    fn source(&self) -> IpAddr {
+        self.remote.ip().to_canonical()
+    }
+
     fn log_refusal(&self, reason: &str) {
-        if let Some(line) = self.listener.refusals.record(self.remote.ip().to_canonical(), reason) {
+        if let Some(line) = self.listener.refusals.record(self.source(), reason) {
             self.log(line);
         }
     }

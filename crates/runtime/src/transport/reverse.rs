@@ -59,7 +59,7 @@ impl Connector {
             match self.introduce(address, Some(peer), true).await {
                 Ok((Welcome { name, instance, .. }, io, frames)) if name == *peer => {
                     let inbound = Inbound::new(peer.id(), io, frames);
-                    let arrival = Arrival { name, instance, dial: None, inbound, reverse: true };
+                    let arrival = Arrival { name, instance, dial: None, inbound, source: None };
                     self.report(LinkEvent::Inbound(Box::new(arrival))).await;
                 }
                 Ok(_) => {}

@@ -80,7 +80,8 @@ const NAMES: Content = Items(&[(1, LEAF)]);
 const JOBS: Content = Items(&[(4, Items(&[(5, LEAF), (8, LEAF), (9, LEAF)]))]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
-const ROLES: Content = Items(&[(1, Items(&[(5, LEAF)])), (3, Items(&[(1, LEAF)]))]);
+const LEAVERS: Content = Items(&[(1, LEAF)]);
+const ROLES: Content = Items(&[(1, Items(&[(5, LEAF), (7, LEAF)])), (3, LEAVERS), (6, LEAVERS)]);
 const VALUES: Content =
     Items(&[(5, Items(&[(2, LEAF)])), (6, Items(&[(1, LEAF)])), (7, Items(&[(2, LEAF)]))]);
 

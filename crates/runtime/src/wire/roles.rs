@@ -5,8 +5,8 @@ use super::{
     v1::{self, roles::Body},
 };
 use roundelay_core::{
-    Name, NodeId,
-    roles::{Message, Plan, SIZE_MIN, Voter},
+    InstanceId, Name, NodeId,
+    roles::{Absent, Message, Plan, SIZE_MIN, Voter},
     view::MEMBERS_MAX,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -16,11 +16,10 @@ pub(super) fn from_roles(message: &Message) -> v1::Roles {
     let body = match message {
         Message::Plan(plan) => Body::Plan(from_plan(plan)),
         Message::Zone(zone) => Body::Zone(zone.to_string()),
-        Message::Leaving(instances) => Body::Leaving(v1::Leavers {
-            instances: instances.iter().copied().map(from_instance).collect(),
-        }),
+        Message::Leaving(instances) => Body::Leaving(from_leavers(instances)),
         &Message::Stopping { view, position } => Body::Stopping(v1::Stopping { view, position }),
         Message::SlowDisk(took) => Body::SlowDiskMs(took.as_millis() as u32),
+        Message::Retired(instances) => Body::Retired(from_leavers(instances)),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -33,13 +32,20 @@ pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
     Ok(Some(match body {
         Body::Plan(plan) => Message::Plan(Arc::new(to_plan(&plan)?)),
         Body::Zone(zone) => Message::Zone(to_name(&zone)?),
-        Body::Leaving(v1::Leavers { instances }) => {
-            check(instances.len() <= MEMBERS_MAX, "number of members")?;
-            Message::Leaving(instances.iter().map(|it| to_instance(it)).collect::<Checked<_>>()?)
-        }
+        Body::Leaving(leavers) => Message::Leaving(to_leavers(&leavers)?),
         Body::Stopping(v1::Stopping { view, position }) => Message::Stopping { view, position },
         Body::SlowDiskMs(ms) => Message::SlowDisk(Duration::from_millis(ms.into())),
+        Body::Retired(leavers) => Message::Retired(to_leavers(&leavers)?),
     }))
+}
+
+fn from_leavers(instances: &[InstanceId]) -> v1::Leavers {
+    v1::Leavers { instances: instances.iter().copied().map(from_instance).collect() }
+}
+
+fn to_leavers(v1::Leavers { instances }: &v1::Leavers) -> Checked<Vec<InstanceId>> {
+    check(instances.len() <= MEMBERS_MAX, "number of members")?;
+    instances.iter().map(|instance| to_instance(instance)).collect()
 }
 
 fn from_plan(plan: &Plan) -> v1::Plan {
@@ -50,20 +56,26 @@ fn from_plan(plan: &Plan) -> v1::Plan {
         size: plan.size.map_or(0, |size| size as u32),
         voters: plan.voters.iter().map(from_voter).collect(),
         size_age: plan.size_age,
+        absent: plan.absent.members.iter().map(from_voter).collect(),
+        has_witness: plan.absent.has_witness,
     }
 }
 
 fn to_plan(plan: &v1::Plan) -> Checked<Plan> {
     let size = (plan.size != 0).then_some(plan.size as usize);
     check(size.is_none_or(|size| (SIZE_MIN..=MEMBERS_MAX).contains(&size)), "size")?;
-    check((1..=MEMBERS_MAX).contains(&plan.voters.len()), "number of members")?;
+    let listed = plan.voters.len() + plan.absent.len();
+    check(!plan.voters.is_empty() && listed <= MEMBERS_MAX, "number of members")?;
+    check(!plan.has_witness || (plan.voters.len() == 2 && listed > 2), "witness")?;
 
     let voters = plan.voters.iter().map(to_voter).collect::<Checked<Vec<_>>>()?;
-    let ids: BTreeSet<NodeId> = voters.iter().map(|voter| voter.name.id()).collect();
-    check(ids.len() == voters.len(), "list of members")?;
+    let absent = plan.absent.iter().map(to_voter).collect::<Checked<Vec<_>>>()?;
+    let ids: BTreeSet<NodeId> = voters.iter().chain(&absent).map(|it| it.name.id()).collect();
+    check(ids.len() == listed, "list of members")?;
 
     let mut decoded = Plan::new(plan.group_id, plan.origin, plan.view, size, voters);
     decoded.size_age = plan.size_age;
+    decoded.absent = Absent::new(absent, plan.has_witness);
     Ok(decoded)
 }
 

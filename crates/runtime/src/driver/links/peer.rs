@@ -2,16 +2,12 @@
 
 use super::outgoing::OutgoingLink;
 use crate::{
-    transport::{
-        dialer::DialerHandle,
-        inbound::{Closer, Inbound},
-        outbox::Outbox,
-    },
+    transport::{Arrival, admission::Call, dialer::DialerHandle, inbound::Closer, outbox::Outbox},
     wire::{Part, Parts},
 };
 use bytes::Bytes;
 use roundelay_core::{InstanceId, Name};
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 /// The reason that a peer gets when its newer connection replaces an older one.
 const REPLACED: &str = "replaced by a newer connection";
@@ -38,8 +34,10 @@ pub(super) struct IncomingLink {
     instance: InstanceId,
     closer: Arc<Closer>,
     parts: Parts,
-    /// Whether this node has dialed the connection. Then it ends with the outgoing link.
-    reverse: bool,
+    /// The source address, or `None` if this node has dialed the connection. Then it ends with the outgoing link.
+    source: Option<IpAddr>,
+    /// The address that the peer advertises.
+    advertised: Option<String>,
 }
 
 impl Peer {
@@ -64,6 +62,18 @@ impl Peer {
     /// Returns the address that this node dials.
     pub(super) fn address(&self) -> Option<String> {
         self.dialer.as_ref().map(DialerHandle::address)
+    }
+
+    /// Returns the call that has opened the incoming link, if the peer has dialed it.
+    pub(super) fn call(&self) -> Option<Call> {
+        let incoming = self.incoming.as_ref()?;
+        Some(Call { instance: incoming.instance, source: incoming.source? })
+    }
+
+    /// Returns the address of the instance that has called. This node may be dialing another one.
+    pub(super) fn caller_address(&self) -> Option<String> {
+        let incoming = self.incoming.as_ref()?;
+        incoming.advertised.clone().or_else(|| Some(incoming.source?.to_string()))
     }
 
     pub(super) fn is_wanted(&self) -> bool {
@@ -141,7 +151,7 @@ impl Peer {
 
     /// Closes the incoming link if this node has dialed it.
     pub(super) fn close_reverse_incoming(&mut self) {
-        if let Some(incoming) = self.incoming.take_if(|incoming| incoming.reverse) {
+        if let Some(incoming) = self.incoming.take_if(|incoming| incoming.source.is_none()) {
             incoming.close("the other connection between the two nodes has closed".into());
         }
     }
@@ -174,9 +184,15 @@ impl Peer {
 }
 
 impl IncomingLink {
-    pub(super) fn new(inbound: &Inbound, instance: InstanceId, reverse: bool) -> Self {
-        let closer = Arc::clone(&inbound.closer);
-        Self { link: inbound.link, instance, closer, parts: Parts::default(), reverse }
+    pub(super) fn new(arrival: &Arrival) -> Self {
+        Self {
+            link: arrival.inbound.link,
+            instance: arrival.instance,
+            closer: Arc::clone(&arrival.inbound.closer),
+            parts: Parts::default(),
+            source: arrival.source,
+            advertised: arrival.dial.clone(),
+        }
     }
 
     /// Closes the link, and tells the peer this reason.

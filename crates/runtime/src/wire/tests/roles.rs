@@ -1,12 +1,12 @@
 //! Plans and zones.
 
 use super::*;
-use roundelay_core::roles::{self, Plan, SIZE_MIN, Voter};
+use roundelay_core::roles::{self, Absent, Plan, SIZE_MIN, Voter};
 use std::time::Duration;
 
 impl Random {
     pub(super) fn roles(&mut self) -> roles::Message {
-        match self.below(5) {
+        match self.below(6) {
             0 => return roles::Message::Zone(self.name()),
             1 => {
                 return roles::Message::Leaving(
@@ -15,6 +15,11 @@ impl Random {
             }
             2 => return roles::Message::Stopping { view: self.number(), position: self.number() },
             3 => return roles::Message::SlowDisk(Duration::from_millis(self.below(9000) as u64)),
+            4 => {
+                return roles::Message::Retired(
+                    self.view().members.iter().map(|it| it.life).collect(),
+                );
+            }
             _ => {}
         }
 
@@ -24,9 +29,13 @@ impl Random {
         let voter =
             |member: &Member| Voter::new(member.name.clone(), member.life, self.maybe(Self::name));
 
-        let voters = view.members.iter().map(voter).collect();
+        let mut voters: Vec<Voter> = view.members.iter().map(voter).collect();
+        let absent = voters.split_off(1 + self.below(voters.len()));
+        let has_witness = voters.len() == 2 && !absent.is_empty();
+
         let mut plan = Plan::new(group_id, origin, view.number, size, voters);
         plan.size_age = self.number();
+        plan.absent = Absent::new(absent, has_witness);
         roles::Message::Plan(plan.into())
     }
 }
@@ -36,7 +45,7 @@ fn voter(name: &str, zone: &str) -> v1::Voter {
 }
 
 fn decode_plan(size: u32, voters: Vec<v1::Voter>) -> Result<Option<Message>, WireError> {
-    let plan = v1::Plan { group_id: 1, origin: 1, view: 1, size, voters, size_age: 0 };
+    let plan = v1::Plan { group_id: 1, origin: 1, view: 1, size, voters, ..v1::Plan::default() };
     decode_kind(v1::message::Kind::Roles(v1::Roles { body: Some(v1::roles::Body::Plan(plan)) }))
 }
 
