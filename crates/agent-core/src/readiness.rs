@@ -213,7 +213,15 @@ impl Readiness {
                 Reason::Stray.when(facts.join_check == JoinCheck::Failed)?;
                 self.search(facts)
             }
-            Need::Retain => self.retain(facts),
+            Need::Retain => {
+                self.check(Need::Publish, facts)?;
+                Reason::Leaving.when(self.hands_over)?;
+                self.next_version(facts)
+            }
+            Need::RetainUnderLock => {
+                self.check(Need::Publish, facts)?;
+                self.next_version(facts)
+            }
             Need::Values => self.values(facts),
             Need::Group => {
                 self.group(facts)?;
@@ -309,9 +317,8 @@ impl Readiness {
         if facts.members > 1 { Ok(()) } else { self.discovery(facts) }
     }
 
-    fn retain(&self, facts: &Facts) -> Verdict {
-        self.check(Need::Publish, facts)?;
-        Reason::Leaving.when(self.hands_over)?;
+    /// Whether the agent can give a change its version.
+    fn next_version(&self, facts: &Facts) -> Verdict {
         // A version from the future would win against every change that is made apart from it. Only a majority shows that
         // the wrong clock is that of another machine.
         Reason::Clock

@@ -26,6 +26,7 @@ use crate::group::probe;
 pub use causes::sort_by_urgency;
 pub use doctor::{Doctor, diagnose};
 pub use evidence::Facts;
+pub(crate) use evidence::last_voters;
 pub use fleet::MEMBERS_ADVISED_MAX;
 pub use inspector::Inspector;
 pub(crate) use locks::ignored_lease;

@@ -2,7 +2,10 @@
 
 use crate::args::{DNS_PREFIX, is_file};
 use futures_util::future::join_all;
-use roundelay::host::{net::lookup_host, thread::spawn_blocking};
+use roundelay::{
+    Name,
+    host::{net::lookup_host, thread::spawn_blocking},
+};
 use roundelay_client::address::Address;
 use roundelay_program::files::Peers;
 use std::{
@@ -36,6 +39,18 @@ pub(crate) struct Entry {
     pub(crate) address: String,
 }
 
+impl Entry {
+    /// Whether this is the entry of a node.
+    pub(crate) fn describes(&self, name: &Name, address: &str) -> bool {
+        self.name.as_deref() == Some(name.as_str()) || self.address == address
+    }
+
+    /// Whether both entries stand for the same machine, which may have moved.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        self.name.as_ref().unwrap_or(&self.address) == other.name.as_ref().unwrap_or(&other.address)
+    }
+}
+
 impl JoinList {
     pub(crate) fn new(targets: &[String], own: &str) -> Self {
         Self { targets: targets.to_vec(), own: own.into() }
@@ -43,6 +58,11 @@ impl JoinList {
 
     pub(crate) fn file(&self) -> Option<&String> {
         self.targets.iter().find(|target| is_file(target))
+    }
+
+    /// Whether a file or a DNS name lists the machines.
+    pub(crate) fn can_change(&self) -> bool {
+        self.targets.iter().any(|target| is_file(target) || target.starts_with(DNS_PREFIX))
     }
 
     /// Returns the listed machines, or none if the list cannot be read.
@@ -62,7 +82,7 @@ impl JoinList {
 
     /// Waits until a list that can create a group differs from what it is now.
     pub(crate) async fn changed(&self) {
-        if !self.targets.iter().any(|target| is_file(target) || target.starts_with(DNS_PREFIX)) {
+        if !self.can_change() {
             return pending().await;
         }
 

@@ -5,23 +5,20 @@
 
 mod arrivals;
 mod ids;
+mod reading;
 
 use crate::payloads::Payloads;
 use arrivals::Arrivals;
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, stream};
 use ids::Ids;
 pub(crate) use ids::WINDOW as ID_WINDOW;
 use roundelay::{
-    Delivered, Delivery, MessageId, Name, Node,
+    Delivered, Delivery, MessageId, Name,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
     host::clock::wall_ms,
 };
 use roundelay_client::{
-    api::{
-        refused,
-        v1::{self, delivery::Kind},
-    },
+    api::v1::{self, delivery::Kind},
     history::Group,
 };
 use std::{
@@ -32,7 +29,6 @@ use std::{
     },
 };
 use tokio::sync::watch;
-use tonic::{Code, Status};
 
 /// The most entries, unless a connected client has not read the older ones.
 const ENTRIES_MAX: usize = 10_000;
@@ -40,8 +36,6 @@ const ENTRIES_MAX: usize = 10_000;
 const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
 /// The memory of an entry without its payload, including spare capacity and allocator overhead.
 const ENTRY_BYTES: usize = 192;
-/// A reader takes entries of about this size at a time.
-const READ_BYTES: usize = 64 << 10;
 
 /// A delivery, the observer that has sent it through a member, and its id.
 pub(crate) type Labeled = (Delivered, Option<Name>, Option<MessageId>);
@@ -160,20 +154,6 @@ impl Entry {
             Self::Message(Delivery { payload, .. }, _)
             | Self::Api(Kind::Message(v1::Message { payload, .. })) => Some(payload),
             Self::Api(_) => None,
-        }
-    }
-
-    fn for_reader_at(&self, position: u64, name: impl Fn(&Delivery) -> String) -> Kind {
-        match self {
-            Self::Message(delivery, origin) => Kind::Message(v1::Message {
-                position: delivery.position,
-                time: delivery.time,
-                sender: origin.as_ref().map_or_else(|| name(delivery), Name::to_string),
-                sequence: delivery.sequence,
-                payload: delivery.payload.clone(),
-            }),
-            Self::Api(Kind::Missed(gap)) => Kind::Missed(v1::Missed { from: position, ..*gap }),
-            Self::Api(kind) => kind.clone(),
         }
     }
 
@@ -393,92 +373,6 @@ impl MessageLog {
     /// Ends all readers.
     pub(crate) fn close(&self) {
         self.end.send_modify(|end| end.is_closed = true);
-    }
-
-    /// Waits for the entry at this position or after it, and returns it with the next position.
-    /// None if the log is closed or a new group has replaced the old one.
-    pub(crate) async fn read(
-        &self,
-        cursor: Cursor,
-        name: impl Fn(&Delivery) -> String,
-    ) -> Option<(Kind, Cursor)> {
-        let (mut entries, next) = self.read_batch(cursor, 0, name).await?;
-        Some((entries.pop()?, next))
-    }
-
-    /// Like [`MessageLog::read`], with the following entries until they have this size.
-    async fn read_batch(
-        &self,
-        Cursor { generation, mut position }: Cursor,
-        bytes_max: usize,
-        name: impl Fn(&Delivery) -> String,
-    ) -> Option<(Vec<Kind>, Cursor)> {
-        let is_ready =
-            |end: &End| end.is_closed || end.generation != generation || end.last >= position;
-        if !is_ready(&self.end.borrow()) {
-            drop(self.end.subscribe().wait_for(is_ready).await.expect("`self` holds the sender"));
-        }
-
-        let stored = self.stored();
-        // `start_over` holds this lock, too.
-        let end = *self.end.borrow();
-        if end.is_closed || end.generation != generation {
-            return None;
-        }
-
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        for entry in stored.starting_at(position) {
-            let (first, last) = entry.positions();
-            if first > position {
-                batch.push(missed(position, first - 1));
-                position = first;
-                break;
-            }
-
-            batch.push(entry.for_reader_at(position, &name));
-            position = last + 1;
-            bytes += entry.bytes();
-            if bytes >= bytes_max {
-                break;
-            }
-        }
-        (!batch.is_empty()).then_some((batch, Cursor { generation, position }))
-    }
-
-    /// Streams the entries from position `from`, or only new ones if that is 0. Also returns the
-    /// first position, or 0 if the agent has not joined yet.
-    pub(crate) fn follow(
-        self: Arc<Self>,
-        from: u64,
-        node: Node,
-    ) -> (u64, impl Stream<Item = Result<v1::Delivery, Status>>) {
-        // The start is fixed now, so that the client receives all that it sends after this call.
-        let start = if from == 0 { self.next() } else { Some(self.cursor(from)) };
-        let first = start.map_or(0, |start| start.position);
-
-        let reader = (self.bookmark(first), self, node, start);
-        let batches = stream::unfold(Some(reader), |reader| async move {
-            let (bookmark, log, node, cursor) = reader?;
-            let cursor = match cursor {
-                Some(cursor) => cursor,
-                None => log.begin().await?,
-            };
-
-            let name = |delivery: &Delivery| node.name_of(delivery.sender);
-            let Some((batch, next)) = log.read_batch(cursor, READ_BYTES, name).await else {
-                if !log.is_stale(cursor) {
-                    return None;
-                }
-                let reason = "a new group has replaced the old one, or a backup was restored; its positions are used again";
-                return Some((vec![Err(refused(Code::Aborted, reason))], None));
-            };
-
-            bookmark.store(next.position, Ordering::Relaxed);
-            let batch = batch.into_iter().map(|kind| Ok(v1::Delivery { kind: Some(kind) }));
-            Some((batch.collect(), Some((bookmark, log, node, Some(next)))))
-        });
-        (first, batches.flat_map(stream::iter))
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {

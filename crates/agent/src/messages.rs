@@ -20,7 +20,7 @@ use futures_util::FutureExt as _;
 use roundelay::{MessageId, Name, Node, PublishError, Publisher, Reach, Rumors, SendError, Topic};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
-    UNKNOWN, invalid, refused, topic, unavailable, unknown, v1, with_outcome,
+    UNKNOWN, invalid, random_id, refused, topic, unavailable, unknown, v1, with_outcome,
 };
 use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
@@ -47,6 +47,8 @@ pub(crate) struct Messages {
     node: Node,
     group: Arc<GroupState>,
     log: Arc<MessageLog>,
+    /// Tells clients which run of the agent has made an exchange. It is never 0.
+    instance: u64,
     pub(crate) rumors: RumorLog,
     pub(crate) subscribers: Subscribers,
     pub(crate) earlier_ids: EarlierIds,
@@ -79,6 +81,7 @@ impl Messages {
             log,
             node,
             group,
+            instance: random_id().max(1),
             closing: Shutdown::new(),
             flushed: watch::Sender::new(None),
             published: AtomicU64::new(0),

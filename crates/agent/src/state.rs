@@ -92,7 +92,7 @@ impl AgentState {
         ));
         let status = Arc::new(StatusSource {
             node: node.clone(),
-            roster: Roster::new(node.clone(), &options.listed),
+            roster: Roster::new(node.clone(), &options.listed, options.list.clone()),
             group: group.clone(),
             drain: drain.clone(),
             holds: holds.clone(),

@@ -3,6 +3,7 @@
 mod absences;
 pub(crate) mod examine;
 pub(crate) mod order_wait;
+mod replacements;
 pub(crate) mod roster;
 
 use crate::{

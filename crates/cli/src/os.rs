@@ -110,6 +110,15 @@ pub(crate) fn anonymous_file() -> io::Result<File> {
 
 /// Makes the standard output survive a power failure. On macOS, `fsync` leaves it in the cache of the disk.
 pub(crate) fn sync_stdout() -> io::Result<()> {
+    stdout_file()?.sync_all()
+}
+
+/// Whether the standard output is a regular file, and so has no reader that could stop or end.
+pub(crate) fn is_stdout_a_file() -> bool {
+    stdout_file().and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
+}
+
+fn stdout_file() -> io::Result<File> {
     use std::os::fd::AsFd as _;
-    File::from(io::stdout().as_fd().try_clone_to_owned()?).sync_all()
+    Ok(File::from(io::stdout().as_fd().try_clone_to_owned()?))
 }

@@ -1,5 +1,6 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
+mod blocks;
 pub mod cursor;
 mod errors;
 pub mod grace;

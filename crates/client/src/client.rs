@@ -173,6 +173,8 @@ impl Client {
     /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.
     ///
     /// While this client or a clone has a [`Guard`](crate::Guard), the call returns when all members have the value.
+    /// If the calling task has acquired that guard, and its lock expires while the change waits, the call fails with
+    /// [`Lost`](crate::ErrorKind::Lost), or with an unknown outcome if the agent has applied it before.
     pub fn set(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
         PublishBuilder::new(self.clone(), topic, payload.into(), Retention::Retain)
     }
@@ -198,7 +200,7 @@ impl Client {
     /// Returns the value of a topic. Fails if the agent has none, but cannot know that its group has none.
     ///
     /// While this client or a clone has a [`Guard`](crate::Guard), the call sees each value that an earlier holder has
-    /// set, or it fails.
+    /// set, or it fails. Under exclusive locks, only the first read of a topic after a grant waits for the members.
     pub async fn get(&self, topic: &str) -> Result<Option<Value>, Error> {
         Ok(self.call(|link| Box::pin(read::values(link, topic.into(), false))).await?.pop())
     }
@@ -258,11 +260,11 @@ impl Client {
     /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.
     fn link(&self) -> BoxFuture<'_, anyhow::Result<Link>> {
         let patience = Patience::within(self.timeout);
-        let is_under_lock = self.is_under_lock();
+        let under_lock = self.guards.under_lock();
 
         Box::pin(async move {
             let mut link = Link::when_running(self.calls.clone(), patience, log).await?;
-            link.is_under_lock = is_under_lock;
+            link.under_lock = under_lock;
             Ok(link)
         })
     }

@@ -51,6 +51,9 @@ const UNREAD_BYTES: u32 = 256 << 10;
 /// The flow-control window of the connection. The HTTP/2 library counts 256 bytes for each small
 /// unread answer, and closes the connection at half of this limit. One call never reaches that.
 const ALL_UNREAD_BYTES: u32 = 64 * UNREAD_BYTES;
+/// The largest frame from an agent on this machine. Each frame costs both sides a system call. On a slow link, such a
+/// frame would delay the other calls.
+const LOCAL_FRAME_BYTES: u32 = UNREAD_BYTES / 4;
 
 /// A gRPC client for an agent. Clones share the connection.
 pub type Client = AgentClient<Connection>;
@@ -130,7 +133,7 @@ impl Agent {
 
         let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
         let calls =
-            handshake(Box::new(stream), None).await.map_err(|error| absent(&address, error))?;
+            handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
         Ok(Self { address, calls, socket, is_here: true, waits_until: None })
     }
 
@@ -155,7 +158,7 @@ impl Agent {
             anyhow::ensure!(is_here, Misconfigured(reason));
 
             let calls =
-                handshake(Box::new(stream), None).await.map_err(|error| absent(&address, error))?;
+                handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
             return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
@@ -168,9 +171,8 @@ impl Agent {
 
         let refused =
             |error| NoAgent(format!("cannot connect to the agent at {address}: {error}").into());
-        let keep_alive = (!is_here).then_some(PING_INTERVAL);
         let stream = secured.map_err(refused)?;
-        let calls = handshake(Box::new(stream), keep_alive).await.map_err(refused)?;
+        let calls = handshake(Box::new(stream), is_here).await.map_err(refused)?;
         Ok(Self { address, calls, socket, is_here, waits_until: None })
     }
 
@@ -286,20 +288,23 @@ trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// Opens an HTTP/2 connection, with pings at the interval `keep_alive`.
+/// Opens an HTTP/2 connection to an agent, which `is_here` if it runs on this machine.
 fn handshake(
     io: Box<dyn Transport>,
-    keep_alive: Option<Duration>,
+    is_here: bool,
 ) -> Pin<Box<dyn Future<Output = io::Result<Client>> + Send>> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
-        .keep_alive_interval(keep_alive)
+        .keep_alive_interval((!is_here).then_some(PING_INTERVAL))
         .keep_alive_timeout(PING_TIMEOUT)
         // Late answers to cancelled calls count as errors, and must not end the other calls.
         .max_local_error_reset_streams(None)
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
+    if is_here {
+        builder.max_frame_size(LOCAL_FRAME_BYTES);
+    }
     if let Some(duration) = reset_stream_duration() {
         builder.reset_stream_duration(duration);
     }

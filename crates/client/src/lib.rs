@@ -26,6 +26,7 @@ mod client;
 #[cfg(not(feature = "internal"))]
 mod credentials;
 mod target;
+mod under_lock;
 
 #[cfg(not(feature = "internal"))]
 use credentials::Credentials;

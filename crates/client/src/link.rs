@@ -3,6 +3,7 @@
 pub use crate::{
     explanation::Postponed,
     target::{Patience, RESTART_MAX, Target},
+    under_lock::{FENCE, runs_under_lock},
 };
 
 use crate::{
@@ -10,26 +11,24 @@ use crate::{
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::Explanation,
+    under_lock::{Expired, UnderLock},
 };
-use std::{env, fmt, future::pending, time::Duration};
+use std::{fmt, future::pending, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::Status;
+use tonic::{Code, Status};
 
-/// The environment variable that tells a command which lock it runs under.
-pub const LOCK: &str = "ROUNDELAY_LOCK";
 /// The time beyond a limit that the agent enforces itself, for its answer.
 pub const ANSWER_MARGIN: Duration = Duration::from_secs(3);
 /// The pause between two attempts to reach the agent.
 pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A connection that is replaced when it fails.
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Link {
     pub agent: Agent,
     /// Whether the next error ends the work, because repeating it would be wrong.
     pub is_final: bool,
-    /// Whether the caller holds a lock, which then carries the values that it reads and changes.
-    pub is_under_lock: bool,
+    /// Set if the caller holds a lock, which then carries the values that it reads and changes.
+    pub(crate) under_lock: Option<UnderLock>,
     connector: Connector,
     patience: Patience,
     /// Whether the agent has ever answered, so that even a brief patience waits for it.
@@ -95,7 +94,7 @@ impl Link {
         Self {
             agent,
             is_final: false,
-            is_under_lock: runs_under_lock(),
+            under_lock: UnderLock::inherited(),
             connector: connector.into(),
             patience,
             has_answered: true,
@@ -163,14 +162,20 @@ impl Link {
 
     /// Converts the error of a write. It is repeated only if the agent has refused it for now.
     pub fn check_write<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
-        answer.map_err(|status| {
-            if Failure::of(&status) == Failure::RefusedForNow {
-                return Postponed((&status).into()).into();
+        answer.map_err(|status| match Failure::of(&status) {
+            Failure::RefusedForNow => Postponed((&status).into()).into(),
+            Failure::Refused(Code::Aborted) => Expired.into(),
+            _ => {
+                self.is_final = true;
+                self.agent.explain(&status)
             }
-
-            self.is_final = true;
-            self.agent.explain(&status)
         })
+    }
+
+    /// Returns the deadline for the next attempt of a change, or 0 if it has none.
+    pub(crate) async fn lock_deadline_ns(&mut self) -> anyhow::Result<u64> {
+        let Some(under_lock) = &mut self.under_lock else { return Ok(0) };
+        Ok(under_lock.deadline_ns(&self.agent).await?.unwrap_or_default())
     }
 
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
@@ -219,11 +224,6 @@ impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Link").field("agent", &self.agent).finish_non_exhaustive()
     }
-}
-
-/// Whether this process was started by `roundelay lock`, directly or not.
-pub fn runs_under_lock() -> bool {
-    env::var_os(LOCK).is_some_and(|lock| !lock.is_empty())
 }
 
 /// Tries to connect until the deadline, and then fails with `cause`.

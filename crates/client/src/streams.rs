@@ -27,7 +27,9 @@ pub const BATCH_MAX: u32 = 1024;
 #[derive(Debug)]
 pub struct Batch<I = Item> {
     pub items: Vec<I>,
-    /// The position after the items, if the source knows it.
+    /// The published messages that follow the items. None of them is a value.
+    pub blocks: Vec<v1::Rumor>,
+    /// The position after both, if the source knows it.
     pub position: Option<Position>,
 }
 
@@ -53,7 +55,13 @@ pub enum Notice {
 
 impl<I: From<Item>> Batch<I> {
     fn new(items: Vec<Item>, position: Option<Position>) -> Self {
-        Self { items: items.into_iter().map(I::from).collect(), position }
+        Self { items: items.into_iter().map(I::from).collect(), blocks: Vec::new(), position }
+    }
+
+    /// Turns the blocks into items, for a consumer that takes one message at a time.
+    pub fn unpack(&mut self) {
+        let rumors = self.blocks.drain(..).flat_map(v1::Rumor::into_messages);
+        self.items.extend(rumors.map(Item::Rumor).map(I::from));
     }
 }
 

@@ -1,6 +1,6 @@
 //! The agent that a client uses, and how long the client waits for it.
 
-use crate::{Credentials, connection::Agent};
+use crate::{Credentials, connection::Agent, under_lock::runs_under_lock};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,6 +20,8 @@ pub struct Target {
 pub enum Patience {
     /// The agent has to run at the start. The client then waits for a restart.
     Brief,
+    /// The client waits for a restart, even for one that has begun before the call.
+    Restart,
     /// The client waits until this time, which is its time limit.
     Until(Instant),
     Endless,
@@ -42,15 +44,23 @@ impl Patience {
         })
     }
 
+    /// Like [`Self::within`], for a command that reads or changes values. Its lock outlives a restart of the agent.
+    pub fn for_values(limit: Option<Duration>) -> Self {
+        if limit.is_none() && runs_under_lock() { Self::Restart } else { Self::within(limit) }
+    }
+
     pub fn deadline(self) -> Option<Instant> {
         match self {
             Self::Until(deadline) => Some(deadline),
-            Self::Brief | Self::Endless => None,
+            Self::Brief | Self::Restart | Self::Endless => None,
         }
     }
 
     /// When the client gives up an agent that it has lost at this time. None if it never does.
     pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
-        if self == Self::Brief { Some(lost_at + RESTART_MAX) } else { self.deadline() }
+        match self {
+            Self::Brief | Self::Restart => Some(lost_at + RESTART_MAX),
+            Self::Until(_) | Self::Endless => self.deadline(),
+        }
     }
 }

@@ -8,7 +8,9 @@ use crate::{
     calls::{self, POLL},
     doubt::{doubt_in, settle},
     link::Link,
+    under_lock::Exchanges,
 };
+use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 /// Some values, and the reason why they may be out of date.
@@ -65,8 +67,10 @@ async fn first_page(
     let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
 
     loop {
-        let request = v1::ValuesRequest { under_lock: link.is_under_lock, ..request.clone() };
-        let page = ask(link, request).await?;
+        let page = match link.under_lock.as_ref().map(|it| Arc::clone(&it.exchanges)) {
+            Some(exchanges) => ask_under_lock(link, request, &exchanges).await?,
+            None => ask(link, request.clone()).await?,
+        };
         let is_running = page.catch_up() == CatchUp::Running
             || page.doubt.is_some_and(|it| it.wait_ms.is_some());
         let is_overdue = page.catch_up() == CatchUp::Overdue
@@ -85,16 +89,27 @@ async fn first_page(
 
 async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::ValuesResponse> {
     let mut calls = link.agent.calls.clone();
-    if !request.under_lock {
-        let answer = link.agent.promptly(calls.values(request)).await?;
-        return Ok(link.check(answer)?.into_inner());
-    }
+    let answer = link.agent.promptly(calls.values(request)).await?;
+    Ok(link.check(answer)?.into_inner())
+}
+
+async fn ask_under_lock(
+    link: &mut Link,
+    request: &v1::ValuesRequest,
+    exchanges: &Exchanges,
+) -> anyhow::Result<v1::ValuesResponse> {
+    let mut calls = link.agent.calls.clone();
+    let exchanged_by = exchanges.made_by(&request.topic, request.is_pattern);
+    let call =
+        calls.values(v1::ValuesRequest { under_lock: true, exchanged_by, ..request.clone() });
 
     // The holder waits for the members, and for a restart of its agent, as long as it would for a change.
-    let answer = calls::long_call(&link.agent, calls.values(request)).await?;
-    link.is_final = false;
-    match answer {
-        Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
-        answer => Ok(link.check(answer)?.into_inner()),
-    }
+    let answer = calls::long_call(&link.agent, call).await?;
+    let page = match answer {
+        Err(status) if Failure::of(&status).is_temporary() => return Err(link.postpone(&status)),
+        answer => link.check(answer)?.into_inner(),
+    };
+
+    exchanges.note(&request.topic, request.is_pattern, page.exchanged_by);
+    Ok(page)
 }

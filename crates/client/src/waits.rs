@@ -1,6 +1,6 @@
 //! Recognizes waits that do not end by themselves (`docs/outages.md`).
 
-pub use crate::link::LOCK;
+pub use crate::under_lock::LOCK;
 
 use crate::{api::v1::member::State, calls::members, connection::Agent};
 use std::env;

@@ -7,10 +7,12 @@ mod pipe;
 
 use crate::{
     api::{Failure, Reply, v1},
+    boot,
     calls::{TimedOut, long_call},
     connection::{Agent, NoAgent},
-    link::{ANSWER_MARGIN, Link},
+    link::{ANSWER_MARGIN, Link, Patience},
     series::Series,
+    under_lock::{CONFIRMED_LATE, Expired},
 };
 use backlog::Backlog;
 use bytes::Bytes;
@@ -59,6 +61,8 @@ pub struct Receipt {
     /// Whether it is a removal that has found no value.
     pub had_no_value: bool,
     pub reach: Option<v1::Reach>,
+    /// For a change under a lock, the run of the agent that has brought it to all members. Version 0.1.4 leaves it 0.
+    pub exchanged_by: u64,
 }
 
 /// Follows the progress of a writer.
@@ -92,12 +96,21 @@ impl Channel {
         timeout.map(|it| if has_audience { it.saturating_add(ANSWER_MARGIN) } else { it })
     }
 
+    /// The patience of a command that begins to write now.
+    pub fn patience(&self, timeout: Option<Duration>) -> Patience {
+        if self.changes_value() { Patience::for_values(timeout) } else { Patience::within(timeout) }
+    }
+
     pub fn bytes_max(&self) -> usize {
         match self {
             Self::Order => Limits::default().message_bytes_max,
             Self::Topic { retention: Retention::None, .. } => Limits::default().rumor_bytes_max,
             Self::Topic { .. } => VALUE_BYTES_MAX,
         }
+    }
+
+    fn changes_value(&self) -> bool {
+        matches!(self, Self::Topic { retention: Retention::Retain | Retention::Remove, .. })
     }
 }
 
@@ -168,7 +181,7 @@ impl Writer {
         listener: &impl Listener,
         payload: Bytes,
     ) -> anyhow::Result<Receipt> {
-        let mut receipt = self.call(link, listener, payload).await?;
+        let mut receipt = self.call_in_time(link, listener, &payload).await?;
         self.finish(std::slice::from_mut(&mut receipt), listener).await;
 
         let reason = "too few agents received the message in time; it keeps spreading";
@@ -176,11 +189,41 @@ impl Writer {
         Ok(receipt)
     }
 
+    /// Repeats a change that has missed its deadline for as long as renewals of its lock move that (K12).
+    async fn call_in_time(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        payload: &Bytes,
+    ) -> anyhow::Result<Receipt> {
+        if !self.channel.changes_value() {
+            return self.call(link, listener, payload.clone(), 0).await;
+        }
+
+        let mut missed = None;
+        loop {
+            let deadline_ns = link.lock_deadline_ns().await?;
+            anyhow::ensure!(missed.is_none_or(|missed| missed < deadline_ns), Expired);
+
+            match self.call(link, listener, payload.clone(), deadline_ns).await {
+                Err(error) if error.is::<Expired>() => missed = Some(deadline_ns),
+                // The next holder may have read the value before the members had this change.
+                Ok(receipt)
+                    if receipt.exchanged_by != 0 && has_expired(link, deadline_ns).await =>
+                {
+                    anyhow::bail!(CONFIRMED_LATE)
+                }
+                answered => return answered,
+            }
+        }
+    }
+
     async fn call(
         &self,
         link: &mut Link,
         listener: &impl Listener,
         payload: Bytes,
+        deadline_ns: u64,
     ) -> anyhow::Result<Receipt> {
         let mut calls = link.agent.calls.clone();
         let id = self.series().id();
@@ -201,14 +244,27 @@ impl Writer {
             self.write(link, listener, calls.publish(message)).await?
         } else {
             let remove = *retention == Retention::Remove;
-            let under_lock = link.is_under_lock;
-            let request = v1::RetainRequest { message: Some(message), remove, under_lock };
+            let under_lock = link.under_lock.is_some();
+            let request =
+                v1::RetainRequest { message: Some(message), remove, under_lock, deadline_ns };
             self.write(link, listener, calls.retain(request)).await?
         };
+        if let Some(under_lock) = &link.under_lock {
+            under_lock.exchanges.note(topic.as_str(), false, published.exchanged_by);
+        }
 
-        let v1::PublishResponse { sequence, reach, is_repetition, keeps_value, had_no_value } =
-            published;
-        Ok(Receipt { number: sequence, is_repetition, keeps_value, had_no_value, reach })
+        let v1::PublishResponse {
+            sequence, reach, is_repetition, keeps_value, had_no_value, ..
+        } = published;
+        let exchanged_by = published.exchanged_by;
+        Ok(Receipt {
+            number: sequence,
+            is_repetition,
+            keeps_value,
+            had_no_value,
+            reach,
+            exchanged_by,
+        })
     }
 
     /// Passes on the answers for the next messages.
@@ -242,6 +298,13 @@ impl Writer {
         link.confirm();
         Ok(answer.into_inner())
     }
+}
+
+/// Whether the deadline of an attempt has passed, and no renewal has moved it far enough.
+async fn has_expired(link: &mut Link, deadline_ns: u64) -> bool {
+    let now_ns = boot::nanos(boot::now());
+    (1..=now_ns).contains(&deadline_ns)
+        && link.lock_deadline_ns().await.unwrap_or(deadline_ns) <= now_ns
 }
 
 /// Waits for the answer to a message. Fails if the agent stays frozen.

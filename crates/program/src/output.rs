@@ -10,6 +10,7 @@
 mod agent;
 mod columns;
 mod human;
+mod lines;
 mod report;
 mod stdout;
 mod writer;
@@ -21,6 +22,7 @@ pub use crate::text::{
 pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_problem, run_result};
 pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;
+pub use lines::Lines;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};
 pub use stdout::{Stdout, has_failed, note_failure, print, try_print};
 
@@ -53,6 +55,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 pub trait Printable: Serialize {
     /// The text for people. Texts from other nodes must be escaped.
     fn describe(&self) -> String;
+
+    /// Appends the text for people. A report that comes in large numbers does that without an allocation.
+    fn describe_to(&self, line: &mut String) {
+        line.push_str(&self.describe());
+    }
 
     /// Whether the text for people belongs on stderr.
     fn is_error(&self) -> bool {
@@ -162,18 +169,13 @@ impl Output {
         self.send(self.render(&report)).await;
     }
 
-    /// Prints many reports, and wakes the writer once for them.
-    pub async fn report_all(&self, reports: impl Iterator<Item = impl Printable>) {
-        let mut lines = Vec::new();
-        for report in reports {
-            match (lines.last_mut(), self.render(&report)) {
-                (Some(Line::Out(earlier)), Line::Out(text)) => earlier.extend(["\n", &text]),
-                (_, line) => lines.push(line),
-            }
-        }
+    /// Prints the reports that `add` collects, and wakes the writer once for them.
+    pub async fn report_all(&self, add: impl FnOnce(&mut Lines)) {
+        let mut lines = Lines::new(self.format);
+        add(&mut lines);
 
-        for line in lines {
-            self.send(line).await;
+        if let Some(text) = lines.into_text() {
+            self.send(Line::Out(text)).await;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Formats texts for a terminal, and escapes untrusted ones.
 
 use serde::{Serialize, Serializer};
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 /// The most names of agents in a sentence.
 const NAMES_MAX: usize = 8;
@@ -9,14 +9,13 @@ const NAMES_MAX: usize = 8;
 /// Escapes the characters that could move the cursor, or change the colors or the text direction.
 pub fn escape(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
-    for c in text.chars() {
-        if is_unsafe(c) {
-            shown.extend(c.escape_default());
-        } else {
-            shown.push(c);
-        }
-    }
+    push_escaped(&mut shown, text);
     shown
+}
+
+/// Like [`escape`], but appends the result to `shown`.
+pub(crate) fn push_escaped(shown: &mut String, text: &str) {
+    push_replaced(shown, text, |shown, c| shown.extend(c.escape_default()));
 }
 
 /// Like [`escape`], but keeps line breaks.
@@ -43,20 +42,21 @@ pub fn fence_fields<S: Serializer>(
 /// One line of JSON that is safe to show on a terminal.
 pub fn to_json(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("all keys are strings");
-    if !json.chars().any(is_unsafe) {
-        return json;
-    }
 
-    // Such characters occur only in strings, where an escape sequence has the same meaning.
-    let mut safe = String::with_capacity(json.len() + 16);
-    for c in json.chars() {
-        if is_unsafe(c) {
-            write!(safe, "\\u{:04x}", u32::from(c)).expect("writing to a string cannot fail");
-        } else {
-            safe.push(c);
-        }
-    }
+    let mut safe = String::with_capacity(json.len());
+    push_json(&mut safe, &json);
     safe
+}
+
+/// Appends a line of JSON in a form that is safe to show on a terminal.
+pub(crate) fn push_json(safe: &mut String, json: &str) {
+    // Such characters occur only in strings, where an escape sequence has the same meaning.
+    push_replaced(safe, json, |safe, c| push_fmt(safe, format_args!("\\u{:04x}", u32::from(c))));
+}
+
+/// Appends a formatted text.
+pub(crate) fn push_fmt(text: &mut String, more: fmt::Arguments<'_>) {
+    text.write_fmt(more).expect("writing to a string cannot fail");
 }
 
 /// Lists names as in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
@@ -135,6 +135,37 @@ pub fn grouped(number: u64) -> String {
     text
 }
 
+/// Appends a text, and lets `replace` append a substitute for each unsafe character.
+fn push_replaced(shown: &mut String, mut text: &str, replace: fn(&mut String, char)) {
+    while let Some((at, c)) = find_unsafe(text) {
+        shown.push_str(&text[..at]);
+        replace(shown, c);
+        text = &text[at + c.len_utf8()..];
+    }
+    shown.push_str(text);
+}
+
+/// The first unsafe character, with its offset.
+fn find_unsafe(text: &str) -> Option<(usize, char)> {
+    // Most texts are ASCII, which needs no decoding.
+    let (words, _) = text.as_bytes().as_chunks();
+    let plain = 8 * words.iter().take_while(|word| is_printable_ascii(**word)).count();
+
+    let (at, c) = text[plain..].char_indices().find(|(_, c)| is_unsafe(*c))?;
+    Some((plain + at, c))
+}
+
+/// Whether all bytes are between a space and `~`. It compares them at once.
+fn is_printable_ascii(bytes: [u8; 8]) -> bool {
+    const EACH: u64 = u64::from_ne_bytes([1; 8]);
+    let word = u64::from_ne_bytes(bytes);
+
+    // In one of these, a byte outside the range has its highest bit set. Only such a byte causes a carry.
+    let below_space = word.wrapping_sub(0x20 * EACH);
+    let above_tilde = word.wrapping_add(EACH) | word;
+    (below_space | above_tilde) & (0x80 * EACH) == 0
+}
+
 /// Whether this is a control character, a line separator or a bidirectional override.
 fn is_unsafe(c: char) -> bool {
     c.is_control()
@@ -160,5 +191,18 @@ mod tests {
         );
         assert_eq!(escape("Grüße, 世界 🎵"), "Grüße, 世界 🎵");
         assert_eq!(escape_lines("a\nb\x07"), "a\nb\\u{7}");
+    }
+
+    #[test]
+    fn characters_are_escaped_at_any_offset() {
+        for c in ('\0'..='\u{ff}').chain(['\u{61c}', '\u{202e}', '世', '🎵']) {
+            let shown = if is_unsafe(c) { c.escape_default().to_string() } else { c.into() };
+
+            for offset in 0..20 {
+                let before = " ".repeat(offset);
+                let text = format!("{before}{c}~~~~~~~~~{c}");
+                assert_eq!(escape(&text), format!("{before}{shown}~~~~~~~~~{shown}"));
+            }
+        }
     }
 }

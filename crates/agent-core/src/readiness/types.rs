@@ -22,6 +22,8 @@ pub enum Need {
     Publish,
     /// It may change a value.
     Retain,
+    /// It may change a value for the holder of a lock. Such a change reaches the members itself, so it needs no hand-over.
+    RetainUnderLock,
     /// Its values and published messages are current.
     Values,
     /// Its ordered messages and its table of locks are current.

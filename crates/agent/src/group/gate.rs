@@ -88,7 +88,10 @@ impl GroupState {
 
     /// Waits while the doubt about a need is one to wait for, and returns the verdict then.
     pub(crate) async fn settle(&self, need: Need) -> Verdict {
-        let needs_progress = matches!(need, Need::Retain | Need::Values | Need::Group | Need::Jobs);
+        let needs_progress = matches!(
+            need,
+            Need::Retain | Need::RetainUnderLock | Need::Values | Need::Group | Need::Jobs
+        );
         let mut changes = self.changes();
         let mut member = self.route.upstream().changes();
         let began = self.node.now();
@@ -128,7 +131,7 @@ impl GroupState {
 
     /// Like [`Self::settle`], with the error for a client.
     pub(crate) async fn admit(&self, need: Need) -> Result<(), Status> {
-        if need != Need::Retain && self.has(need) {
+        if !matches!(need, Need::Retain | Need::RetainUnderLock) && self.has(need) {
             return Ok(());
         }
         Box::pin(self.settle(need)).await.map_err(|doubt| self.refusal(doubt))

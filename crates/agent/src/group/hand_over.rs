@@ -11,7 +11,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// A request for confirmations is repeated after this time, because a neighbour may get the messages later.
 const REPEAT: Duration = Duration::from_millis(100);
 
-/// The agent changes no values, and does not promise to keep those of others, while one of these exists.
+/// The agent changes values only under a lock, and does not promise to keep those of others, while one of these exists.
 pub(crate) struct HandOver<'a> {
     group: &'a GroupState,
 }

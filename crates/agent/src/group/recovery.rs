@@ -53,13 +53,15 @@ struct Source {
     stored: u64,
     /// Whether it has agreed to a later view without it.
     has_left: bool,
+    durable_position: Option<u64>,
     /// None for this agent.
     calls: Option<Client>,
 }
 
 impl Source {
     fn new(name: Name, last: &v1::LastViewResponse, calls: Option<Client>) -> Self {
-        Self { name, stored: last.stored, has_left: last.has_left, calls }
+        let v1::LastViewResponse { stored, has_left, durable_position, .. } = *last;
+        Self { name, stored, has_left, durable_position, calls }
     }
 
     /// The name decides among equals, so that two operators choose the same agent.
@@ -168,6 +170,38 @@ impl Inquiry {
         if self.best.stored == 0 { Err(NO_DATA.into()) } else { Ok(()) }
     }
 
+    /// Fails if the witness has durable messages that the last member was still fetching (W4).
+    async fn check_witness(&self, node: &Node) -> Result<(), String> {
+        let Some(own) = self.best.durable_position.filter(|_| self.has_member()) else {
+            return Ok(());
+        };
+        if self.position_of_witness(node).await.is_none_or(|other| other <= own) {
+            return Ok(());
+        }
+
+        let member = &self.best.name;
+        let witness = &self.last.witness;
+        let members = self.last.members.join(",");
+        Err(format!(
+            "{member} has not caught up, and lacks ordered messages that {witness} has. To keep them, stop {member}, and run \
+             `roundelay force --dead {members}` on {witness}. Add --anyway only to continue without them"
+        ))
+    }
+
+    async fn position_of_witness(&self, node: &Node) -> Option<u64> {
+        if self.last.witness == node.name().as_str() {
+            return last_view(node).await.durable_position;
+        }
+
+        let mut agents = node.members().await.into_iter();
+        let Member { name, address, .. } =
+            agents.find(|it| it.name.as_str() == self.last.witness)?;
+        let asking = timeout(ANSWER_TIMEOUT, ask(&name, MemberTarget::new(node, address)));
+
+        let (_, last) = asking.await.ok()??;
+        last.durable_position.filter(|_| last.origin == self.last.origin)
+    }
+
     fn lists(&self, name: &Name) -> bool {
         self.last.members.iter().any(|member| member == name.as_str())
     }
@@ -249,6 +283,8 @@ pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
         members,
         stored: last.stored,
         has_left: last.has_left,
+        durable_position: last.durable_position,
+        witness: last.witness.map(|name| name.to_string()).unwrap_or_default(),
     }
 }
 
@@ -277,6 +313,9 @@ pub(crate) async fn force(
     let blank = inquiry.blank_members();
     addresses.retain(|name, _| !blank.contains(name));
     check_dead(node, &addresses).await?;
+    if !request.anyway {
+        inquiry.check_witness(node).await.map_err(refusal)?;
+    }
 
     let Some(mut calls) = inquiry.best.calls else { return force_here(node, request).await };
     Ok(calls.force(v1::ForceRequest { relayed: true, ..request }).await?.into_inner())

@@ -41,6 +41,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     others.sort_by_key(|node| !probes.contains_key(&node.name));
     let others = others.into_iter().filter_map(check_node).collect();
     findings.extend(if is_brief { nodes::condense(others) } else { others });
+    findings.extend(nodes::absent(&evidence));
     findings.extend(fleet::check(list).map(|finding| causes.explain_size(finding)));
 
     let answers: Vec<&Probe> = evidence.answers().collect();

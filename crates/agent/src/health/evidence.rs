@@ -56,6 +56,12 @@ impl Facts {
     }
 }
 
+/// The members of the last view, and its witness.
+pub(crate) fn last_voters(examined: &v1::ExamineResponse) -> Vec<String> {
+    let witness = Some(&examined.witness).filter(|name| !name.is_empty());
+    examined.last_members.iter().chain(witness).cloned().collect()
+}
+
 /// The results of the probes, by name.
 pub(super) type Probes = BTreeMap<String, Result<Probe, Failure>>;
 
@@ -93,6 +99,23 @@ impl Evidence<'_> {
             last.iter().map(String::as_str).collect()
         };
         members.into_iter()
+    }
+
+    /// The former member that keeps its vote in a view of two.
+    pub(super) fn witness(&self) -> Option<&str> {
+        Some(self.examined.witness.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// The member whose half of the view may continue, if the view can split in halves.
+    pub(super) fn tie_breaker(&self) -> Option<&str> {
+        let members = &self.examined.last_members;
+        let can_tie = members.len().is_multiple_of(2) && self.witness().is_none();
+        members.first().filter(|_| can_tie).map(String::as_str)
+    }
+
+    /// Whether the group expects this node back, but does not know it to have failed.
+    pub(super) fn is_merely_absent(&self, node: &v1::Member) -> bool {
+        node.absent && self.status.missing.iter().all(|it| it.name != node.name)
     }
 
     /// The members that the agent misses. Outside of their view, it also misses those that fail their probes, because

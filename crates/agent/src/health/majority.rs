@@ -162,7 +162,60 @@ impl Evidence<'_> {
         if !blank.is_empty() {
             return Some(self.recovery_without_data(&dead, &blank));
         }
-        (!dead.is_empty()).then(|| format!("Start {}. {}", dead.join(", "), self.recovery(&dead)))
+        (!dead.is_empty()).then(|| self.remedy_for_dead(&dead))
+    }
+
+    /// Says which machines to start, and how to continue if none of them returns.
+    fn remedy_for_dead(&self, dead: &[&str]) -> String {
+        let names = dead.join(", ");
+
+        // One member and the witness are a majority, so something else keeps them apart.
+        if let Some(witness) = self.witness().filter(|it| self.may_vote(it))
+            && dead.len() == 1
+            && !self.status.quorum
+        {
+            let force = self.force(dead).unwrap_or_else(|| NEW_GROUP.into());
+            return format!(
+                "Start {names}, or check the witness {witness}, which runs but has not voted. It needs its old data \
+                 directory, and cannot vote with --observer. Only if it cannot vote, and {names} is switched off for good: {force}"
+            );
+        }
+        format!("Start {}. {}", self.to_start(dead), self.recovery(dead))
+    }
+
+    /// Names the machines that would bring a majority back.
+    fn to_start(&self, dead: &[&str]) -> String {
+        let members = self.members().count();
+        let mut running = members.saturating_sub(dead.len());
+        let mut choices = dead.to_vec();
+
+        match self.witness() {
+            Some(witness) if self.may_vote(witness) => running += 1,
+            Some(witness) if self.life(witness) == Life::Gone => choices.push(witness),
+            _ => {}
+        }
+        choices.sort_unstable();
+
+        // The member that decides a tie counts twice.
+        let tie_breaker = self.tie_breaker();
+        running += usize::from(tie_breaker.is_some_and(|name| !dead.contains(&name)));
+        let needed = (members / 2 + 1).saturating_sub(running);
+
+        match (needed, tie_breaker.filter(|name| dead.contains(name))) {
+            // A majority that waits needs all of them (V5).
+            (0, _) => dead.join(", "),
+            (_, Some(name)) if needed == 2 || choices.len() == 1 => {
+                format!("{name}, which decides a tie")
+            }
+            (1, _) => choices.join(" or "),
+            _ if needed < choices.len() => format!("{needed} of {}", choices.join(", ")),
+            _ => choices.join(", "),
+        }
+    }
+
+    /// Whether the witness may be running with its data.
+    fn may_vote(&self, witness: &str) -> bool {
+        !matches!(self.life(witness), Life::Gone | Life::Blank)
     }
 
     /// Says how the group can continue if the `blank` members have returned without their data.
@@ -170,8 +223,10 @@ impl Evidence<'_> {
         let gone = [blank, dead].concat();
         let remedy = self.force(&gone).unwrap_or_else(|| NEW_GROUP.into());
 
-        let names = dead.join(", ");
-        let (start, off) = if dead.is_empty() {
+        // The witness can stand in for one member.
+        let witness = self.witness().filter(|it| blank.len() == 1 && self.life(it) == Life::Gone);
+        let names = [dead, witness.as_slice()].concat().join(", ");
+        let (start, off) = if names.is_empty() {
             (String::new(), String::new())
         } else {
             (
@@ -179,20 +234,22 @@ impl Evidence<'_> {
                 format!(", and these are switched off for good: {names}"),
             )
         };
+        let warning = if self.has_only_former_data(&gone) {
+            format!(" {FORMER_MEMBER}.")
+        } else {
+            String::new()
+        };
         format!(
-            "These members run without their data: {}. Restart them with their data directories{start}. Only if that \
-             data is lost{off}: {remedy}",
+            "These members run without their data: {}. Restart them with their data directories{start}.{warning} Only \
+             if that data is lost{off}: {remedy}",
             blank.join(", ")
         )
     }
 
     /// Says how the group can continue without its dead members.
     fn recovery(&self, dead: &[&str]) -> String {
-        let has_survivor = self.members().any(|name| !dead.contains(&name));
         match self.force(dead) {
-            Some(command)
-                if !has_survivor || (self.examined.recovers && self.examined.has_former_data) =>
-            {
+            Some(command) if self.has_only_former_data(dead) => {
                 format!(
                     "{FORMER_MEMBER}. Only if the last members are switched off for good: {command}"
                 )
@@ -202,6 +259,13 @@ impl Evidence<'_> {
                 format!("Only if they are all switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}")
             }
         }
+    }
+
+    /// Whether `force` without these members would continue with the data of a former member.
+    fn has_only_former_data(&self, gone: &[&str]) -> bool {
+        let has_survivor = self.members().any(|name| !gone.contains(&name));
+        (!has_survivor || (self.examined.recovers && self.examined.has_former_data))
+            && self.force(gone).is_some()
     }
 
     /// The command that recovers the group without these members, if any data is left.
@@ -227,9 +291,21 @@ impl Evidence<'_> {
         let members = self.members().count();
         let running = members.saturating_sub(self.unheard().count());
 
-        match spare_members(members, running) {
+        let spare = match spare_members(members, running) {
             0 => "the loss of one member can stop it".into(),
             spare => format!("{spare} of its {members} members may still fail"),
+        };
+
+        match (self.witness(), self.tie_breaker()) {
+            _ if members == 1 => "the loss of its only member stops it".into(),
+            (Some(witness), _) => {
+                format!("the loss of either member stops it while its witness {witness} is away")
+            }
+            (None, Some(first)) if members == 2 => {
+                format!("{first} decides a tie, so it survives only the loss of the other member")
+            }
+            (None, Some(first)) => format!("{spare}, and {first} decides a tie"),
+            (None, None) => spare,
         }
     }
 }

@@ -1,13 +1,14 @@
 //! Checks whether the agent and the other nodes can reach each other.
 
 use super::{
-    evidence::{Evidence, Facts, Probes},
+    evidence::{Evidence, Facts, Probes, last_voters},
     finding::{Check, LINES_MAX, finding, is_problem},
     fleet,
     probe::{Failure, Probe, probe},
 };
 use futures_util::future::join_all;
-use roundelay_client::api::v1::{self, Finding};
+use roundelay::roles::SIZE_MIN;
+use roundelay_client::api::v1::{self, Finding, Severity};
 use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
 
 /// The most nodes outside the view that are probed.
@@ -15,9 +16,9 @@ const OUTSIDERS_MAX: usize = 64;
 
 pub(super) async fn probe_all(facts: &Facts) -> Probes {
     let Facts { status, list, examined, sample, inspector, .. } = facts;
-    let last_members = if status.quorum { &[][..] } else { &examined.last_members };
+    let last_voters = if status.quorum { Vec::new() } else { last_voters(examined) };
 
-    let mut chosen = choose(&list.members, &status.node, last_members);
+    let mut chosen = choose(&list.members, &status.node, &last_voters);
     chosen.extend(sample);
     if status.quorum {
         chosen.extend(fleet::awaited_observers(list).filter(|node| node.name != status.node));
@@ -38,6 +39,7 @@ pub(super) async fn probe_all(facts: &Facts) -> Probes {
 /// Returns the finding about a node, unless the group does not depend on it.
 pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
     match evidence.probes.get(&node.name) {
+        _ if evidence.is_merely_absent(node) => None,
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         Some(probe) => Some(reachability(node, probe, evidence)),
@@ -46,6 +48,31 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         }
         None => dead_observer(node, evidence),
     }
+}
+
+/// Reports the members that have stopped and not returned. That is part of every restart, so it is never a problem.
+pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
+    // Without a majority, the first finding says which machines to start.
+    let absent =
+        evidence.nodes.iter().filter(|it| evidence.status.quorum && evidence.is_merely_absent(it));
+    let members = evidence.members().count();
+
+    let report = |v1::Member { name, .. }: &v1::Member| {
+        let start = evidence.advise_start("Start it");
+        let remedy = format!("{start}. If it is not coming back: {}", forget_command(name));
+        if members < SIZE_MIN {
+            let text =
+                format!("absent, so the group has only {}. {remedy}", counted(members, "member"));
+            Check::Member.finds(name, Severity::Warning, text)
+        } else {
+            Check::Member.finds(
+                name,
+                Severity::Good,
+                format!("absent; the group works without it. {remedy}"),
+            )
+        }
+    };
+    absent.map(report).collect()
 }
 
 /// Replaces long runs of findings about nodes by one line each.
@@ -90,10 +117,10 @@ pub(super) fn other_groups(status: &v1::StatusResponse, failed: &[v1::FailedLink
 }
 
 /// Returns the nodes to probe.
-fn choose<'a>(nodes: &'a [v1::Member], own: &str, last_members: &[String]) -> Vec<&'a v1::Member> {
+fn choose<'a>(nodes: &'a [v1::Member], own: &str, last_voters: &[String]) -> Vec<&'a v1::Member> {
     let others = nodes.iter().filter(|node| node.name != own);
     let (mut chosen, outsiders): (Vec<_>, Vec<_>) =
-        others.partition(|node| node.member || last_members.contains(&node.name));
+        others.partition(|node| node.member || last_voters.contains(&node.name));
 
     chosen.extend(outsiders.into_iter().filter(|node| is_expected(node)).take(OUTSIDERS_MAX));
     chosen

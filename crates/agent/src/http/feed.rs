@@ -20,7 +20,7 @@ use roundelay_program::files::Peer;
 use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
-    time::{Instant, sleep},
+    time::{Instant, timeout},
 };
 
 /// The most open feeds, for browsers and for other members together.
@@ -87,6 +87,7 @@ struct Feed {
     source: Arc<Source>,
     events: Events,
     rumors: Rumors,
+    story: watch::Receiver<Option<Story>>,
     /// The next message to read.
     next: Cursor,
     shown: Option<State>,
@@ -99,11 +100,13 @@ struct Feed {
 pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send {
     let events = source.node.events();
     let rumors = source.node.subscribe_all();
+    let story = source.story.subscribe();
     let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
     let feed = Feed {
         source,
         events,
         rumors,
+        story,
         next,
         shown: None,
         needed: BTreeSet::new(),
@@ -112,7 +115,9 @@ pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
 
     stream::unfold(feed, |mut feed| async {
         loop {
-            sleep(feed.pause).await;
+            // A page keeps the last picture of each chapter, so it must learn at once that a chapter has ended.
+            _ = timeout(feed.pause, feed.story.changed()).await;
+
             let since = Instant::now();
             let update = feed.poll().await;
             feed.pause = pause_after(since.elapsed());

@@ -9,7 +9,10 @@ use crate::{
     message_log::MessageLog,
     status::{StatusSource, examine::free_bytes},
 };
-use futures_util::{FutureExt as _, future::BoxFuture};
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, OptionFuture},
+};
 use prometheus_client::{
     encoding::text::encode,
     metrics::{
@@ -26,7 +29,7 @@ use roundelay::{
 };
 use roundelay_client::api::{
     spare_members,
-    v1::{Promotion, member::State},
+    v1::{self, Promotion, member::State},
 };
 use std::{
     path::PathBuf,
@@ -61,9 +64,13 @@ impl Metrics {
         }
 
         let status = self.node.status().await;
-        self.group(registry, &status);
+        // Only members list the fleet, so that the cost of all scrapes together grows linearly with it.
+        let list = OptionFuture::from(self.node.view().map(|_| self.status.roster.list())).await;
+        self.group(registry, &status, list.as_ref().map_or(&[], |list| &list.members));
         last_member_view(registry, self.node.last_view().await.map_or(0, |last| last.stored));
-        self.fleet(registry).await;
+        if let Some(list) = &list {
+            fleet(registry, list);
+        }
         self.lock(registry, &status);
         self.holds(registry).await;
         // The records of a former member are no longer updated.
@@ -95,7 +102,7 @@ impl Metrics {
         }
     }
 
-    fn group(&self, registry: &mut Registry, status: &Status) {
+    fn group(&self, registry: &mut Registry, status: &Status, nodes: &[v1::Member]) {
         let (view, quorum) = self.status.view(status);
         let voters = self.status.roster.voters();
         let members = voters.as_ref().map_or(0, |voters| voters.ids.len());
@@ -113,7 +120,7 @@ impl Metrics {
         let help = "1 while the agent waits for commands to end before it leaves, else 0";
         gauge(registry, "draining", help, self.drain.is_active());
 
-        // A peer is not missing if it has left properly or was replaced, or if an observer needs no link to it.
+        // A peer is not missing if it has left for good or was replaced, or if an observer needs no link to it.
         let missing = self.status.roster.missing(status);
         let is_outside = voters.is_none() && !self.node.observes();
         let is_shown = |(peer, state): &&(NodeId, PeerState)| match state {
@@ -126,6 +133,10 @@ impl Metrics {
         for (peer, state) in status.peers.iter().filter(is_shown) {
             links.get_or_create(&self.label(*peer)).set(i64::from(*state == PeerState::Up));
         }
+        // The group expects an absent member back, even if it has stopped in order.
+        for node in nodes.iter().filter(|node| node.absent) {
+            links.get_or_create(&[("peer", node.name.clone())]).set(0);
+        }
         registry.register(
             "link_up",
             "1 if the other agent is connected and responds, else 0",
@@ -133,44 +144,6 @@ impl Metrics {
         );
 
         gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
-    }
-
-    /// Only members count the fleet, so that the cost of all scrapes together grows linearly with it.
-    async fn fleet(&self, registry: &mut Registry) {
-        if self.node.view().is_none() {
-            return;
-        }
-
-        let list = self.status.roster.list().await;
-        let running = || list.members.iter().filter(|node| node.state() == State::Up);
-        let members = list.members.iter().filter(|node| node.member).count();
-        let spare = spare_members(members, running().filter(|node| node.member).count());
-        let promotable = running().filter(|node| node.promotion() == Promotion::Possible).count();
-
-        let help = "Members that may still fail without stopping the group";
-        gauge(registry, "members_spare", help, spare);
-        gauge(
-            registry,
-            "observers",
-            "Running observers",
-            running().filter(|node| node.observer).count(),
-        );
-        gauge(
-            registry,
-            "observers_promotable",
-            "Running observers that can become members",
-            promotable,
-        );
-
-        let Some(size) = list.size else { return };
-        gauge(
-            registry,
-            "group_size",
-            "Members that the group keeps, or 0 if it has no size",
-            size.size,
-        );
-        let help = "Members that the group should have with the agents that are running";
-        gauge(registry, "members_wanted", help, size.wanted);
     }
 
     fn lock(&self, registry: &mut Registry, status: &Status) {
@@ -294,6 +267,38 @@ fn agent(registry: &mut Registry, node: &Name, view: u64) {
 
     let time = ConstGauge::new(since_epoch().as_secs_f64());
     registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
+}
+
+fn fleet(registry: &mut Registry, list: &v1::MembersResponse) {
+    let running = || list.members.iter().filter(|node| node.state() == State::Up);
+    let members = list.members.iter().filter(|node| node.member).count();
+    let spare = spare_members(members, running().filter(|node| node.member).count());
+    let promotable = running().filter(|node| node.promotion() == Promotion::Possible).count();
+
+    let help = "Members that may still fail without stopping the group";
+    gauge(registry, "members_spare", help, spare);
+    gauge(
+        registry,
+        "observers",
+        "Running observers",
+        running().filter(|node| node.observer).count(),
+    );
+    gauge(
+        registry,
+        "observers_promotable",
+        "Running observers that can become members",
+        promotable,
+    );
+
+    let Some(size) = list.size else { return };
+    gauge(
+        registry,
+        "group_size",
+        "Members that the group keeps, or 0 if it has no size",
+        size.size,
+    );
+    let help = "Members that the group should have with the agents that are running";
+    gauge(registry, "members_wanted", help, size.wanted);
 }
 
 fn last_member_view(registry: &mut Registry, view: u64) {

@@ -161,7 +161,7 @@ impl<'a> Stop<'a> {
         data.keep();
 
         let calls = &self.state.calls;
-        calls.messages.note_flushed(calls.drain.result().is_err()).await;
+        calls.messages.note_flushed(calls.drain.has_loss()).await;
     }
 
     /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.
@@ -231,6 +231,7 @@ impl<'a> Stop<'a> {
 impl Stop<'_> {
     /// Returns the limit, which counts from the first call or from `roundelay leave`.
     fn limit(&mut self) -> &mut StopLimit {
+        self.state.calls.drain.note_stop();
         let limit = self.state.calls.drain.leave_limit().unwrap_or_else(StopLimit::start);
         if self.limit.is_none() {
             self.allow(limit.time_left());

@@ -106,8 +106,8 @@ impl Grant {
                 let job = job.as_ref()?;
                 Some(v1::Due {
                     previous: job.previous_attempt().map(describe),
-                    scheduled_ms: job.slot().map(|slot| slot.time_ms),
-                    attempt: job.slot().map_or(0, |slot| slot.attempt),
+                    scheduled_ms: job.stands_for().map(|slot| slot.time_ms),
+                    attempt: job.stands_for().map_or(0, |slot| slot.attempt),
                 })
             }
             Self::Relayed(lock) => lock.due.clone(),

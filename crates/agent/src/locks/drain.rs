@@ -13,7 +13,10 @@ use roundelay_program::{
 use std::{
     collections::BTreeSet,
     pin::pin,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::{
@@ -29,17 +32,30 @@ const REPORT_DELAY: Duration = Duration::from_millis(200);
 /// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 
+const STAYS: &str = "this agent stays; try again when `roundelay doctor` is content on another one. If no other agent will \
+                     return, stop this one with SIGTERM, or run `roundelay forget` for them once it has a majority";
+const CANNOT_STAY: &str = "this agent cannot leave for good; it still stops, because it has received SIGTERM. Keep its \
+                           data directory, and start it again";
+const ONLY_STOPPED: &str = "the agent has stopped for another reason, such as a signal, before it could leave for good, and \
+                            its commands may still run; repeat the command when the agent runs again";
+
 /// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
     grants: Arc<Grants>,
     holds: Arc<LocalHolds>,
     group: Arc<GroupState>,
     shutdown: Shutdown,
-    /// The failure of the last attempt to leave.
-    failure: watch::Sender<Option<Status>>,
     plan: watch::Sender<Option<Plan>>,
-    /// Set if the agent exits for good, so that no later instance continues its holds or its group.
-    leave_limit: OnceLock<StopLimit>,
+    /// Why the last drain has ended without a stop: it was cancelled, or the agent could not leave.
+    ending: watch::Sender<Option<Status>>,
+    /// Whether a drain has put off SIGTERM, so that the agent exits however the drain ends.
+    has_sigterm: AtomicBool,
+    /// Has one receiver for each open call of [`Self::leave`].
+    leave_calls: watch::Sender<()>,
+    /// What the stop has failed to hand over.
+    losses: watch::Sender<Vec<String>>,
+    /// Set when the stop begins. With a limit, the agent exits for good: no later instance continues its holds or its group.
+    leave_limit: OnceLock<Option<StopLimit>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -69,8 +85,11 @@ impl Drain {
             holds,
             group,
             shutdown,
-            failure: watch::Sender::new(None),
             plan: watch::Sender::new(None),
+            ending: watch::Sender::new(None),
+            has_sigterm: AtomicBool::new(false),
+            leave_calls: watch::Sender::new(()),
+            losses: watch::Sender::default(),
             leave_limit: OnceLock::new(),
         }
     }
@@ -78,69 +97,67 @@ impl Drain {
     /// Starts to drain, or changes the purpose and the time limit.
     pub(crate) fn start(&self, purpose: Purpose, limit: Duration) {
         let deadline = Instant::now() + limit.min(LIMIT_MAX);
-        self.forget_refusal();
         self.plan.send_replace(Some(Plan { purpose, deadline }));
     }
 
-    /// Ends a drain that an operator has started.
+    /// Ends a drain, unless the agent would still exit.
     pub(crate) fn cancel(&self) -> Result<(), &'static str> {
-        let purpose = self.plan.borrow().map(|plan| plan.purpose);
-        match purpose {
-            _ if self.shutdown.is_requested() => Err("the agent is leaving its group already"),
-            None => Err("the agent does not drain"),
-            Some(Purpose::Restart) => {
-                Err("the agent drains because it has received SIGTERM, and has to exit")
-            }
-            Some(Purpose::Leave) => {
-                self.plan.send_replace(None);
-                Ok(())
-            }
+        if self.shutdown.is_requested() || self.leave_calls.receiver_count() > 0 {
+            return Err("the agent is leaving its group already");
         }
+        if self.has_sigterm() {
+            return Err("the agent has received SIGTERM, and has to exit");
+        }
+        if !self.is_active() {
+            return Err("the agent does not drain");
+        }
+
+        self.end(refused(Code::Aborted, "the drain was cancelled; the agent stays in its group"));
+        Ok(())
     }
 
-    /// Fails if the last attempt to leave could not hand over all data.
+    /// Returns why the last drain has ended without a stop.
+    pub(crate) fn ending(&self) -> Option<Status> {
+        self.ending.borrow().clone()
+    }
+
+    /// Fails unless the agent that has stopped has left for good, and has handed over all its data.
     pub(crate) fn result(&self) -> Result<(), Status> {
-        self.failure.borrow().clone().map_or(Ok(()), Err)
+        let mut problems = self.losses.borrow().clone();
+        if self.leave_limit().is_none() {
+            problems.push(ONLY_STOPPED.into());
+        }
+
+        match problems.join("; ") {
+            text if text.is_empty() => Ok(()),
+            text if self.has_loss() => Err(with_outcome(Code::DataLoss, text, UNKNOWN)),
+            text => Err(refused(Code::FailedPrecondition, text)),
+        }
     }
 
     /// Notes that the agent exits, although the others lack some of its data.
     pub(crate) fn note_loss(&self, text: &str) {
-        let text = match self.result() {
-            Err(earlier) if earlier.code() == Code::DataLoss => {
-                format!("{}; {text}", earlier.message())
-            }
-            _ => text.into(),
-        };
-        self.failure.send_replace(Some(with_outcome(Code::DataLoss, text, UNKNOWN)));
+        self.losses.send_modify(|losses| losses.push(text.into()));
+    }
+
+    pub(crate) fn has_loss(&self) -> bool {
+        !self.losses.borrow().is_empty()
     }
 
     /// Makes the agent stop all commands and leave its group, unless it has the only copy of some data.
     pub(crate) async fn leave(&self) -> Result<(), Status> {
-        let limit = StopLimit::start();
-        let hand_over = self.group.begin_hand_over();
-        let offered = hand_over.finish(limit.end_of(StopStep::Offer)).await;
-
-        // An agent that has got a signal cannot stay. Its stop reports the loss.
-        if let Err(lack) = offered
-            && !self.shutdown.is_requested()
-        {
-            let text = format!(
-                "{lack}, so this agent stays; try again when `roundelay doctor` is content on another one. If no other agent \
-                 will return, stop this one with SIGTERM, or run `roundelay forget` for them once it has a majority"
-            );
-            return Err(refused(Code::FailedPrecondition, text));
-        }
-
-        hand_over.keep();
-        self.forget_refusal();
-        self.leave_limit.get_or_init(|| limit);
-        self.shutdown.request();
-        Ok(())
+        let _call = self.leave_calls.subscribe();
+        self.offer_and_stop().await
     }
 
     /// Returns the limit of the stop, if [`Self::leave`] has begun it.
     pub(crate) fn leave_limit(&self) -> Option<StopLimit> {
-        self.leave_limit.get().copied()
+        self.leave_limit.get().copied().flatten()
+    }
+
+    /// Notes that the stop has begun, so that a later [`Self::leave`] no longer changes its kind.
+    pub(crate) fn note_stop(&self) {
+        self.leave_limit.get_or_init(|| None);
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -201,18 +218,22 @@ impl Drain {
     pub(crate) async fn supervise(self: Arc<Self>, limit: Option<Duration>, output: Output) {
         loop {
             let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
-            let is_terminated = tokio::select! {
-                () = self.started() => false,
+            tokio::select! {
+                biased;
+                () = self.started() => {}
                 Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
+                    self.has_sigterm.store(true, Ordering::Relaxed);
                     self.start(Purpose::Restart, limit.unwrap_or_default());
-                    true
                 }
-            };
+            }
 
             // A drain that was requested in another way survives SIGTERM, too.
             let signals = signals.unwrap_or_else(|| self.shutdown.intercept_sigterm());
-            if !self.report(signals, &output).await && !is_terminated {
-                output.line("the drain was cancelled; the agent stays in its group").await;
+            self.report(signals, &output).await;
+            if let Some(ending) = self.ending() {
+                output.line(ending.message().to_owned()).await;
+            }
+            if !self.has_sigterm() {
                 systemd::set_status("in the group");
                 continue;
             }
@@ -245,20 +266,42 @@ impl Drain {
             let left = tokio::select! {
                 biased;
                 _ = plans.changed() => continue,
-                left = self.leave() => left,
+                left = self.offer_and_stop() => left,
             };
 
             let Err(refusal) = left else { return };
-            self.failure.send_replace(Some(refusal));
-            self.plan.send_replace(None);
+            self.end(refusal);
         }
     }
 
-    /// Forgets why an earlier attempt to leave has failed. A stop that has begun keeps its losses for all callers.
-    fn forget_refusal(&self) {
+    /// Offers the data of this agent to the others, and requests its last stop once they have it.
+    async fn offer_and_stop(&self) -> Result<(), Status> {
+        let limit = StopLimit::start();
+        let hand_over = self.group.begin_hand_over();
+        let offered = hand_over.finish(limit.end_of(StopStep::Offer)).await;
+
+        // The first request decides what kind of stop this is. After a signal, the group already expects the agent back.
         if !self.shutdown.is_requested() {
-            self.failure.send_replace(None);
+            offered.map_err(|lack| self.refusal(&lack))?;
+            self.leave_limit.get_or_init(|| Some(limit));
+            self.shutdown.request();
         }
+        hand_over.keep();
+        Ok(())
+    }
+
+    fn refusal(&self, lack: &str) -> Status {
+        let consequence = if self.has_sigterm() { CANNOT_STAY } else { STAYS };
+        refused(Code::FailedPrecondition, format!("{lack}, so {consequence}"))
+    }
+
+    fn end(&self, reason: Status) {
+        self.ending.send_replace(Some(reason));
+        self.plan.send_replace(None);
+    }
+
+    fn has_sigterm(&self) -> bool {
+        self.has_sigterm.load(Ordering::Relaxed)
     }
 
     /// Waits until the locks of this machine may differ from those at the time of this call.
@@ -282,19 +325,19 @@ impl Drain {
         self.grants.all_released().await;
     }
 
-    /// Reports one drain until it is cancelled. Returns whether the agent has received SIGTERM meanwhile.
-    async fn report(self: &Arc<Self>, mut signals: watch::Receiver<()>, output: &Output) -> bool {
+    /// Reports one drain until it ends without a stop, and notes SIGTERM meanwhile.
+    async fn report(self: &Arc<Self>, mut signals: watch::Receiver<()>, output: &Output) {
         let mut changes = pin!(Arc::clone(self).changes());
-        let mut is_terminated = false;
 
         loop {
             let status = tokio::select! {
+                biased;
                 _ = signals.changed() => {
-                    is_terminated = true;
+                    self.has_sigterm.store(true, Ordering::Relaxed);
                     self.status().unwrap_or_default()
                 }
                 status = changes.next() => {
-                    let Some(status) = status else { return is_terminated };
+                    let Some(status) = status else { return };
                     let line = DrainLine::from(status.clone());
                     systemd::set_status(&line.to_string());
                     output.report(Report::Draining(line)).await;

@@ -103,7 +103,7 @@ impl<'a> Driver<'a> {
         Ok((driver, input))
     }
 
-    /// Runs the session to its end. `exit` yields its input when the agent exits. Fails if the client has not started.
+    /// Runs the session to its end. `exit` yields its input when an agent on its way is gone. Fails if the client has not started.
     pub(super) async fn run(
         &mut self,
         mut input: Input,
@@ -261,13 +261,7 @@ impl Driver<'_> {
             match effect {
                 Effect::Start(deadline) => self.start(deadline),
                 Effect::Refuse(loss) => self.refusal = Some(self.explain(loss)),
-                // A client that does not read misses these events, and only stops earlier.
-                Effect::Extend(time) => {
-                    if let Some(deadline) = &mut self.deadline {
-                        deadline.renew(time.since(Time::ZERO));
-                    }
-                    _ = call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: time.as_nanos() }));
-                }
+                Effect::Extend(deadline) => self.extend(deadline),
                 Effect::Announce(id) => self.announce(id),
                 Effect::Stop(loss, end) => self.stop(&loss, end),
                 Effect::Take(id) => self.take(id),
@@ -293,6 +287,8 @@ impl Driver<'_> {
     }
 
     fn start(&mut self, deadline: Time) {
+        self.acquirer.grants.note_deadline(self.ticket, deadline);
+
         // If the client is gone, the next input says so.
         let (due, granted) = self.greeting.take().expect("a client starts once");
         // The client of a resumed hold still uses the lease of its first grant.
@@ -311,6 +307,16 @@ impl Driver<'_> {
         let grace =
             Some(self.call.request.grace_ms).filter(|ms| *ms > 0).map(Duration::from_millis);
         self.deadline = Some(Deadline::new(deadline.since(Time::ZERO), lease, grace));
+    }
+
+    fn extend(&mut self, time: Time) {
+        self.acquirer.grants.note_deadline(self.ticket, time);
+        if let Some(deadline) = &mut self.deadline {
+            deadline.renew(time.since(Time::ZERO));
+        }
+
+        // A client that does not read misses this event, and only stops earlier.
+        self.call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: time.as_nanos() }));
     }
 
     fn announce(&self, id: Option<HoldId>) {

@@ -8,7 +8,7 @@ use prometheus_client::metrics::{
     gauge::Gauge,
     histogram::{Histogram, exponential_buckets},
 };
-use roundelay::{Access, Guard, LockName, holds::Note, host::clock::since_epoch};
+use roundelay::{Access, Guard, LockName, Time, holds::Note, host::clock::since_epoch};
 use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,6 +68,8 @@ struct Held {
     /// Whether the client has started its work, and may not have stopped it yet.
     is_in_use: bool,
     since: Instant,
+    /// The last deadline of the client on the boot clock, once it has started.
+    deadline: Time,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
     orders: mpsc::Sender<Order>,
@@ -126,6 +128,7 @@ impl Grants {
             is_job: call.job.is_some(),
             is_in_use: false,
             since,
+            deadline: Time::ZERO,
             stop_time: call.stop_time(),
             orders,
         };
@@ -160,6 +163,14 @@ impl Grants {
     pub(super) fn note_use(&self, ticket: u64, is_in_use: bool) {
         self.all.send_if_modified(|all| {
             all.of_session(ticket).is_in_use = is_in_use;
+            // Nobody waits for this.
+            false
+        });
+    }
+
+    pub(super) fn note_deadline(&self, ticket: u64, deadline: Time) {
+        self.all.send_if_modified(|all| {
+            all.of_session(ticket).deadline = deadline;
             // Nobody waits for this.
             false
         });
@@ -220,6 +231,13 @@ impl Grants {
             let Some(held) = all.get(ticket) else { return };
             all.stopping.insert(ticket, Instant::now() + held.stop_time);
         });
+    }
+
+    /// Returns the deadline of the client on this machine that has this fencing token.
+    pub(super) fn deadline(&self, lock: &LockName, fence: u64) -> Option<Time> {
+        let all = self.all.borrow();
+        let mut clients = all.clients.range(keys_of(lock)).map(|(_, held)| held);
+        Some(clients.find(|held| held.fence == fence && !held.is_relayed)?.deadline)
     }
 
     /// Returns the guard with this ticket and its client, unless the lock was broken.

@@ -11,7 +11,7 @@ use super::{
     renewer, stuck,
 };
 use crate::group::stray;
-use roundelay::holds::HoldId;
+use roundelay::{LockName, MemberState, Time, holds::HoldId};
 use roundelay_agent_core::{
     attempt::Attempt,
     readiness::Need,
@@ -38,6 +38,8 @@ const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(500);
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long an agent that exits waits for its disk.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often a member checks that the observer of an ordinary lock is alive.
+const OBSERVER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 const DRAINING: &str =
     "the agent is draining, and grants no locks until it is restarted or the drain is cancelled";
@@ -119,6 +121,15 @@ impl LockSessions {
     /// The locks of commands that nothing can stop, because they have no `roundelay lock` connected.
     pub(crate) fn unsupervised(&self) -> Vec<String> {
         self.holds.orphaned_locks()
+    }
+
+    /// Returns the deadline of the client that has this fencing token, if there is one.
+    pub(crate) fn deadline(&self, lock: &LockName, fence: u64) -> Result<Option<Time>, Status> {
+        let mut awaited = self.holds.orphans().into_iter().filter(|it| !it.is_unsupervised);
+        if awaited.any(|it| it.fence == fence && it.lock == lock.as_str()) {
+            return Err(unavailable("the agent has restarted, and has yet to resume the lock"));
+        }
+        Ok(self.grants.deadline(lock, fence))
     }
 
     /// The longest time that [`Self::end_all`] can take with the present clients.
@@ -227,6 +238,31 @@ impl LockSessions {
     /// Waits until the agent grants no more locks, because it exits.
     async fn closed(&self) {
         let _ = self.phase.subscribe().wait_for(|phase| *phase != Phase::Serving).await;
+    }
+
+    /// Waits until this agent or the observer of a call is gone, and returns what that means for the session.
+    async fn interruption(&self, call: &LockCall) -> Input {
+        tokio::select! {
+            biased;
+            input = self.exit(call) => input,
+            () = self.observer_died(call), if call.request.relayed => {
+                Input::Stop(Loss::Guard("the group has lost contact with the agent".into()))
+            }
+        }
+    }
+
+    /// Waits until gossip calls the observer dead twice in a row. A frozen one keeps its connection, and with it the lock.
+    async fn observer_died(&self, call: &LockCall) {
+        let mut reports = 0;
+        while reports < 2 {
+            sleep(OBSERVER_CHECK_INTERVAL).await;
+
+            let gone = self.acquirer.node.former_members().await;
+            let is_dead = gone
+                .iter()
+                .any(|it| it.name == call.owner.machine && it.state == MemberState::Dead);
+            reports = if is_dead { reports + 1 } else { 0 };
+        }
     }
 
     /// Waits until the agent exits, and returns what that means for the session of this call.
@@ -346,7 +382,7 @@ impl LockSessions {
         }
 
         let (mut driver, input) = Driver::granted(&self.acquirer, call, grant, advises_hold);
-        driver.run(input, self.exit(call)).await?;
+        driver.run(input, self.interruption(call)).await?;
         Ok(driver.into_detached().map(with_validity))
     }
 

@@ -37,6 +37,33 @@ fn jump_of_the_positions_is_no_backlog() {
 }
 
 #[tokio::test]
+async fn blocks_have_the_same_events_as_single_messages() {
+    let of = |sender, position, sequence| {
+        let Delivered::Message(plain) = message(position) else { unreachable!() };
+        let sender = NodeId::from_name(sender);
+        let payload = vec![position as u8; position as usize % 3].into();
+        Delivered::Message(Delivery { sender, sequence, time: position * 7, payload, ..plain })
+    };
+    let log = MessageLog::default();
+    log.add_all((1..=4).map(|position| (of("a", position, position), None, None)));
+    log.add_all([(of("b", 5, 5), None, None), (of("b", 6, 6), Name::new("observer").ok(), None)]);
+    log.add_all([(Delivered::Missed { from: 7, to: 8 }, None, None)]);
+    log.add_all(
+        [(9, 7), (10, 8), (11, 1)].map(|(at, sequence)| (of("b", at, sequence), None, None)),
+    );
+
+    let read = async |portion| {
+        log.read_batch(log.cursor(2), portion, |it| it.sender.raw().to_string()).await.unwrap().0
+    };
+    let blocks = read(reading::Portion::Blocks).await;
+    let messages = read(reading::Portion::Messages).await;
+    assert_eq!((blocks.len(), messages.len()), (6, 9));
+
+    let events = blocks.into_iter().flat_map(v1::Delivery::into_events);
+    assert!(events.eq(messages.into_iter().filter_map(|it| it.kind)));
+}
+
+#[tokio::test]
 async fn readers_are_told_of_gaps() {
     let log = MessageLog::default();
     let read = async |position| {

@@ -1,12 +1,22 @@
 //! Reads and changes values for the holder of a lock (K10). The token does not carry them, so each of these calls lets a
 //! member exchange its values with all others.
 
-use super::{Messages, rumor_log::Retention, to_topic};
+use super::{
+    Messages,
+    publishing::{Author, retain_error},
+    rumor_log::Retention,
+    to_topic,
+};
 use crate::group::route::{Policy, RETRY_DELAY};
-use roundelay::{Topic, core::rules, values::Value};
+use roundelay::{
+    Topic,
+    core::rules,
+    values::{RetainError, Value},
+};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::{
     api::{Failure, cursor::version_bytes, unavailable, unknown, v1},
+    boot,
     connection::Client,
 };
 use std::{sync::Arc, time::Duration};
@@ -25,20 +35,28 @@ const TOO_SLOW: &str = "values under a lock need the members, and one of them is
 
 impl Messages {
     /// Changes a value, with a version above all confirmed ones, and waits until the members have it.
-    pub(crate) async fn retain_under_lock(
+    pub(super) async fn retain_under_lock(
         self: &Arc<Self>,
         message: v1::PublishRequest,
         retention: Retention,
+        deadline: Option<Duration>,
     ) -> Result<v1::PublishResponse, Status> {
+        // The node checks the deadline itself (K12). This only ends the attempts of a client that has no majority.
+        if deadline.is_some_and(|deadline| deadline <= boot::now()) {
+            return Err(retain_error(RetainError::Expired));
+        }
+
         let topic = to_topic(&message.topic)?;
         let is_exchanged = self.catch_up(topic.to_string(), false).await?;
-        let published = self.publish_one(message, retention).await?;
+        let mut published =
+            self.publish_one(message, retention, Author::Holder { deadline }).await?;
 
         if is_exchanged {
             let unconfirmed = |error: Status| {
                 unknown(format!("the value has changed here, but {}", error.message()))
             };
             self.within_limit(self.share(&topic)).await.map_err(unconfirmed)?;
+            published.exchanged_by = self.instance;
         }
         Ok(published)
     }

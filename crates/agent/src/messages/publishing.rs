@@ -22,11 +22,39 @@ use std::{
     collections::VecDeque,
     future::ready,
     sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
 use tonic::{Code, Status};
 
 const NOT_CAUGHT_UP: &str = "the agent has not caught up with its group, so it cannot check the id of a value; try \
                              again, or omit the id";
+
+/// The client that publishes a message.
+#[derive(Clone, Copy)]
+pub(crate) enum Author {
+    Anybody,
+    /// It holds a lock, and may have said when that expires on the boot clock.
+    Holder {
+        deadline: Option<Duration>,
+    },
+}
+
+impl Author {
+    /// The need of a change that this client makes.
+    fn need(self) -> Need {
+        match self {
+            Self::Anybody => Need::Retain,
+            Self::Holder { .. } => Need::RetainUnderLock,
+        }
+    }
+
+    fn deadline(self) -> Option<Duration> {
+        match self {
+            Self::Anybody => None,
+            Self::Holder { deadline } => deadline,
+        }
+    }
+}
 
 /// The messages of one call.
 pub(super) struct Publisher {
@@ -125,10 +153,10 @@ impl Publisher {
     }
 
     /// Whether this is a removal that finds no value, although no interrupted attempt can have removed one.
-    async fn removes_nothing(&self, topic: &Topic) -> bool {
+    async fn removes_nothing(&self, topic: &Topic, author: Author) -> bool {
         self.retention == Retention::Remove
             && self.id.as_ref().is_none_or(|id| id.repetition.is_none())
-            && self.messages.admit(Need::Retain).await.is_ok()
+            && self.messages.admit(author.need()).await.is_ok()
             && self.messages.node.value(topic).await.is_none()
     }
 
@@ -153,6 +181,7 @@ impl Messages {
         self: &Arc<Self>,
         request: v1::PublishRequest,
         retention: Retention,
+        author: Author,
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id } = request;
         let topic = to_topic(&topic)?;
@@ -175,7 +204,7 @@ impl Messages {
             is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
         let audience = audience.filter(|_| !is_replaced);
         let keeps_value = !is_value && self.rumors.has_value(&topic);
-        let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic).await;
+        let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic, author).await;
 
         let sequence = match earlier.filter(|_| audience.is_none()) {
             Some(sequence) if is_value => {
@@ -183,7 +212,7 @@ impl Messages {
                 sequence
             }
             Some(sequence) => sequence,
-            None if is_value => self.change_value(topic, payload, id, retention).await?,
+            None if is_value => self.change_value(topic, payload, id, retention, author).await?,
             None => {
                 let receipt = self.enqueue_rumors(topic, vec![payload], id).await;
                 receipt.map_err(publish_error)?.await[0].map_err(publish_error)?
@@ -195,7 +224,14 @@ impl Messages {
             None => None,
         };
         let is_repetition = earlier.is_some();
-        Ok(v1::PublishResponse { sequence, reach, is_repetition, keeps_value, had_no_value })
+        Ok(v1::PublishResponse {
+            sequence,
+            reach,
+            is_repetition,
+            keeps_value,
+            had_no_value,
+            exchanged_by: 0,
+        })
     }
 
     async fn change_value(
@@ -204,8 +240,9 @@ impl Messages {
         payload: Bytes,
         id: Option<MessageId>,
         retention: Retention,
+        author: Author,
     ) -> Result<u64, Status> {
-        self.admit(Need::Retain).await?;
+        self.admit(author.need()).await?;
         if let Some(node) = self.node.node_without_stamps().await {
             let reason =
                 format!("{node} runs an earlier version without retained values; upgrade it first");
@@ -219,12 +256,9 @@ impl Messages {
             )));
         }
 
-        let publisher = self.publisher(topic, id);
-        let changed = match retention {
-            Retention::Remove => publisher.remove().await,
-            // The value would keep the whole buffer of its call.
-            _ => publisher.retain(Bytes::copy_from_slice(&payload)).await,
-        };
+        // Without the copy, the value would keep the whole buffer of its call.
+        let content = (retention != Retention::Remove).then(|| Bytes::copy_from_slice(&payload));
+        let changed = self.publisher(topic, id).change(content, author.deadline()).await;
 
         let sequence = changed.map_err(retain_error)?;
         self.published.fetch_add(1, Ordering::Relaxed);
@@ -232,12 +266,13 @@ impl Messages {
     }
 }
 
-fn retain_error(error: RetainError) -> Status {
+pub(super) fn retain_error(error: RetainError) -> Status {
     match error {
         RetainError::Publish(error) => publish_error(error),
         RetainError::TooLarge => invalid(error),
         RetainError::TooMany | RetainError::Full => refused(Code::ResourceExhausted, error),
         RetainError::NoValues => refused(Code::FailedPrecondition, error),
+        RetainError::Expired => refused(Code::Aborted, error),
         _ => with_outcome(Code::DataLoss, error, UNKNOWN),
     }
 }

@@ -128,6 +128,17 @@ impl Messages {
         Some((status.founding?.run.unwrap_or_default(), status.order?.position))
     }
 
+    /// Returns the position of a first attempt once a majority has it. Beside a witness, the own log gets it earlier (W5).
+    pub(super) async fn confirm_repetition(&self, position: u64) -> Result<u64, SendError> {
+        tokio::select! {
+            biased;
+            steady = self.node.wait_progress(|progress| progress.has_steady_view) => {
+                steady.map(|_| position).ok_or(SendError::Stopped)
+            }
+            () = self.node.wait_role(true) => Err(SendError::Unknown),
+        }
+    }
+
     /// The position of the first ordered message with this id, if there is one.
     pub(super) fn earlier_position(
         &self,

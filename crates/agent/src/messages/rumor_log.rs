@@ -2,9 +2,14 @@
 
 mod copies;
 mod entry;
+mod history;
+mod run;
 mod stored;
 
-pub(crate) use entry::{AGE_MAX, Entry, Now, Retention, time_of, with_stamp, with_version};
+pub(crate) use entry::{
+    AGE_MAX, Entry, Now, Retention, ms_before, time_of, with_stamp, with_version,
+};
+pub(crate) use run::Run;
 pub(crate) use stored::Stored;
 
 use crate::{group::GroupState, message_log::follows};
@@ -51,6 +56,7 @@ impl RumorLog {
         stored.send_modify(|stored| {
             stored.catch_up = CatchUp::Running;
             stored.is_volatile = is_volatile;
+            stored.started_ms = Now::read().boot_ms;
         });
         Self { node, group, stored, updates, inputs: Mutex::new(inputs) }
     }
@@ -118,7 +124,7 @@ impl RumorLog {
     /// Whether the log lacks this id, but has a later one of its series.
     pub(super) fn has_forgotten(&self, id: MessageId) -> bool {
         let stored = self.stored.borrow();
-        let mut ids = stored.starting_at(0).filter_map(|(_, entry)| entry.stamp().id);
+        let mut ids = stored.entries().filter_map(|entry| entry.stamp().id);
         stored.first_with(id, Now::read()).is_none() && ids.any(|it| follows(it, id))
     }
 
@@ -179,9 +185,10 @@ impl RumorLog {
             self.copy_values(inputs).await;
         }
 
+        let now = Now::read();
         self.update(|stored| {
             for (origin, last) in settled {
-                stored.settle(origin.life, last, || self.node.name_of(origin.node));
+                stored.settle(origin.life, last, now, || self.node.name_of(origin.node));
             }
         });
     }

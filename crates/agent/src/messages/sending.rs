@@ -20,7 +20,6 @@ use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{Failure, UNKNOWN, invalid, unknown, v1, with_outcome};
 use std::{
     collections::VecDeque,
-    future::ready,
     slice,
     sync::{
         Arc,
@@ -226,7 +225,10 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             let next = Next::of(&self.unsent, checked, |id, it| messages.earlier_position(id, it))?;
 
             let positions = match next {
-                Next::Repeated(position) => ready(vec![Ok(position)]).boxed(),
+                Next::Repeated(position) => {
+                    let messages = Arc::clone(&messages);
+                    async move { vec![messages.confirm_repetition(position).await] }.boxed()
+                }
                 Next::New(count) => {
                     expiry.check(|| checked.is_some_and(|id| messages.log.has_forgotten(id)))?;
                     let payloads = &self.unsent.make_contiguous()[..count];

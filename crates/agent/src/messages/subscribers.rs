@@ -142,7 +142,7 @@ impl Place {
         let is_unfinished = |entry: &Entry<'_>| {
             !entry.is_passed_by(cursor) && is_wanted(entry) && !entry.block.is_repetition
         };
-        let mut entries = rumors.starting_at(0).map(|(_, entry)| entry);
+        let mut entries = rumors.entries();
         let examined = entries.by_ref().rev().take(EXAMINED_MAX).filter(is_unfinished);
         let mut times: Vec<u64> = examined.map(|entry| entry.block.time_ms).collect();
 

@@ -1,10 +1,12 @@
 //! Streams rumors to subscribers. `Listen` reads the rumor log and moves a cursor through it.
 
+mod gaps;
 mod start;
 mod values;
 
-use super::rumor_log::{Entry, Now, RumorLog, Stored, time_of, with_stamp};
+use super::rumor_log::{Entry, Now, RumorLog, Run, Stored, time_of, with_stamp};
 use futures_util::{Stream, StreamExt as _, stream};
+use gaps::{Gaps, Withheld};
 use rangemap::RangeSet;
 use roundelay::{InstanceId, Node, Topic};
 use roundelay_client::api::{
@@ -15,9 +17,10 @@ use roundelay_client::api::{
         listen_request::{Start, Topics},
     },
 };
-use start::Beginning;
+use start::{Beginning, Sequences};
 use std::{
     collections::{BTreeMap, VecDeque},
+    mem::take,
     ops::Range,
     time::Duration,
 };
@@ -27,8 +30,11 @@ use values::Tracking;
 
 /// The size limit of an event with several rumors, in bytes.
 const EVENT_BYTES: usize = 1 << 20;
-/// The most entries that are examined before other calls get their turn.
-const STEP_ENTRIES: usize = 4096;
+/// The most jumps between the sequence numbers in an event. A client that saves its progress within the event needs a
+/// range in its cursor for each of them.
+const JUMPS_MAX: usize = 128;
+/// The most blocks or values that are examined before other calls get their turn.
+const STEP_MAX: usize = 4096;
 /// The shortest time between events that have only a cursor.
 const PROGRESS_MS: u64 = 2_000;
 /// How often a subscription that waits for a time looks at the clock.
@@ -121,10 +127,13 @@ pub(crate) fn subscribe(
 struct Subscription {
     topics: Option<Topics>,
     is_fifo: bool,
-    batch: usize,
+    batch: u64,
+    takes_blocks: bool,
     cursor: Cursor,
     /// The entries to examine first.
-    backlog: VecDeque<u64>,
+    backlog: VecDeque<Range<u64>>,
+    /// The entries on other topics that the cursor passes together with those.
+    unwanted: Sequences,
     /// The next entry to examine after those.
     next: u64,
     /// The entry at which the call ends, if it does.
@@ -136,26 +145,37 @@ struct Subscription {
     tracking: Option<Tracking>,
     /// Whether the subscriber is still getting the rumors from the time when it was away.
     is_resuming: bool,
-    /// Whether the agent is still learning of the rumors that were gone before this subscription began.
-    ignores_gaps: bool,
+    /// The gaps for the next event, and those that may be older than the subscription.
+    gaps: Gaps,
+    withheld: Option<Withheld>,
     /// The losses and dropped entries of the log when gaps were last searched.
     losses: Option<u64>,
     dropped: u64,
     waiting: BTreeMap<InstanceId, Waiting>,
-    /// The next event, and the size of its rumors.
+    /// The next event, and how full it is.
     event: v1::ListenEvent,
-    bytes: usize,
+    fill: Fill,
     /// Whether the cursor differs from that of the last event.
     has_moved: bool,
     reported_ms: u64,
     started_ms: u64,
 }
 
+/// The content of an event.
+#[derive(Default)]
+struct Fill {
+    messages: u64,
+    bytes: usize,
+    jumps: usize,
+    /// The sequence number that would follow the last message of each instance.
+    ends: BTreeMap<InstanceId, u64>,
+}
+
 /// The rumors of an instance that have overtaken an earlier one.
 #[derive(Default)]
 struct Waiting {
     /// The numbers of their entries, by their first sequence number.
-    entries: BTreeMap<u64, u64>,
+    entries: BTreeMap<u64, Range<u64>>,
     /// The first missing sequence number, and since when it is the first.
     missing: u64,
     since_ms: u64,
@@ -163,25 +183,33 @@ struct Waiting {
 
 impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now: Now) -> Result<Self, Status> {
-        let v1::ListenRequest { topics, start, fifo: is_fifo, batch, values, once, tracks_values } =
+        let v1::ListenRequest { topics, start, fifo, batch, values, once, tracks_values, blocks } =
             request;
-        let is_new = !matches!(start, Some(Start::Cursor(_)));
-        let Beginning { mut cursor, backlog, next } =
+        let is_period = matches!(start, Some(Start::SinceMs(_)));
+        let Beginning { mut cursor, backlog, unwanted, next, since_ms } =
             start::find(start, once, topics.as_ref(), log, now)?;
+
         let tracking = (values && tracks_values).then(|| Tracking::new(&mut cursor, log));
+        let is_incomplete = is_period
+            && since_ms
+                .is_some_and(|since| !log.is_whole_since(since, topics.as_ref(), now.boot_ms));
+        let withheld = since_ms.filter(|_| log.catch_up != CatchUp::Complete).map(Withheld::since);
 
         Ok(Self {
             topics,
-            is_fifo,
-            batch: batch.max(1) as usize,
-            ignores_gaps: is_new && cursor.since_ms.is_some(),
+            is_fifo: fifo,
+            batch: batch.max(1).into(),
+            takes_blocks: blocks,
             cursor,
             backlog,
+            unwanted,
             next,
+            withheld,
+            event: v1::ListenEvent { is_incomplete, ..<_>::default() },
             end: once.then(|| log.end()),
             last_change: values.then_some(0),
             tracking,
-            is_resuming: !is_new,
+            is_resuming: since_ms.is_none(),
             started_ms: now.boot_ms,
             ..Self::default()
         })
@@ -195,12 +223,14 @@ impl Subscription {
             self.find_gaps(log);
         }
 
-        self.examine_backlog(log);
+        let mut steps = STEP_MAX;
+        self.examine_backlog(&mut steps, log);
         if self.backlog.is_empty() {
-            self.next = self.examine_entries(log);
+            let end = self.end.unwrap_or(log.end());
+            self.next = self.examine_entries(self.next..end, &mut steps, log);
         }
 
-        let mut waiting = std::mem::take(&mut self.waiting);
+        let mut waiting = take(&mut self.waiting);
         waiting.retain(|instance, waiting| {
             self.release(*instance, waiting, log, now_ms);
             !waiting.entries.is_empty()
@@ -213,9 +243,8 @@ impl Subscription {
         self.is_complete = self.end.is_some() && !self.has_work(log) && self.waiting.is_empty();
 
         let is_due = self.has_moved && now_ms >= self.reported_ms + PROGRESS_MS;
-        let has_news = !self.event.rumors.is_empty()
-            || !self.event.gaps.is_empty()
-            || self.event.kept_values > 0;
+        let has_news =
+            !self.event.rumors.is_empty() || !self.gaps.0.is_empty() || self.event.kept_values > 0;
         (has_news || is_due || self.is_complete).then(|| self.take_event(log, now_ms))
     }
 
@@ -223,13 +252,24 @@ impl Subscription {
         self.shorten_cursor(log, now_ms);
         self.has_moved = false;
         self.reported_ms = now_ms;
-        self.bytes = 0;
+        self.fill = Fill::default();
 
+        let mut rumors = take(&mut self.event.rumors);
+        for value in rumors.iter_mut().filter(|rumor| !rumor.version.is_empty()) {
+            value.may_be_old = !log.is_current;
+        }
+        if !self.takes_blocks {
+            rumors = rumors.into_iter().flat_map(v1::Rumor::into_messages).collect();
+        }
+
+        let gaps = take(&mut self.gaps).0.into_iter();
         v1::ListenEvent {
-            cursor: self.encode_cursor(),
+            gaps: gaps.map(|(origin, count)| v1::Gap { origin, count }).collect(),
+            rumors,
+            cursor: self.cursor_for_client(),
             catch_up: log.catch_up.into(),
             is_last: self.is_complete,
-            ..std::mem::take(&mut self.event)
+            ..take(&mut self.event)
         }
     }
 
@@ -255,65 +295,79 @@ impl Subscription {
             self.compare_values(log);
         }
 
-        self.is_resuming &= log.catch_up != CatchUp::Complete;
-        if log.catch_up == CatchUp::Complete && self.cursor.since_ms.take().is_some() {
-            self.ignores_gaps = false;
-            self.has_moved = true;
+        let has_caught_up = log.catch_up == CatchUp::Complete;
+        if has_caught_up || self.end.is_some() {
+            self.settle_gaps(log);
+        }
+        if has_caught_up {
+            self.is_resuming = false;
+            self.has_moved |= self.cursor.since_ms.take().is_some();
         }
     }
 
-    fn examine_backlog(&mut self, log: &Stored) {
-        for _ in 0..STEP_ENTRIES {
-            let Some(&number) = self.backlog.front() else { return };
-            if log.get(number).is_some_and(|entry| !self.examine(number, entry, log)) {
+    fn examine_backlog(&mut self, steps: &mut usize, log: &Stored) {
+        while let Some(numbers) = self.backlog.front().cloned() {
+            let next = self.examine_entries(numbers.clone(), steps, log);
+            if next < numbers.end {
+                self.backlog[0].start = next;
                 return;
             }
             self.backlog.pop_front();
         }
-    }
 
-    /// Handles the entries of one step. Returns the number of the first one that is left.
-    fn examine_entries(&mut self, log: &Stored) -> u64 {
-        let end = self.end.unwrap_or(log.end());
-        let entries = log.starting_at(self.next).take_while(|(number, _)| *number < end);
-
-        for (count, (number, entry)) in entries.enumerate() {
-            if count == STEP_ENTRIES || !self.examine(number, entry, log) {
-                return number;
-            }
+        for (instance, ranges) in take(&mut self.unwanted) {
+            self.passed(instance, log).extend(ranges);
         }
-        end
     }
 
-    /// Handles the next entry. Returns false if it has to wait for the next event.
-    fn examine(&mut self, number: u64, entry: Entry<'_>, log: &Stored) -> bool {
-        let (instance, sequences) = entry.place();
+    /// Handles entries while the event has room, and steps are left. Returns the number of the first one that is left.
+    fn examine_entries(&mut self, mut numbers: Range<u64>, steps: &mut usize, log: &Stored) -> u64 {
+        while let Some(run) = log.first_run(numbers.clone()) {
+            let handled = if *steps > 0 { self.examine(run, log) } else { None };
+            let Some(handled) = handled else { return run.numbers().start };
+
+            *steps -= 1;
+            numbers.start = handled.numbers().end;
+        }
+        numbers.end
+    }
+
+    /// Handles the first entries of a run, and returns them. None if they have to wait for the next event.
+    fn examine<'a>(&mut self, run: Run<'a>, log: &Stored) -> Option<Run<'a>> {
+        let (instance, sequences) = run.first.place();
         let is_too_old = self
             .cursor
             .since_ms
-            .is_some_and(|since| entry.fetched_from_ms().is_some_and(|ms| ms < since));
-        let is_wanted = is_wanted(self.topics.as_ref(), entry.topic()) && !is_too_old;
+            .is_some_and(|since| run.first.fetched_from_ms().is_some_and(|ms| ms < since));
+        let is_wanted = is_wanted(self.topics.as_ref(), run.first.topic()) && !is_too_old;
         let is_fifo = self.is_fifo;
 
-        let passed = self.passed(instance, log);
-        if passed.contains(&entry.sequence()) {
-            self.recall_copy(entry, log);
-            return true;
-        }
-
-        if !is_wanted {
-            passed.insert(sequences);
+        let passed = self.passed_before(instance, sequences.start, log);
+        let (run, is_passed) = run.first_part(passed);
+        if is_passed {
+            self.recall_copy(run.first, log);
+        } else if !is_wanted {
+            passed.insert(run.sequences());
             self.has_moved = true;
         } else if is_fifo && passed.gaps(&(1..sequences.start)).next().is_some() {
-            self.waiting.entry(instance).or_default().entries.insert(sequences.start, number);
+            self.waiting
+                .entry(instance)
+                .or_default()
+                .entries
+                .insert(sequences.start, run.numbers());
         } else {
-            return self.deliver(entry, log);
+            // The subscriber may have had any one of the repeated messages.
+            return self.deliver(if log.has_copies(run) { run.take(1) } else { run }, log);
         }
-        true
+        Some(run)
     }
 
-    /// Adds a rumor to the event, unless the subscriber has had it in another form. Returns false if the event is full.
-    fn deliver(&mut self, entry: Entry<'_>, log: &Stored) -> bool {
+    /// Adds the first entries of a run to the event, unless the subscriber has had them in another form. Returns them, or
+    /// None if the event is full.
+    fn deliver<'a>(&mut self, run: Run<'a>, log: &Stored) -> Option<Run<'a>> {
+        let run = run.take(self.batch.saturating_sub(self.fill.messages));
+        let entry = run.first;
+
         if self.is_old_value(entry, log) {
             self.has_moved = true;
         } else if self.has_passed_copy(entry, log) {
@@ -322,23 +376,28 @@ impl Subscription {
             self.has_moved = true;
         } else if self.prefers_table(entry, log) {
             self.has_moved = true;
-        } else if self.make_room(entry.bytes()) {
-            self.event.rumors.push(entry.to_rumor());
+        } else if self.make_room(run.count, run.bytes()) {
+            let end = self.fill.ends.insert(entry.instance(), run.sequences().end);
+            self.fill.jumps += usize::from(end.is_some_and(|end| end != run.sequences().start));
+            self.event.rumors.push(run.to_rumor());
             self.note_value(entry);
         } else {
-            return false;
+            return None;
         }
 
-        self.passed(entry.instance(), log).insert(entry.sequences());
-        true
+        self.passed(entry.instance(), log).insert(run.sequences());
+        Some(run)
     }
 
-    /// Counts a rumor of this size towards the event. Returns false if it does not fit.
-    fn make_room(&mut self, bytes: usize) -> bool {
-        let count = self.event.rumors.len();
-        let fits = count == 0 || count < self.batch && self.bytes + bytes <= EVENT_BYTES;
+    /// Counts messages of this total size towards the event. Returns false if they do not fit.
+    fn make_room(&mut self, count: u64, size: usize) -> bool {
+        let Fill { messages, bytes, jumps, .. } = &mut self.fill;
+        let has_room = *messages < self.batch && *bytes + size <= EVENT_BYTES && *jumps < JUMPS_MAX;
+
+        let fits = *messages == 0 || has_room;
         if fits {
-            self.bytes += bytes;
+            *messages += count;
+            *bytes += size;
         }
         fits
     }
@@ -353,9 +412,9 @@ impl Subscription {
 
     /// Delivers the rumors whose predecessors have arrived, or have not arrived in time.
     fn release(&mut self, instance: InstanceId, waiting: &mut Waiting, log: &Stored, now_ms: u64) {
-        while let Some((&sequence, &number)) = waiting.entries.first_key_value() {
-            let Some(entry) = log.get(number) else {
-                waiting.entries.retain(|_, number| log.get(*number).is_some());
+        while let Some((&sequence, numbers)) = waiting.entries.first_key_value() {
+            let Some(run) = log.first_run(numbers.clone()) else {
+                waiting.entries.retain(|_, numbers| log.first_run(numbers.clone()).is_some());
                 self.find_gaps(log);
                 continue;
             };
@@ -369,47 +428,32 @@ impl Subscription {
                 if now_ms < waiting.since_ms + FIFO_MS || self.has_entries(log) {
                     return;
                 }
-                self.skip(instance, 1..sequence, log);
+                let missed = self.skip(instance, 1..sequence, log);
+                self.gaps.add(&run.first.block.origin.name, &missed);
             }
 
-            if !self.deliver(entry, log) {
-                return;
-            }
+            let Some(handled) = self.examine(run, log) else { return };
             waiting.entries.pop_first();
-        }
-    }
-
-    /// Reports the rumors that are gone and that the subscriber has not passed.
-    fn find_gaps(&mut self, log: &Stored) {
-        self.losses = Some(log.losses);
-        self.dropped = log.dropped;
-
-        for (instance, stream) in &log.streams {
-            for gone in stream.gone.iter().cloned() {
-                if self.ignores_gaps {
-                    self.passed(*instance, log).insert(gone);
-                } else {
-                    self.skip(*instance, gone, log);
-                }
+            if let Some(rest) = run.skip(handled.count) {
+                waiting.entries.insert(rest.sequences().start, rest.numbers());
             }
         }
     }
 
-    /// Passes these rumors, and reports those that the subscriber has not received.
-    fn skip(&mut self, instance: InstanceId, sequences: Range<u64>, log: &Stored) {
-        let passed = self.passed(instance, log);
-        let count: u64 = passed.gaps(&sequences).map(|gap| gap.end - gap.start).sum();
-        passed.insert(sequences);
-        if count == 0 {
-            return;
+    /// Like [`Self::passed`], and first passes the unwanted entries that begin before this sequence number.
+    fn passed_before(
+        &mut self,
+        instance: InstanceId,
+        sequence: u64,
+        log: &Stored,
+    ) -> &mut RangeSet<u64> {
+        let is_before = |range: &mut Range<u64>| range.start < sequence;
+        while let Some(range) =
+            self.unwanted.get_mut(&instance).and_then(|it| it.pop_front_if(is_before))
+        {
+            self.passed(instance, log).insert(range);
         }
-
-        let Some(stream) = log.streams.get(&instance) else { return };
-        let origin = &stream.origin.name;
-        match self.event.gaps.last_mut() {
-            Some(gap) if gap.origin == *origin => gap.count += count,
-            _ => self.event.gaps.push(v1::Gap { origin: origin.clone(), count }),
-        }
+        self.passed(instance, log)
     }
 
     fn passed(&mut self, instance: InstanceId, log: &Stored) -> &mut RangeSet<u64> {

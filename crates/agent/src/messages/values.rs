@@ -1,8 +1,9 @@
-//! Answers questions about the retained values.
+//! Serves the calls that read and change retained values.
 
 use super::{
     Messages,
-    rumor_log::{RumorLog, with_version},
+    publishing::Author,
+    rumor_log::{Retention, RumorLog, with_version},
 };
 use roundelay::{Topic, core::values::Table, values::Value};
 use roundelay_agent_core::readiness::Need;
@@ -10,7 +11,7 @@ use roundelay_client::api::{
     invalid, topic,
     v1::{self, listen_request::Topics},
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
 /// A page ends with the value that brings it to this size, in bytes.
@@ -19,22 +20,60 @@ const PAGE_BYTES: usize = 2 << 20;
 const VALUE_BYTES: usize = 128;
 
 impl Messages {
+    /// Sets or removes a value.
+    pub(crate) async fn retain(
+        self: &Arc<Self>,
+        request: v1::RetainRequest,
+    ) -> Result<v1::PublishResponse, Status> {
+        let v1::RetainRequest { message, remove, under_lock, deadline_ns } = request;
+        let message = message.ok_or_else(|| invalid("the request has no message"))?;
+        if remove && !message.payload.is_empty() {
+            return Err(invalid("a removal cannot have a payload"));
+        }
+
+        let retention = if remove { Retention::Remove } else { Retention::Retain };
+        if under_lock {
+            let deadline = (deadline_ns > 0).then(|| Duration::from_nanos(deadline_ns));
+            Box::pin(self.retain_under_lock(message, retention, deadline)).await
+        } else {
+            self.publish_one(message, retention, Author::Anybody).await
+        }
+    }
+
     /// Returns one page of the values on some topics, with the reason why they may be old.
     pub(crate) async fn values(
         &self,
         request: v1::ValuesRequest,
     ) -> Result<v1::ValuesResponse, Status> {
-        if request.under_lock && self.catch_up(request.topic.clone(), request.is_pattern).await? {
-            let page = page(&self.rumors, &request).await?;
-            let catch_up = v1::CatchUp::Complete.into();
-            return Ok(v1::ValuesResponse { catch_up, is_exchanged: true, ..page });
+        // K13: the values of this run only get newer, so it still has all that its earlier exchange has brought.
+        if request.under_lock && request.exchanged_by == self.instance {
+            let page = self.own_values(&request).await?;
+            if page.doubt.is_none() {
+                return Ok(self.mark_exchanged(page));
+            }
+            // Clients refuse a doubtful answer without a value, and an exchange may settle it.
+            if !page.values.is_empty() {
+                return Ok(page);
+            }
         }
 
+        if request.under_lock && self.catch_up(request.topic.clone(), request.is_pattern).await? {
+            return Ok(self.mark_exchanged(page(&self.rumors, &request).await?));
+        }
+        self.own_values(&request).await
+    }
+
+    fn mark_exchanged(&self, page: v1::ValuesResponse) -> v1::ValuesResponse {
+        let catch_up = v1::CatchUp::Complete.into();
+        v1::ValuesResponse { catch_up, is_exchanged: true, exchanged_by: self.instance, ..page }
+    }
+
+    async fn own_values(&self, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
         self.group.route.upstream().refreshed().await;
         self.group.refresh().await;
 
         let doubt = self.group.doubt(Need::Values);
-        Ok(v1::ValuesResponse { doubt, ..page(&self.rumors, &request).await? })
+        Ok(v1::ValuesResponse { doubt, ..page(&self.rumors, request).await? })
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) fn describe(
 fn needs_attention(node: &v1::Member) -> bool {
     match node.state() {
         State::Up => !node.member && !node.observer,
-        State::Left => false,
+        State::Left => node.absent,
         _ => true,
     }
 }
@@ -79,6 +79,8 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
         (false, false) => "not in the group",
     };
     let remark = match node.promotion() {
+        _ if node.witness => "keeps its vote as the witness",
+        _ if node.absent => "the group expects it back",
         _ if node.dispensable => "the group does not need it",
         Promotion::Never => "never votes",
         Promotion::NeedsDataDir => "needs --data-dir to be promoted",

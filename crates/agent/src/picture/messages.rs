@@ -67,8 +67,7 @@ pub(super) fn describe(
 ) -> Messages {
     let mut topics = recent_topics(rumors);
     let mut values = values(rumors);
-    let more_topics =
-        topics.len() > LINES_MAX || rumors.starting_at(0).nth_back(RECENT_MAX).is_some();
+    let more_topics = topics.len() > LINES_MAX || rumors.entries().nth_back(RECENT_MAX).is_some();
     let more_values = values.len() > LINES_MAX;
     topics.truncate(LINES_MAX);
     values.truncate(LINES_MAX);
@@ -87,7 +86,7 @@ pub(super) fn describe(
 /// Returns one line more than the page shows, if there are that many. So does [`values`].
 fn recent_topics(rumors: &Stored) -> Vec<Line> {
     let mut last = BTreeMap::new();
-    for (_, entry) in rumors.starting_at(0).rev().take(RECENT_MAX) {
+    for entry in rumors.entries().rev().take(RECENT_MAX) {
         last.entry(entry.topic()).or_insert(entry);
     }
 

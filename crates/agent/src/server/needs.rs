@@ -11,13 +11,14 @@ pub(super) fn of(call: &str) -> Option<Need> {
         | "TakeHold" | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob"
         | "PauseJob" | "Resize" => Need::Write,
         "Publish" | "PublishStream" | "ExchangeValues" => Need::Publish,
-        "Retain" => Need::Retain,
+        // Only the request shows whether the call needs more.
+        "Retain" => Need::RetainUnderLock,
         "Values" | "Listen" | "Subscribe" => Need::Values,
         "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
         "Jobs" => Need::Jobs,
         "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Force" | "Join"
         | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock"
-        | "ReportLeftover" | "ReportProgress" | "ReportStopping" => Need::Nothing,
+        | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" => Need::Nothing,
         _ => return None,
     })
 }

@@ -23,7 +23,7 @@ use crate::{
         table::LockTable,
     },
     message_log::MessageLog,
-    messages::{Messages, rumor_log::Retention, streaming, subscription},
+    messages::{Messages, publishing::Author, rumor_log::Retention, streaming, subscription},
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
@@ -221,6 +221,14 @@ impl v1::agent_server::Agent for Service {
     ) -> Reply<v1::StoppingResponse> {
         self.calls.grants.note_stopping(request.get_ref().ticket);
         Ok(Response::new(v1::StoppingResponse {}))
+    }
+
+    async fn deadline(&self, request: Request<v1::DeadlineRequest>) -> Reply<v1::DeadlineResponse> {
+        let lock = lock_name(&request.get_ref().lock).map_err(invalid)?;
+        let deadline = self.calls.sessions.deadline(&lock, request.get_ref().fence)?;
+        Ok(Response::new(v1::DeadlineResponse {
+            deadline_ns: deadline.unwrap_or_default().as_nanos(),
+        }))
     }
 
     async fn detach(&self, request: Request<v1::LockRequest>) -> Reply<v1::Hold> {
@@ -432,9 +440,9 @@ impl v1::agent_server::Agent for Service {
         let changes = left.end_stream(Arc::clone(drain).changes().map(Ok));
         let calls = Arc::clone(&self.calls);
         let failure = stream::once(async move {
-            let cancelled = (!calls.left.is_requested())
-                .then(|| refused(Code::Aborted, "the drain was cancelled"));
-            stream::iter(calls.drain.result().err().or(cancelled).map(Err))
+            let Calls { drain, left, .. } = &*calls;
+            let failure = if left.is_requested() { drain.result().err() } else { drain.ending() };
+            stream::iter(failure.map(Err))
         });
         Ok(Response::new(changes.chain(failure.flatten()).boxed()))
     }
@@ -478,24 +486,13 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
-        let published = self.calls.messages.publish_one(request.into_inner(), Retention::None);
+        let published =
+            self.calls.messages.publish_one(request.into_inner(), Retention::None, Author::Anybody);
         published.await.map(Response::new)
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
-        let v1::RetainRequest { message, remove, under_lock } = request.into_inner();
-        let message = message.ok_or_else(|| invalid("the request has no message"))?;
-        if remove && !message.payload.is_empty() {
-            return Err(invalid("a removal cannot have a payload"));
-        }
-
-        let retention = if remove { Retention::Remove } else { Retention::Retain };
-        let messages = &self.calls.messages;
-        if under_lock {
-            Box::pin(messages.retain_under_lock(message, retention)).await.map(Response::new)
-        } else {
-            messages.publish_one(message, retention).await.map(Response::new)
-        }
+        self.calls.messages.retain(request.into_inner()).await.map(Response::new)
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
@@ -557,7 +554,7 @@ impl v1::agent_server::Agent for Service {
         request: Request<v1::DeliveriesRequest>,
     ) -> Reply<Self::DeliveriesStream> {
         let Calls { log, node, .. } = &*self.calls;
-        let (first, deliveries) = Arc::clone(log).follow(request.into_inner().from, node.clone());
+        let (first, deliveries) = Arc::clone(log).follow(request.into_inner(), node.clone());
 
         let mut response = Response::new(deliveries.boxed());
         response.metadata_mut().insert(FROM, first.into());

@@ -7,7 +7,8 @@ use std::{collections::BTreeMap, time::Duration};
 /// A node that is gone stays in the member list for this time.
 const LISTED_FOR: Duration = Duration::from_hours(1);
 
-/// The former members whose places are still empty.
+/// The former members that count as failed while they are down. The plan lists the absent members, too, but not those of
+/// earlier versions, and it does not say whether they have stopped in order.
 #[derive(Default)]
 pub(super) struct Vacancies {
     members: Vec<NodeId>,
@@ -37,8 +38,8 @@ impl Vacancies {
         }
     }
 
-    /// Notes the current members of a group that admits up to `places`.
-    pub(super) fn note_view(&mut self, members: &[NodeId], places: usize) {
+    /// Notes the current members of a group that admits up to `places`, and that expects the `absent` ones back.
+    pub(super) fn note_view(&mut self, members: &[NodeId], places: usize, absent: &[NodeId]) {
         let newcomers = members.iter().filter(|id| !self.misses(**id)).count();
         let is_first = self.members.is_empty();
 
@@ -50,6 +51,8 @@ impl Vacancies {
         if self.is_full {
             self.former.clear();
         } else if !is_first {
+            // The plan knows whom the newcomers have not replaced.
+            self.former.sort_by_key(|id| !absent.contains(id));
             self.former.truncate(self.former.len().saturating_sub(newcomers));
         }
     }
@@ -100,7 +103,7 @@ mod tests {
         let mut vacancies = Vacancies::default();
         vacancies.expect(expected.chars().map(id));
         for view in views {
-            vacancies.note_view(&view.chars().map(id).collect::<Vec<_>>(), 5);
+            vacancies.note_view(&view.chars().map(id).collect::<Vec<_>>(), 5, &[]);
         }
 
         let is_member = |name: &char| views.last().unwrap().contains(*name);
@@ -113,6 +116,16 @@ mod tests {
         assert_eq!(missed("", &["abc", "ab", "abx"]), "");
         assert_eq!(missed("", &["abc", "abx"]), "");
         assert_eq!(missed("", &["abcd", "abc", "ab", "abx"]), "d");
+    }
+
+    #[test]
+    fn plan_decides_who_was_replaced() {
+        let mut vacancies = Vacancies::default();
+        for (view, absent) in [("abcd", ""), ("abc", "d"), ("ab", "cd"), ("abx", "c")] {
+            let [view, absent] = [view, absent].map(|it| it.chars().map(id).collect::<Vec<_>>());
+            vacancies.note_view(&view, 5, &absent);
+        }
+        assert!(vacancies.misses(id('c')) && !vacancies.misses(id('d')));
     }
 
     #[test]

@@ -84,6 +84,7 @@ impl Examiner {
             let is_member = self.node.view().is_some();
             let examined = v1::ExamineResponse {
                 last_members: own.members,
+                witness: own.witness,
                 blank: !is_member,
                 recovers: is_member,
                 ..machine
@@ -100,6 +101,7 @@ impl Examiner {
             needs_anyway: inquiry.needs_choice(),
             blank_members: inquiry.blank_members(),
             last_members: inquiry.last.members,
+            witness: inquiry.last.witness,
             ..machine
         };
         (examined, better_informed)

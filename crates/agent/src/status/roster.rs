@@ -1,7 +1,10 @@
 //! The nodes that this agent reports, from its view or plan, its links and the member table of gossip.
 
-use super::absences::{Expiry, Vacancies};
-use crate::group::missing_nodes;
+use super::{
+    absences::{Expiry, Vacancies},
+    replacements::forget_replaced,
+};
+use crate::{group::missing_nodes, join_list::JoinList};
 use roundelay::{
     InstanceId, MemberState, Name, Node, NodeId, PeerState,
     core::{gossip::Member, node::Status, view::MEMBERS_MAX},
@@ -27,6 +30,7 @@ pub(crate) struct Roster {
     listed: Vec<NodeId>,
     /// Their addresses in that file.
     addresses: BTreeMap<NodeId, String>,
+    join_list: JoinList,
     instance: OnceCell<Option<InstanceId>>,
     vacancies: Mutex<Vacancies>,
     expiry: Mutex<Expiry>,
@@ -41,11 +45,19 @@ pub(crate) struct Voters {
     is_own: bool,
 }
 
+impl Voters {
+    /// The former members that the group expects back.
+    fn absent(&self) -> impl Iterator<Item = NodeId> {
+        let absent = self.plan.iter().flat_map(|plan| &plan.absent.members);
+        absent.map(|voter| voter.name.id()).filter(|id| !self.ids.contains(id))
+    }
+}
+
 /// The records of gossip.
 type Records = BTreeMap<NodeId, Member>;
 
 impl Roster {
-    pub(crate) fn new(node: Node, peers: &[Peer]) -> Self {
+    pub(crate) fn new(node: Node, peers: &[Peer], join_list: JoinList) -> Self {
         let listed: Vec<NodeId> = peers.iter().map(|peer| peer.name.id()).collect();
         let addresses =
             peers.iter().map(|peer| (peer.name.id(), peer.address.to_string())).collect();
@@ -55,22 +67,26 @@ impl Roster {
             node,
             listed,
             addresses,
+            join_list,
             instance: OnceCell::new(),
             vacancies: Mutex::new(vacancies),
             expiry: Mutex::default(),
         }
     }
 
-    /// Notes deaths for as long as the agent runs.
+    /// Notes deaths and replacements for as long as the agent runs.
     pub(crate) async fn run(&self) {
         // At the start, gossip knows the members from the data directory.
         let remembered = self.records().await.into_values().filter(|record| record.in_group);
         lock(&self.vacancies).expect(remembered.map(|record| record.name.id()));
 
-        loop {
-            sleep(UPKEEP_INTERVAL).await;
-            self.list().await;
-        }
+        let upkeep = async {
+            loop {
+                sleep(UPKEEP_INTERVAL).await;
+                self.list().await;
+            }
+        };
+        tokio::join!(upkeep, forget_replaced(&self.node, &self.join_list));
     }
 
     /// Notes that a view has begun, so that the roster misses no change of the members.
@@ -172,10 +188,13 @@ impl Roster {
         self.records().await.into_iter().filter(is_dead).map(|(_, record)| record.name).collect()
     }
 
-    /// The name of a node. An observer may know a member only from the plan.
+    /// The name of a node. It may be known only from the plan.
     pub(crate) fn name_of(&self, id: NodeId) -> String {
         let plan = self.node.plan();
-        let voter = plan.iter().flat_map(|plan| &plan.voters).find(|voter| voter.name.id() == id);
+        let voter = plan
+            .iter()
+            .flat_map(|plan| plan.voters.iter().chain(&plan.absent.members))
+            .find(|voter| voter.name.id() == id);
         voter.map_or_else(|| self.node.name_of(id), |voter| voter.name.to_string())
     }
 
@@ -206,7 +225,8 @@ impl Roster {
 
     fn note_voters(&self, voters: &Voters) {
         let places = voters.plan.as_ref().map_or(MEMBERS_MAX, |plan| plan.places());
-        lock(&self.vacancies).note_view(&voters.ids, places);
+        let absent: Vec<NodeId> = voters.absent().collect();
+        lock(&self.vacancies).note_view(&voters.ids, places, &absent);
     }
 
     async fn records(&self) -> Records {
@@ -243,6 +263,11 @@ impl Roster {
             }
         }
 
+        // After a restart, the agent may know an absent member only from the plan.
+        for id in census.voters.into_iter().flat_map(Voters::absent) {
+            states.entry(id).or_insert(State::Left);
+        }
+
         states.insert(self.node.name().id(), State::Up);
         states
     }
@@ -253,8 +278,7 @@ impl Roster {
         records: &Records,
         is_short: bool,
     ) {
-        let is_gone =
-            |line: &v1::Member| !line.member && matches!(line.state(), State::Down | State::Left);
+        let is_gone = |line: &v1::Member| !line.member && !line.absent && is_away(line.state());
         let instance = |id| records.get(id).map_or(InstanceId(0), |record| record.life);
         let gone =
             lines.iter().filter(|(_, line)| is_gone(line)).map(|(id, _)| (*id, instance(id)));
@@ -302,9 +326,14 @@ impl<'a> Census<'a> {
 
         let observer = record.filter(|record| self.observes(record));
         let promotion = observer.map_or(Promotion::Unspecified, |it| promotion(it.life, self.plan));
+        let is_awaited = self.voters.is_some_and(|voters| voters.absent().any(|it| it == id));
+        let witness = self.plan.and_then(|plan| plan.absent.witness());
         // The operator has placed an agent with `--observer`, and expects to hear of its death.
-        let is_expected =
-            member || is_missing || self.voters.is_none() || promotion == Promotion::Never;
+        let is_expected = member
+            || is_missing
+            || is_awaited
+            || self.voters.is_none()
+            || promotion == Promotion::Never;
 
         v1::Member {
             name: record.map_or_else(|| roster.name_of(id), |record| record.name.to_string()),
@@ -317,6 +346,8 @@ impl<'a> Census<'a> {
             can_retire: voter.is_some_and(|voter| storage_of(voter.instance).is_some()),
             dispensable: state == State::Down && !is_expected,
             instance: announced.map(|record| instance_bytes(record.life)).unwrap_or_default(),
+            absent: is_awaited && is_away(state),
+            witness: is_awaited && witness.is_some_and(|it| it.name.id() == id),
         }
     }
 }
@@ -346,6 +377,10 @@ fn promotion(instance: InstanceId, plan: Option<&Plan>) -> Promotion {
 
 fn is_running_automatically(record: &Member) -> bool {
     record.state == MemberState::Alive && storage_of(record.life).is_some()
+}
+
+fn is_away(state: State) -> bool {
+    matches!(state, State::Down | State::Left)
 }
 
 fn is_connected(status: &Status) -> bool {

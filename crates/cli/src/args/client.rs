@@ -411,7 +411,7 @@ be two groups, and both grant the same locks.
 
 Start all other machines, and run it on any of them; `roundelay doctor` prints the command. They continue as a new \
 group with the newest data that one of them has, in which recent changes may be missing. If no member is left, that \
-is the data of a former member.
+is the data of a former member. A witness need not be named.
 
 Move the data directory of a lost machine away before it starts again, or the work of the new group can be lost.
 
@@ -443,14 +443,14 @@ Examples:
   roundelay forget web3 web4
   roundelay forget --dead
 
-The group already works without a dead member. Forgetting it removes it from `members`, `doctor` and \
-alerts on every agent. If it comes back, it joins again as usual. To remove an agent that still runs, \
+The group expects a member back that has died or stopped. Forgetting it ends its alerts on every agent, \
+and its vote as a witness. If it comes back, it joins again as usual. To remove an agent that still runs, \
 use `roundelay leave` on its machine.
 
 Agents no longer dial a forgotten machine, so do not forget machines that a network fault has only cut off. The command \
-is rarely needed: dead agents leave the reports after an hour, unless the group is short of members.")]
+is not needed for a machine that another one has replaced.")]
 pub(crate) struct Forget {
-    /// Names of the dead agents
+    /// Names of the dead or stopped agents
     #[arg(value_name = "NAME", required_unless_present = "dead")]
     pub(crate) names: Vec<String>,
 

@@ -16,7 +16,7 @@ pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitC
     let is_pattern = topic.contains('*') && !exact;
     let request = v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, ..<_>::default() };
 
-    let patience = Patience::within(call.timeout);
+    let patience = Patience::for_values(call.timeout);
     with_link(&call.client, call.timeout, patience, async |link, output| {
         link.is_final = patience == Patience::Brief;
         let (values, doubt) = values::read(link, &request).await?;

@@ -5,11 +5,15 @@ use crate::{args::client::Lock, report::LockReport};
 use roundelay::{calendar::Zone, host::clock::wall_ms, jobs::Request};
 use roundelay_client::{
     api::{jobs::Withheld, v1},
-    connection::Misconfigured,
-    locking::NotRun,
+    connection::{Agent, Misconfigured},
+    locking::{Holder, NotRun},
 };
 use roundelay_program::Usage;
 use std::time::Duration;
+use tokio::time::timeout;
+
+/// The longest wait for the time zone of a job. Without an answer, the command gets the same moment in the local zone.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the job, if the flags ask for one.
 pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
@@ -60,16 +64,47 @@ pub(super) fn job_name(args: &Lock) -> String {
 }
 
 /// Returns the environment that tells the command of a job which run it is.
-pub(super) fn variables(due: &v1::Due, args: &Lock) -> [(&'static str, String); 2] {
-    // A run out of turn stands for the latest time of its schedule, however long it has waited.
-    let calendar = args.job.now.then(|| args.job.calendar()).flatten();
-    let time_ms = calendar.and_then(|it| it.latest(wall_ms())).unwrap_or(due.scheduled_ms());
+pub(super) async fn variables(
+    call: Option<&Request>,
+    holder: &Holder,
+    args: &Lock,
+) -> Vec<(&'static str, String)> {
+    let Some((call, due)) = call.zip(holder.due.as_ref()) else { return Vec::new() };
+    let flags = &args.job;
+    let mut time_ms = due.scheduled_ms();
+    let mut attempt = due.attempt;
+    let mut zone = flags.zone().unwrap_or_else(|_| Zone::utc());
 
-    let zone = args.job.zone().unwrap_or_else(|_| Zone::utc());
-    [
+    if flags.now {
+        // The client fills in the time of the call if the agent names none.
+        let was_due = time_ms != call.call.time_ms;
+
+        if let Some(calendar) = flags.calendar() {
+            // The group may know another schedule, but the command expects a time of its own one.
+            if !was_due || calendar.latest(time_ms) != Some(time_ms) {
+                time_ms = calendar.latest(wall_ms()).unwrap_or(time_ms);
+                attempt = 1;
+            }
+        } else if was_due && flags.timezone.is_none() {
+            // In the zone of this machine, the time may have another date than the scheduled run would get.
+            zone = recorded_zone(&holder.call.agent, job_name(args)).await.unwrap_or(zone);
+        }
+    }
+
+    vec![
         ("ROUNDELAY_SCHEDULED", zone.rfc3339(time_ms).unwrap_or_default()),
-        ("ROUNDELAY_ATTEMPT", due.attempt.to_string()),
+        ("ROUNDELAY_ATTEMPT", attempt.to_string()),
     ]
+}
+
+/// Asks for the time zone of a job's schedule.
+async fn recorded_zone(agent: &Agent, name: String) -> Option<Zone> {
+    let mut calls = agent.calls.clone();
+    let asked = calls.jobs(v1::JobsRequest { name, ..Default::default() });
+    let listed = timeout(ZONE_TIMEOUT, asked).await.ok()?.ok()?.into_inner();
+
+    let job = listed.jobs.first().filter(|job| !job.timezone.is_empty())?;
+    Zone::new(&job.timezone).ok()
 }
 
 /// Warns of a schedule that probably means something else. This runs before a call, and again if that is `due`.

@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
 use held::HeldLock;
-use roundelay_client::waits::{LOCK, LOCKS};
+use roundelay_client::{
+    link::FENCE,
+    waits::{LOCK, LOCKS},
+};
 use roundelay_program::{args::Format, log};
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
@@ -95,16 +98,11 @@ async fn run_locked(
     let (code, report) = match (held.holder.lost.take().or(unrecorded), ended) {
         (None, Some(code)) => (code, LockReport::Released { lock, fence }),
         (reason, ended) => {
-            let outcome = match (result, ended) {
-                (Some(_), _) => "success of the command may not be recorded",
-                (None, Some(_)) => "command was stopped",
-                (None, None) => "command was not run",
-            };
             let reason = reason.unwrap_or_default();
             let may_repeat = args.job.is_job() && !args.job.now && !held.holder.call.is_broken;
             let reason = reason + if may_repeat { "; it may run again elsewhere" } else { "" };
             if reporter.format == Format::Human {
-                reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
+                reporter.error(&describe_loss(&held, &lock, &reason, result, ended));
             }
             (args.lost_exit_code, LockReport::Lost { lock, fence, reason })
         }
@@ -114,6 +112,33 @@ async fn run_locked(
         exit::by_signal(Signal::INT);
     }
     Ok(ExitCode::from(code))
+}
+
+/// Says what the loss of the lock has meant for the command. `result` is the exit code that a job has tried to record.
+fn describe_loss(
+    held: &HeldLock,
+    lock: &str,
+    reason: &str,
+    result: Option<u8>,
+    ended: Option<u8>,
+) -> String {
+    if let (None, Some(status)) = (result, held.early_exit) {
+        let code = shell_code(status);
+        let text = format!(
+            "the command ended with exit code {code}; its remaining processes then lost the lock {lock}, and were stopped"
+        );
+
+        // A break after a failure only cleans up. Naming its user would blame them for the failure.
+        let is_cleanup = code != 0 && held.holder.call.is_broken;
+        return if is_cleanup { text } else { format!("{text}: {reason}") };
+    }
+
+    let outcome = match (result, ended) {
+        (Some(_), _) => "success of the command may not be recorded",
+        (None, Some(_)) => "command was stopped",
+        (None, None) => "command was not run",
+    };
+    format!("lost the lock {lock}, and the {outcome}: {reason}")
 }
 
 /// Acquires the lock unless the front exits. While the front is stopped, for instance by Ctrl-Z,
@@ -134,7 +159,8 @@ async fn acquire(
         let holder =
             granted.inspect_err(|error| report_dropped(request.job(), error, args, reporter))?;
         let due = holder.due.clone();
-        let mut held = HeldLock::new(holder, args, reporter)?;
+        let job_variables = variables(request.job(), &holder, args).await;
+        let mut held = HeldLock::new(holder, job_variables, args, reporter)?;
 
         let lock = args.name.to_string();
         let fence = held.holder.granted.fence;
@@ -175,9 +201,9 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
             .stderr(stderr.try_clone()?)
             .env(LOCK, args.name.as_str())
             .env(LOCKS, format!("{}{}\n", env::var(LOCKS).unwrap_or_default(), args.name))
-            .env("ROUNDELAY_FENCE", granted.fence.to_string())
+            .env(FENCE, granted.fence.to_string())
             .envs(granted.slot.map(|slot| ("ROUNDELAY_SLOT", slot.to_string())))
-            .envs(held.holder.due.iter().flat_map(|due| variables(due, args)))
+            .envs(held.job_variables.iter().cloned())
             .spawn()
     };
     match run(&args.command) {

@@ -86,7 +86,7 @@ impl Command {
     async fn run(self) -> anyhow::Result<ExitCode> {
         let code = self.args.unknown_exit_code;
         let mut signals = catch(if code.is_some() { &STOP_SIGNALS } else { &[] })?;
-        let patience = Patience::within(self.args.call.timeout);
+        let patience = self.printer.channel.patience(self.args.call.timeout);
         let limit = self.printer.channel.limit(self.args.call.timeout);
         let output = &self.printer.output;
 

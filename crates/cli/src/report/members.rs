@@ -47,6 +47,9 @@ pub(crate) struct MemberLine {
     pub(crate) zone: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) promotion: Option<Promotion>,
+    /// Whether it is a former member that keeps its vote in a view of two.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) witness: bool,
     /// Identifies the run of the node. Empty if the agent does not say.
     #[serde(skip)]
     pub(crate) instance: Bytes,
@@ -117,7 +120,7 @@ impl MemberList {
         let mut left = 0;
         for node in &self.members {
             match (node.role, node.state) {
-                (Role::Member, _) => lines.push(node.describe()),
+                _ if node.votes() => lines.push(node.describe()),
                 (Role::Observer, PeerState::Up) => {
                     *observers.entry(node.promotion).or_default() += 1;
                 }
@@ -152,13 +155,13 @@ impl MemberList {
         lines
     }
 
-    /// Names the missing members, if they are more than half.
+    /// Names the missing voters, if they are more than half.
     fn lost_majority(&self) -> Option<String> {
-        let members = self.members.iter().filter(|node| node.role == Role::Member);
-        let missing = members.clone().filter(|node| node.state != PeerState::Up);
+        let voters = self.members.iter().filter(|node| node.votes());
+        let missing = voters.clone().filter(|node| node.state != PeerState::Up);
         let missing: Vec<&str> = missing.map(|node| node.name.as_str()).collect();
 
-        let is_lost = 2 * missing.len() > members.count();
+        let is_lost = 2 * missing.len() > voters.count();
         is_lost.then(|| format!("no majority without {}", escape(&first_names(&missing))))
     }
 }
@@ -175,12 +178,19 @@ impl MemberLine {
             state,
             zone: None,
             promotion: None,
+            witness: false,
             instance: Bytes::new(),
         }
     }
 
+    fn votes(&self) -> bool {
+        self.role == Role::Member || self.witness
+    }
+
     fn describe(&self) -> String {
         let role = match self.role {
+            Role::Observer if self.witness => "observer and witness",
+            Role::Outside if self.witness => "witness",
             Role::Member => "member",
             Role::Observer => "observer",
             Role::Outside => "not a member",
@@ -234,7 +244,16 @@ impl From<v1::Member> for MemberLine {
         let promotion = Promotion::from_api(line.promotion());
         let address = Some(line.address).filter(|address| !address.is_empty());
         let zone = Some(line.zone).filter(|zone| !zone.is_empty());
-        Self { name: line.name, address, role, state, zone, promotion, instance: line.instance }
+        Self {
+            name: line.name,
+            address,
+            role,
+            state,
+            zone,
+            promotion,
+            witness: line.witness,
+            instance: line.instance,
+        }
     }
 }
 

@@ -196,6 +196,7 @@ fn machines(Page { snapshot, labels, .. }: &Page) -> Table {
             PeerState::Left => "left".dim(),
         };
         let role = match node.role {
+            _ if node.witness => "witness",
             Role::Member => "member",
             Role::Observer => "observer",
             Role::Outside => "not a member",

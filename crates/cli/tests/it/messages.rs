@@ -1,6 +1,8 @@
 //! Subscriptions, handlers, files and streams, through agents.
 
+mod blocks;
 mod content;
+mod gaps;
 mod handlers;
 mod members;
 mod repetitions;

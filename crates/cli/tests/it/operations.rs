@@ -1,5 +1,6 @@
 //! Operating agents: command line, files, deployment and faults.
 
+mod absent;
 mod access;
 mod background;
 mod bootstrap;
@@ -37,6 +38,7 @@ mod stopped;
 mod systemd;
 mod unread;
 mod upgrade;
+mod witness;
 
 use crate::harness::{Group, Process, wait_until};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -8,6 +8,7 @@ use crate::{
     explanation::Explanation,
     link::Postponed,
     locking::Refused,
+    under_lock::Expired,
 };
 use std::{
     error::Error as StdError,
@@ -74,6 +75,7 @@ impl Error {
                 ErrorKind::Unavailable
             }
             _ if error.is::<TimedOut>() => ErrorKind::TimedOut,
+            _ if error.is::<Expired>() => ErrorKind::Lost,
             _ => ErrorKind::Other,
         };
 

@@ -5,11 +5,12 @@ use crate::{
     Client, Error, ErrorKind, Run,
     api::v1,
     boot,
-    locking::{Holder, Options, Request},
+    locking::{Deadline, Holder, Options, Request},
 };
 use futures_util::future::BoxFuture;
 use std::{
     future::pending,
+    sync::{Arc, Weak},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::{
@@ -22,7 +23,7 @@ use tokio::{
 #[must_use = "the call starts when it is awaited"]
 #[non_exhaustive]
 pub struct LockBuilder {
-    client: Client,
+    pub(super) client: Client,
     pub(super) message: v1::LockRequest,
 }
 
@@ -40,7 +41,7 @@ pub struct Guard {
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
-    _registration: Registration,
+    _registration: Arc<Registration>,
 }
 
 #[derive(Debug)]
@@ -48,6 +49,24 @@ struct State {
     /// The work has to begin to stop at this time of the boot clock.
     stop_at: Duration,
     lost: Option<String>,
+    /// The guard owns it, because the task lasts longer.
+    registration: Weak<Registration>,
+}
+
+impl State {
+    fn renew(&mut self, deadline: &Deadline) {
+        self.stop_at = deadline.term_at();
+        if let Some(registration) = self.registration.upgrade() {
+            registration.note_deadline(deadline.expires());
+        }
+    }
+
+    fn lose(&mut self, reason: &str) {
+        self.lost.get_or_insert_with(|| reason.into());
+        if let Some(registration) = self.registration.upgrade() {
+            registration.note_loss();
+        }
+    }
 }
 
 /// The task's handle of the state. A runtime that shuts down drops the task, which releases the lock.
@@ -55,7 +74,7 @@ struct Reporter(watch::Sender<State>);
 
 impl Drop for Reporter {
     fn drop(&mut self) {
-        self.0.send_modify(|state| _ = state.lost.get_or_insert("its runtime has stopped".into()));
+        self.0.send_modify(|state| state.lose("its runtime has stopped"));
     }
 }
 
@@ -97,9 +116,11 @@ impl LockBuilder {
     pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
         let guards = self.client.guards.clone();
         let lock = self.message.lock.clone();
+        let is_exclusive = !self.message.shared && self.message.permits <= 1;
 
         let holder = self.request(false)?.until_granted().await?;
-        Ok(Guard::new(holder, guards.register(lock)))
+        let registration = guards.register(lock, is_exclusive, holder.deadline.expires());
+        Ok(Guard::new(holder, Arc::new(registration)))
     }
 
     pub(super) fn request(self, is_detached: bool) -> anyhow::Result<Request<LockDelay>> {
@@ -125,10 +146,14 @@ impl IntoFuture for LockBuilder {
 }
 
 impl Guard {
-    fn new(holder: Holder, registration: Registration) -> Self {
+    fn new(holder: Holder, registration: Arc<Registration>) -> Self {
         let granted = holder.granted;
         let due = holder.due.clone().map(Box::new);
-        let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
+        let state = watch::Sender::new(State {
+            stop_at: holder.deadline.term_at(),
+            lost: None,
+            registration: Arc::downgrade(&registration),
+        });
         let (exit_code, ended) = oneshot::channel();
 
         let task = tokio::spawn(hold(holder, Reporter(state.clone()), ended));
@@ -146,7 +171,7 @@ impl Guard {
         self.granted.slot
     }
 
-    /// Returns the time that the run of a job counts for. Out of turn, that is the time of the call.
+    /// Returns the time that the run of a job counts for. Out of turn, that is the time that was due, or else that of the call.
     pub fn scheduled(&self) -> Option<SystemTime> {
         Some(UNIX_EPOCH + Duration::from_millis(self.due.as_ref()?.scheduled_ms?))
     }
@@ -167,7 +192,7 @@ impl Guard {
         self.state.send_if_modified(|state| {
             let has_expired = state.lost.is_none() && boot::now() >= state.stop_at;
             if has_expired {
-                state.lost = Some("it was not renewed in time".into());
+                state.lose("it was not renewed in time");
             }
             has_expired
         });
@@ -222,8 +247,10 @@ async fn hold(
         holder.check_deadline().await;
         let stop_at = holder.deadline.term_at();
         reporter.0.send_modify(|state| {
-            state.stop_at = stop_at;
-            state.lost = state.lost.take().or_else(|| holder.lost.clone());
+            state.renew(&holder.deadline);
+            if let Some(reason) = &holder.lost {
+                state.lose(reason);
+            }
         });
 
         let is_held = holder.lost.is_none();
@@ -234,6 +261,9 @@ async fn hold(
             () = boot::sleep_until(stop_at), if is_held => {}
         }
     };
+
+    // The end of this task is no loss from here on.
+    reporter.0.send_modify(|state| state.registration = Weak::new());
 
     let unconfirmed = holder.release(exit_code.filter(|_| holder.lost.is_none()), pending()).await;
     holder.lost.or(unconfirmed)

@@ -36,6 +36,8 @@ pub struct Message {
     pub retained: bool,
     /// Whether it removes that value. The payload is then empty.
     pub removed: bool,
+    /// Whether it is a value from an agent that is cut off or behind, so that the group may have a newer one.
+    pub may_be_old: bool,
 }
 
 /// An ordered message.
@@ -52,9 +54,9 @@ pub struct Delivery {
 
 impl Message {
     pub(super) fn new(rumor: v1::Rumor) -> Self {
-        let v1::Rumor { topic, payload, origin, time_ms, version, removed, .. } = rumor;
+        let v1::Rumor { topic, payload, origin, time_ms, version, removed, may_be_old, .. } = rumor;
         let time = UNIX_EPOCH + Duration::from_millis(time_ms);
-        Self { topic, payload, origin, time, retained: !version.is_empty(), removed }
+        Self { topic, payload, origin, time, retained: !version.is_empty(), removed, may_be_old }
     }
 }
 

@@ -326,7 +326,8 @@ pub struct Due {
     /// The run before this one, if there was one. Without an exit code, it may have left its work half done.
     #[prost(message, optional, tag = "1")]
     pub previous: ::core::option::Option<Run>,
-    /// See Run. Version 0.1.2 sets neither, nor does a run out of turn have them.
+    /// See Run. Version 0.1.2 sets neither. A run out of turn has those of the run that it stands for. It has none if no run
+    /// was due, or if its member runs version 0.1.4 or earlier.
     #[prost(uint64, optional, tag = "2")]
     pub scheduled_ms: ::core::option::Option<u64>,
     #[prost(uint32, tag = "3")]
@@ -588,6 +589,20 @@ pub struct StoppingRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoppingResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeadlineRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// Fencing token of the grant.
+    #[prost(uint64, tag = "2")]
+    pub fence: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeadlineResponse {
+    /// Same clock as in Granted. It is 0 if the agent has no such client.
+    #[prost(uint64, tag = "1")]
+    pub deadline_ns: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocksRequest {
     /// Return only what this agent knows itself. Otherwise it also asks the other members.
     #[prost(bool, tag = "1")]
@@ -761,6 +776,12 @@ pub struct Member {
     /// Identifies the current or last run of the node: 16 bytes. Empty if this agent does not know it.
     #[prost(bytes = "bytes", tag = "10")]
     pub instance: ::prost::bytes::Bytes,
+    /// Whether it is a former member that does not run, and whose place is empty. The group expects it back.
+    #[prost(bool, tag = "11")]
+    pub absent: bool,
+    /// Whether it is the witness of a view of two: a former member that keeps its vote, so that any two of the three continue.
+    #[prost(bool, tag = "12")]
+    pub witness: bool,
 }
 /// Nested message and enum types in `Member`.
 pub mod member {
@@ -1081,6 +1102,9 @@ pub struct ExamineResponse {
     /// Some topics whose versions are ahead of the clock of the agent.
     #[prost(string, repeated, tag = "11")]
     pub future_topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The witness of the view of "last_members", if it has one. Otherwise the first of those decides a tie.
+    #[prost(string, tag = "12")]
+    pub witness: ::prost::alloc::string::String,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1193,6 +1217,10 @@ pub struct RetainRequest {
     /// effect while the agent or a member runs version 0.1.3 or earlier.
     #[prost(bool, tag = "3")]
     pub under_lock: bool,
+    /// With "under_lock": the deadline of that lock, as in Granted, or 0. From then on, the agent refuses the change with
+    /// ABORTED. Repeat the call if the lock was renewed meanwhile. Version 0.1.4 and earlier ignore this field.
+    #[prost(uint64, tag = "4")]
+    pub deadline_ns: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ValuesRequest {
@@ -1211,6 +1239,10 @@ pub struct ValuesRequest {
     /// fails with UNAVAILABLE after 10 seconds. Only the first page needs this.
     #[prost(bool, tag = "5")]
     pub under_lock: bool,
+    /// The "exchanged_by" of an earlier call for the same topic. Unless the agent has restarted since, it answers from its own values.
+    /// Set this only if that call began after your latest grant, and all your locks are exclusive and not lost.
+    #[prost(fixed64, tag = "6")]
+    pub exchanged_by: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ValuesResponse {
@@ -1228,6 +1260,9 @@ pub struct ValuesResponse {
     /// Whether "under_lock" has had its effect. The answer is then current.
     #[prost(bool, tag = "5")]
     pub is_exchanged: bool,
+    /// With "is_exchanged": identifies this run of the agent. Not set by version 0.1.4.
+    #[prost(fixed64, tag = "6")]
+    pub exchanged_by: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExchangeValuesRequest {
@@ -1294,6 +1329,9 @@ pub struct PublishResponse {
     /// For a removal: the agent had no value on the topic. Not set by version 0.1.3 and earlier.
     #[prost(bool, tag = "5")]
     pub had_no_value: bool,
+    /// For a change under a lock: as in ValuesResponse.
+    #[prost(fixed64, tag = "6")]
+    pub exchanged_by: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reach {
@@ -1359,6 +1397,13 @@ pub struct Rumor {
     /// This is the older value that it has instead, or a removal.
     #[prost(bool, tag = "11")]
     pub reverted: bool,
+    /// Only with "blocks": the payload has several messages. These are the sizes of all but the last one. Each message has
+    /// the next sequence, and the other fields of the first.
+    #[prost(uint32, repeated, tag = "12")]
+    pub sizes: ::prost::alloc::vec::Vec<u32>,
+    /// Only for a value from Listen: the agent cannot vouch for its values, as with the doubt in ValuesResponse.
+    #[prost(bool, tag = "13")]
+    pub may_be_old: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Progress {
@@ -1428,6 +1473,9 @@ pub struct ListenRequest {
     /// values, and adds them to the cursor of its next call. The cursors of events omit them. Version 0.1.2 ignores this.
     #[prost(bool, tag = "11")]
     pub tracks_values: bool,
+    /// Let one Rumor carry several messages, which is faster for the lines of a pipe. Version 0.1.4 ignores this.
+    #[prost(bool, tag = "12")]
+    pub blocks: bool,
     /// Not set: all topics.
     #[prost(oneof = "listen_request::Topics", tags = "1, 2, 8")]
     pub topics: ::core::option::Option<listen_request::Topics>,
@@ -1492,6 +1540,9 @@ pub struct ListenEvent {
     /// and without any value may only have forgotten them. Cursors of version 0.1.2 lack the topics that a removal needs.
     #[prost(uint64, tag = "6")]
     pub kept_values: u64,
+    /// Set in the first event of a call with "since_ms" if messages of that period may no longer be stored.
+    #[prost(bool, tag = "7")]
+    pub is_incomplete: bool,
 }
 /// Messages that the subscriber has not received and that are no longer stored. Their topics are unknown.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1549,9 +1600,19 @@ pub struct DeliveriesRequest {
     /// because its positions are unrelated.
     #[prost(uint64, tag = "1")]
     pub from: u64,
+    /// Let one Delivery carry several messages, which is faster for the lines of a pipe. Version 0.1.4 ignores this.
+    #[prost(bool, tag = "2")]
+    pub blocks: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delivery {
+    /// Only with "blocks": the payload of the message has several messages of its sender. These are the sizes of all but
+    /// the last one. Each message has the next position and the next sequence.
+    #[prost(uint32, repeated, tag = "4")]
+    pub sizes: ::prost::alloc::vec::Vec<u32>,
+    /// The Lamport times of all those messages but the first.
+    #[prost(uint64, repeated, tag = "5")]
+    pub times: ::prost::alloc::vec::Vec<u64>,
     #[prost(oneof = "delivery::Kind", tags = "1, 2, 3")]
     pub kind: ::core::option::Option<delivery::Kind>,
 }
@@ -1649,6 +1710,12 @@ pub struct LastViewResponse {
     /// Whether the agent knows of a later view without it, or has agreed to one.
     #[prost(bool, tag = "5")]
     pub has_left: bool,
+    /// The witness of the view, if it has one.
+    #[prost(string, tag = "6")]
+    pub witness: ::prost::alloc::string::String,
+    /// Position of the last ordered message in the agent's durable log, if it has such a log.
+    #[prost(uint64, optional, tag = "7")]
+    pub durable_position: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetRequest {
@@ -2048,6 +2115,33 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportStopping"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
+        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client. Version 0.1.4 and
+        /// earlier fail with UNIMPLEMENTED.
+        pub async fn deadline(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeadlineRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeadlineResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Deadline",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deadline"));
             self.inner.unary(req, path, codec).await
         }
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
@@ -2838,7 +2932,7 @@ pub mod agent_client {
             self.inner.unary(req, path, codec).await
         }
         /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
-        /// hold a lock are stopped first.
+        /// hold a lock are stopped first. Fails with FAILED_PRECONDITION if the agent stays, or if a signal stops it first.
         pub async fn leave(
             &mut self,
             request: impl tonic::IntoRequest<super::LeaveRequest>,
@@ -2887,7 +2981,7 @@ pub mod agent_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
-        /// FAILED_PRECONDITION if the agent does not drain, or does so because of SIGTERM.
+        /// FAILED_PRECONDITION if the agent does not drain, or would still have to exit, as after SIGTERM.
         pub async fn cancel_drain(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelDrainRequest>,
@@ -3128,6 +3222,16 @@ pub mod agent_server {
             request: tonic::Request<super::StoppingRequest>,
         ) -> std::result::Result<
             tonic::Response<super::StoppingResponse>,
+            tonic::Status,
+        >;
+        /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
+        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client. Version 0.1.4 and
+        /// earlier fail with UNIMPLEMENTED.
+        async fn deadline(
+            &self,
+            request: tonic::Request<super::DeadlineRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeadlineResponse>,
             tonic::Status,
         >;
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
@@ -3374,7 +3478,7 @@ pub mod agent_server {
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
         /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
-        /// hold a lock are stopped first.
+        /// hold a lock are stopped first. Fails with FAILED_PRECONDITION if the agent stays, or if a signal stops it first.
         async fn leave(
             &self,
             request: tonic::Request<super::LeaveRequest>,
@@ -3392,7 +3496,7 @@ pub mod agent_server {
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<Self::DrainStream>, tonic::Status>;
         /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
-        /// FAILED_PRECONDITION if the agent does not drain, or does so because of SIGTERM.
+        /// FAILED_PRECONDITION if the agent does not drain, or would still have to exit, as after SIGTERM.
         async fn cancel_drain(
             &self,
             request: tonic::Request<super::CancelDrainRequest>,
@@ -3642,6 +3746,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportStoppingSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Deadline" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeadlineSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::DeadlineRequest>
+                    for DeadlineSvc<T> {
+                        type Response = super::DeadlineResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeadlineRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::deadline(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeadlineSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -317,7 +317,7 @@ impl<W: Waiter> Request<W> {
         Err(stopped(&agent))
     }
 
-    /// Fills in the time and the attempt for a run out of turn, and for an agent of an earlier version.
+    /// Fills in the time and the attempt for a run that stands for none, and for an agent of an earlier version.
     fn complete_due(&self, due: v1::Due) -> v1::Due {
         let Some(job) = self.job().filter(|_| due.scheduled_ms.is_none()) else { return due };
 

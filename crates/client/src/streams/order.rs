@@ -15,7 +15,10 @@ use crate::{
     history::{Reader, Step, Verdict},
     link::{Link, Patience, RETRY_DELAY},
 };
-use futures_util::FutureExt as _;
+use futures_util::{
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use std::{
     mem::{replace, take},
     path::PathBuf,
@@ -25,7 +28,7 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep, timeout},
 };
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
 /// The subject in the place of a named reader.
 pub const SUBJECT: &str = "deliveries";
@@ -34,6 +37,9 @@ const BATCH_BYTES: usize = 1 << 20;
 
 const SILENT: &str = "the agent does not respond, so later messages may be missing; check whether its process is \
                       suspended or overloaded";
+
+/// The events of one call, with each message on its own.
+type Order = BoxStream<'static, Result<Kind, Status>>;
 
 /// The messages that a reader wants.
 #[derive(Clone, Debug, Default)]
@@ -140,13 +146,16 @@ impl<I: From<Item>> Source<I> {
         Ok(())
     }
 
-    async fn open(&mut self, link: &mut Link) -> anyhow::Result<Streaming<v1::Delivery>> {
+    async fn open(&mut self, link: &mut Link) -> anyhow::Result<Order> {
         self.must_reopen = false;
         let from = self.reader.open();
         let mut calls = link.agent.calls.clone();
-        let answer =
-            wait(link, self.end.is_some(), calls.deliveries(v1::DeliveriesRequest { from }))
-                .await?;
+        let answer = wait(
+            link,
+            self.end.is_some(),
+            calls.deliveries(v1::DeliveriesRequest { from, blocks: true }),
+        )
+        .await?;
         let (metadata, order, _) = link.check(answer)?.into_parts();
 
         // The end would never come if the agent has dropped its messages since. An open call reports that itself.
@@ -166,14 +175,10 @@ impl<I: From<Item>> Source<I> {
         link.confirm();
         self.send_items().await?;
         self.send_batch().await?;
-        Ok(order)
+        Ok(order.map_ok(|it| stream::iter(it.into_events().map(Ok))).try_flatten().boxed())
     }
 
-    async fn follow(
-        &mut self,
-        mut order: Streaming<v1::Delivery>,
-        link: &mut Link,
-    ) -> anyhow::Result<()> {
+    async fn follow(&mut self, mut order: Order, link: &mut Link) -> anyhow::Result<()> {
         let has_group = self.reader.position().is_some();
         let pause = if has_group { CHECK_DELAY } else { Duration::ZERO };
         let mut check = Box::pin(status_after(pause, link.agent.calls.clone()));
@@ -186,7 +191,7 @@ impl<I: From<Item>> Source<I> {
                     check.set(status_after(pause, link.agent.calls.clone()));
                     self.send_items().await?;
                 }
-                first = order.message() => {
+                first = order.try_next() => {
                     let ended = self.read_batch(first, &mut order, link);
                     if ended.is_ok() { self.send_batch().await? } else { self.send_items().await? }
                     ended?;
@@ -199,12 +204,12 @@ impl<I: From<Item>> Source<I> {
     /// Collects the messages that have arrived.
     fn read_batch(
         &mut self,
-        first: Result<Option<v1::Delivery>, Status>,
-        order: &mut Streaming<v1::Delivery>,
+        first: Result<Option<Kind>, Status>,
+        order: &mut Order,
         link: &mut Link,
     ) -> anyhow::Result<()> {
         let outlives_group = self.options.resets || self.options.place.is_some();
-        let ready = std::iter::from_fn(|| order.message().now_or_never());
+        let ready = std::iter::from_fn(|| order.try_next().now_or_never());
         let mut bytes = 0;
 
         for next in [first].into_iter().chain(ready).take(self.options.batch_max as usize) {
@@ -213,8 +218,7 @@ impl<I: From<Item>> Source<I> {
                 break;
             }
 
-            // A newer agent may have events that this version cannot interpret.
-            let Some(kind) = link.stream_item(next)?.kind else { continue };
+            let kind = link.stream_item(next)?;
             if let Some((first, last)) = self.reader.passed_part(&kind) {
                 self.items.push(Item::warning(format!(
                     "the group may have lost positions {first} to {last}, which this reader has already passed"

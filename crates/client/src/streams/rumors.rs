@@ -23,6 +23,8 @@ use std::{
 use tokio::sync::mpsc;
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
+const INCOMPLETE: &str =
+    "messages of this period may be missing: the agent no longer stores all of them";
 const KEPT: &str = "the subscriber keeps values that the agent lacks: the agent has no data directory and may have forgotten them, or version 0.1.2 has saved them without their topics; compare with `roundelay get`, and choose a new name if they are gone for good";
 
 /// The messages that a subscriber wants.
@@ -107,6 +109,7 @@ impl<I: From<Item>> Source<I> {
             once,
             values: true,
             tracks_values: true,
+            blocks: true,
         })
     }
 
@@ -132,6 +135,7 @@ impl<I: From<Item>> Source<I> {
         let mut is_first = true;
         let mut is_group_checked = once;
         let mut has_reverted = false;
+        let mut doubt = None;
         loop {
             let room = self.batches.reserve().await?;
             let next = wait(link, once, events.message()).await?;
@@ -144,11 +148,12 @@ impl<I: From<Item>> Source<I> {
 
             let mut items = Vec::from_iter(self.doubt.check(&event, once)?);
             items.extend((event.kept_values > 0).then(|| Item::warning(KEPT)));
+            items.extend(event.is_incomplete.then(|| Item::warning(INCOMPLETE)));
             // The first event fixes the end of `--once`. A slow consumer gets the last one much later.
             if take(&mut is_first) && once && event.catch_up() == v1::CatchUp::Complete {
                 // The call itself has waited for the agent to catch up.
                 let earlier = earlier_doubt.filter(|doubt| *doubt != v1::Reason::Behind);
-                let doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
+                doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
                 items.extend(doubt.map(Item::warning));
             }
             // A follower gets the current values after any other doubt, but never from a stray.
@@ -161,11 +166,10 @@ impl<I: From<Item>> Source<I> {
             }
 
             items.extend(event.gaps.iter().map(|gap| gap_notice(gap, fifo)));
-            for rumor in event.rumors {
-                self.received.finish(&rumor);
-                items.push(Item::Rumor(rumor));
-            }
-            room.send(Batch::new(items, Some(Position::Cursor(event.cursor.clone()))));
+            let has_doubt = doubt.is_some() || event.catch_up() != v1::CatchUp::Complete;
+            let blocks = add_values(&mut items, event.rumors, &mut self.received, has_doubt);
+            let position = Some(Position::Cursor(event.cursor.clone()));
+            room.send(Batch { blocks, ..Batch::new(items, position) });
 
             self.options.start = Some(Start::Cursor(event.cursor));
             if event.is_last {
@@ -198,6 +202,25 @@ impl Doubt {
         }
         Ok(None)
     }
+}
+
+/// Adds the rumors up to the last value to the items, one by one. Returns the blocks after it.
+fn add_values(
+    items: &mut Vec<Item>,
+    mut rumors: Vec<v1::Rumor>,
+    received: &mut Ledger,
+    has_doubt: bool,
+) -> Vec<v1::Rumor> {
+    let last_value = rumors.iter().rposition(|rumor| !rumor.version.is_empty());
+    let until_value = rumors.drain(..last_value.map_or(0, |index| index + 1));
+
+    for mut rumor in until_value.flat_map(v1::Rumor::into_messages) {
+        // Up to version 0.1.4, the agent does not mark its values.
+        rumor.may_be_old |= has_doubt && !rumor.version.is_empty();
+        received.finish(&rumor);
+        items.push(Item::Rumor(rumor));
+    }
+    rumors
 }
 
 /// Reads from an agent of version 0.1. Reconnecting would repeat messages, so errors are final.

@@ -114,7 +114,8 @@ pub(super) async fn start(
 
 /// Streams ordered messages. Returns how many per second reach the reader.
 async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::Result<f64> {
-    let order = reader.deliveries(v1::DeliveriesRequest { from: 2 }).await?.into_inner();
+    let order =
+        reader.deliveries(v1::DeliveriesRequest { from: 2, blocks: false }).await?.into_inner();
     let arrivals = order.map(|delivery| match delivery?.kind {
         Some(v1::delivery::Kind::Message(message)) => Ok(vec![(message.position, message.payload)]),
         _ => bail!("some messages are missing"),

@@ -190,7 +190,7 @@ impl Worker {
     /// Reports the ordered messages that the agent delivers, until it exits.
     async fn report_deliveries(&self) -> anyhow::Result<()> {
         let mut agent = Agent::reach(&self.node.listen_addr().to_string(), None).await?;
-        let request = v1::DeliveriesRequest { from: 1 };
+        let request = v1::DeliveriesRequest { from: 1, blocks: false };
         let mut deliveries = agent.calls.deliveries(request).await?.into_inner();
 
         while let Some(delivery) = deliveries.message().await? {

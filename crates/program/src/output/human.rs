@@ -4,7 +4,10 @@ use super::{
     Printable,
     report::{Message, PeerState, QuorumState, Report, Rumor},
 };
-use crate::{log, text::escape};
+use crate::{
+    log,
+    text::{escape, push_escaped, push_fmt},
+};
 
 /// Says that the group has no quorum.
 pub const NO_MAJORITY: &str = "no majority is reachable, so locks and messages wait";
@@ -35,6 +38,14 @@ impl Printable for Report {
         }
     }
 
+    fn describe_to(&self, line: &mut String) {
+        match self {
+            Self::Rumor(rumor) => rumor.describe_to(line),
+            Self::Delivered(message) => message.describe_to(line),
+            _ => line.push_str(&self.describe()),
+        }
+    }
+
     fn is_error(&self) -> bool {
         matches!(self, Self::Error { .. })
     }
@@ -55,19 +66,29 @@ impl PeerState {
 impl Rumor {
     /// The rumor as one line for people.
     pub fn describe(&self) -> String {
-        let Self { origin, hops, topic, text, .. } = self;
-        let subject =
-            topic.as_ref().map(|topic| format!(" on {}", escape(topic))).unwrap_or_default();
-        let origin = escape(origin);
-        let text = escape(text);
+        let mut line = String::new();
+        self.describe_to(&mut line);
+        line
+    }
 
-        match hops {
-            _ if self.removed && origin.is_empty() => format!("the group has no value{subject}"),
-            _ if self.removed => format!("{origin} removed the value{subject}"),
-            _ if self.retained => format!("{origin} (retained){subject}: {text}"),
-            0 => format!("{origin} (here){subject}: {text}"),
-            1 => format!("{origin} (1 hop){subject}: {text}"),
-            _ => format!("{origin} ({hops} hops){subject}: {text}"),
+    fn describe_to(&self, line: &mut String) {
+        push_escaped(line, &self.origin);
+        match self.hops {
+            _ if self.removed && self.origin.is_empty() => line.push_str("the group has no value"),
+            _ if self.removed => line.push_str(" removed the value"),
+            _ if self.retained => line.push_str(" (retained)"),
+            0 => line.push_str(" (here)"),
+            1 => line.push_str(" (1 hop)"),
+            hops => push_fmt(line, format_args!(" ({hops} hops)")),
+        }
+
+        if let Some(topic) = &self.topic {
+            line.push_str(" on ");
+            push_escaped(line, topic);
+        }
+        if !self.removed {
+            line.push_str(": ");
+            push_escaped(line, &self.text);
         }
     }
 }
@@ -75,8 +96,19 @@ impl Rumor {
 impl Message {
     /// The message as one line for people.
     pub fn describe(&self) -> String {
+        let mut line = String::new();
+        self.describe_to(&mut line);
+        line
+    }
+
+    fn describe_to(&self, line: &mut String) {
         let Self { position, time, sender, text, .. } = self;
-        format!("{position:>5}  {}: {}   (time {time})", escape(sender), escape(text))
+
+        push_fmt(line, format_args!("{position:>5}  "));
+        push_escaped(line, sender);
+        line.push_str(": ");
+        push_escaped(line, text);
+        push_fmt(line, format_args!("   (time {time})"));
     }
 }
 
@@ -135,6 +167,24 @@ mod tests {
         assert!(quorum.describe().ends_with(
             "Only if they are switched off for good, or ran without --data-dir: `/force p2,p3`"
         ));
+    }
+
+    #[test]
+    fn rumors_name_their_way() {
+        let plain = Rumor { origin: "p1".into(), text: "x".into(), ..Rumor::default() };
+        let on_topic = Rumor { topic: Some("t".into()), ..plain.clone() };
+        let removal = Rumor { retained: true, removed: true, ..on_topic.clone() };
+
+        for (rumor, line) in [
+            (plain.clone(), "p1 (here): x"),
+            (Rumor { hops: 1, ..on_topic.clone() }, "p1 (1 hop) on t: x"),
+            (Rumor { hops: 2, ..plain }, "p1 (2 hops): x"),
+            (Rumor { retained: true, ..on_topic }, "p1 (retained) on t: x"),
+            (removal.clone(), "p1 removed the value on t"),
+            (Rumor { origin: String::new(), ..removal }, "the group has no value on t"),
+        ] {
+            assert_eq!(rumor.describe(), line);
+        }
     }
 
     #[test]

@@ -79,6 +79,21 @@ pub struct Rumor {
     /// Whether that value was removed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
+    /// Whether the agent cannot vouch for that value.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_old: bool,
+}
+
+impl Rumor {
+    /// Replaces the content. A text reuses the memory of the previous one.
+    pub fn set_payload(&mut self, payload: &[u8]) {
+        if let Ok(text) = str::from_utf8(payload) {
+            text.clone_into(&mut self.text);
+            self.base64 = None;
+        } else {
+            (self.text, self.base64) = text_and_base64(payload);
+        }
+    }
 }
 
 impl From<roundelay::Rumor> for Rumor {

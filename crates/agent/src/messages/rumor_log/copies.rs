@@ -32,6 +32,12 @@ impl Copies {
         places.filter(|places| places.contains(place)).unwrap_or_default()
     }
 
+    /// Whether one of `count` ids from this one on has several copies.
+    pub(super) fn has_any(&self, id: MessageId, count: u64) -> bool {
+        let keys = keys(id, count);
+        keys.is_empty() || self.places.range(keys).next().is_some()
+    }
+
     /// Whether `count` ids from this one on are all unknown, and form one range.
     pub(super) fn are_new(&self, id: MessageId, count: u64) -> bool {
         let keys = keys(id, count);

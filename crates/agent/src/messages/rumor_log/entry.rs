@@ -15,8 +15,8 @@ use roundelay_client::{
 use std::{ops::Range, sync::Arc, time::Duration};
 
 /// What a block and each of its entries count for besides payloads and topics, as in the node.
-const BLOCK_BYTES: usize = 320;
-const ENTRY_BYTES: usize = 64;
+pub(super) const BLOCK_BYTES: usize = 320;
+pub(super) const ENTRY_BYTES: usize = 64;
 /// How long a rumor is stored after its publication.
 pub(crate) const AGE_MAX: Duration = Duration::from_hours(24);
 
@@ -46,7 +46,7 @@ pub(crate) struct StoredBlock {
 #[derive(Clone, Copy)]
 pub(crate) struct Entry<'a> {
     pub(crate) block: &'a StoredBlock,
-    index: usize,
+    pub(super) index: usize,
 }
 
 /// The effect of a message on the value of its topic.
@@ -82,14 +82,15 @@ impl StoredBlock {
         self.number..self.number + self.topic.messages()
     }
 
-    /// Its entries from this number on, with their numbers.
-    pub(super) fn starting_at(
-        &self,
-        number: u64,
-    ) -> impl DoubleEndedIterator<Item = (u64, Entry<'_>)> {
-        let numbers = number.max(self.number)..self.numbers().end;
-        numbers
-            .map(|number| (number, Entry { block: self, index: (number - self.number) as usize }))
+    /// The time of publication on the boot clock of this machine, which never jumps. It is negative before the boot.
+    pub(crate) fn published_ms(&self) -> i64 {
+        ms_before(self.arrived.boot_ms, self.first().stamp().age_ms)
+    }
+
+    /// The size of the payloads before this entry.
+    pub(super) fn offset(&self, index: usize) -> usize {
+        let Some(previous) = index.checked_sub(1) else { return 0 };
+        self.messages().ends().get(previous).map_or(self.payload.len(), |end| usize::from(*end))
     }
 
     pub(super) fn sequences(&self) -> Range<u64> {
@@ -161,25 +162,11 @@ impl<'a> Entry<'a> {
     pub(crate) fn sequences(self) -> Range<u64> {
         cursor::sequences(self.sequence(), self.payload().len())
     }
+}
 
-    /// Its size outside of its block.
-    pub(crate) fn bytes(self) -> usize {
-        BLOCK_BYTES + ENTRY_BYTES + self.topic().as_str().len() + self.payload().len()
-    }
-
-    pub(crate) fn to_rumor(self) -> v1::Rumor {
-        let rumor = v1::Rumor {
-            origin: self.block.origin.name.clone(),
-            sequence: self.sequence(),
-            hops: self.block.hops,
-            payload: self.block.payload.slice_ref(self.payload()),
-            topic: self.topic().as_str().to_owned(),
-            instance: cursor::instance_bytes(self.instance()),
-            time_ms: self.block.time_ms,
-            ..v1::Rumor::default()
-        };
-        with_stamp(rumor, &self.stamp())
-    }
+/// The time on the boot clock that lies `age_ms` before another one.
+pub(crate) fn ms_before(boot_ms: u64, age_ms: u64) -> i64 {
+    boot_ms.cast_signed().saturating_sub_unsigned(age_ms)
 }
 
 /// The time of publication. Earlier versions do not say it.

@@ -2,12 +2,14 @@
 
 use super::{
     copies::{Copies, Place},
-    entry::{Entry, Now, Origin, StoredBlock, time_of},
+    entry::{AGE_MAX, Entry, Now, Origin, StoredBlock, ms_before, time_of},
+    history::History,
+    run::Run,
 };
 use bytes::Bytes;
 use rangemap::RangeSet;
 use roundelay::{InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table};
-use roundelay_client::api::v1;
+use roundelay_client::api::v1::{self, listen_request::Topics};
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
@@ -41,6 +43,9 @@ pub(crate) struct Stored {
     pub(crate) streams: BTreeMap<InstanceId, Stream>,
     /// Grows when rumors are gone that never had an entry.
     pub(crate) losses: u64,
+    history: History,
+    /// The start of the agent on the boot clock.
+    pub(super) started_ms: u64,
     copies: Copies,
     /// A copy of the values of the node.
     pub(crate) values: Table,
@@ -63,22 +68,29 @@ pub(crate) struct Stream {
     /// The sequence numbers that have an entry or are gone.
     pub(crate) known: RangeSet<u64>,
     pub(crate) gone: RangeSet<u64>,
+    /// The first sequence number that is known to be published after the start of the agent.
+    first_recent: u64,
 }
 
 impl Stored {
-    pub(crate) fn get(&self, number: u64) -> Option<Entry<'_>> {
-        self.starting_at(number).next().and_then(|(at, entry)| (at == number).then_some(entry))
+    /// The entries of each block.
+    pub(crate) fn runs(&self) -> impl DoubleEndedIterator<Item = Run<'_>> {
+        self.reserve.iter().chain(&self.blocks).map(Run::of)
     }
 
-    /// The entries from this number on, with their numbers.
-    pub(crate) fn starting_at(
-        &self,
-        number: u64,
-    ) -> impl DoubleEndedIterator<Item = (u64, Entry<'_>)> {
-        let blocks = [&self.reserve, &self.blocks].into_iter().flat_map(move |blocks| {
-            blocks.range(blocks.partition_point(|block| block.number <= number).saturating_sub(1)..)
-        });
-        blocks.flat_map(move |block| block.starting_at(number))
+    pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = Entry<'_>> {
+        self.runs().flat_map(Run::entries)
+    }
+
+    /// The first entries with these numbers that are still stored, up to the end of their block.
+    pub(crate) fn first_run(&self, numbers: Range<u64>) -> Option<Run<'_>> {
+        let block = [&self.reserve, &self.blocks].into_iter().find_map(|blocks| {
+            blocks.get(blocks.partition_point(|block| block.numbers().end <= numbers.start))
+        })?;
+
+        let first = block.number.max(numbers.start);
+        let run = Run::of(block).skip(first - block.number)?;
+        (first < numbers.end).then(|| run.take(numbers.end - first))
     }
 
     /// The number of the next entry.
@@ -100,6 +112,7 @@ impl Stored {
         let number = self.end();
         let stamp = rumor.stamp();
         let Rumor { origin, life: instance, sequence, hops, topic, payload } = rumor;
+        let is_recent = stamp.age_ms <= now.boot_ms.saturating_sub(self.started_ms);
         let stream = self.stream(instance, || origin.clone());
         if stream.origin.name != origin {
             // The name was not known when the first rumors were given up.
@@ -120,6 +133,9 @@ impl Stored {
             payload,
         };
         stream.known.insert(block.sequences());
+        if is_recent {
+            stream.first_recent = stream.first_recent.min(sequence);
+        }
 
         if let Some(id) = stamp.id {
             block.is_repetition = self.note_id(id, &block, now);
@@ -133,7 +149,9 @@ impl Stored {
 
     /// The first entry with this id. An entry may stay beyond its age, if a younger one has arrived before it.
     pub(crate) fn first_with(&self, id: MessageId, now: Now) -> Option<Entry<'_>> {
-        self.get(self.copies.first(id)?).filter(|entry| !entry.block.is_old(now.boot_ms))
+        let number = self.copies.first(id)?;
+        let entry = self.first_run(number..number + 1)?.first;
+        (!entry.block.is_old(now.boot_ms)).then_some(entry)
     }
 
     /// Returns whether the next block is a copy. Agents that are cut off may accept other contents for the same id.
@@ -162,18 +180,67 @@ impl Stored {
         self.copies.places(entry.stamp().id, &entry.place())
     }
 
+    pub(crate) fn has_copies(&self, run: Run<'_>) -> bool {
+        run.first.stamp().id.is_some_and(|id| self.copies.has_any(id, run.count))
+    }
+
+    /// Whether a message is gone that may be on these topics, and that is known to be published since this time.
+    pub(crate) fn has_lost_since(&self, since_ms: i64, topics: Option<&Topics>) -> bool {
+        self.history.has_any_since(since_ms, topics)
+    }
+
+    /// Whether the log has all messages on these topics since this time, as far as the agent knows of them.
+    pub(crate) fn is_whole_since(
+        &self,
+        since_ms: i64,
+        topics: Option<&Topics>,
+        now_ms: u64,
+    ) -> bool {
+        // The other agents have dropped an undated message for its age, or to make room for newer ones. In the second
+        // case, those fill their stores but for the size of that message, and this agent has fetched them.
+        let may_have_expired = since_ms < ms_before(now_ms, AGE_MAX.as_millis() as u64);
+        let may_be_displaced = || {
+            let newer = self.blocks.iter().filter(|block| block.published_ms() >= since_ms);
+            newer.map(StoredBlock::bytes).sum::<usize>() >= BYTES_MAX - RUMOR_BYTES_MAX
+        };
+
+        let lacks_undated =
+            self.history.undated >= Some(since_ms) && (may_have_expired || may_be_displaced());
+        !lacks_undated && !self.has_lost_since(since_ms, topics)
+    }
+
     /// Notes that no further rumor of this instance up to `last` arrives.
     pub(crate) fn settle(
         &mut self,
         instance: InstanceId,
         last: u64,
+        now: Now,
         name: impl FnOnce() -> String,
     ) {
         let stream = self.stream(instance, name);
         let lost: Vec<_> = stream.known.gaps(&(1..last.saturating_add(1))).collect();
         stream.known.extend(lost.iter().cloned());
         stream.gone.extend(lost.iter().cloned());
+
+        let Some(latest) = lost.last() else { return };
+        // Only while it catches up does the agent hear of rumors from long ago.
+        let is_recent =
+            latest.start > stream.first_recent || self.catch_up == v1::CatchUp::Complete;
+
+        let published_ms = self.latest_time_before(instance, latest.end, now);
+        if is_recent {
+            self.history.note_on_any_topic(published_ms);
+        } else {
+            self.history.undated = self.history.undated.max(Some(published_ms));
+        }
         self.losses += lost.len() as u64;
+    }
+
+    /// The latest time at which an instance can have published the rumors before this one.
+    fn latest_time_before(&self, instance: InstanceId, sequence: u64, now: Now) -> i64 {
+        let mut firsts = self.runs().map(|run| run.first);
+        let later = firsts.find(|it| it.instance() == instance && it.sequence() >= sequence);
+        later.map_or(now.boot_ms.cast_signed(), |it| it.block.published_ms())
     }
 
     /// Whether an entry may have waited for a frozen agent.
@@ -213,6 +280,7 @@ impl Stored {
 
     fn discard(&mut self, block: &StoredBlock) {
         self.dropped += block.topic.messages();
+        self.history.note(&block.topic, block.published_ms());
         if let Some(id) = block.first().stamp().id {
             self.copies.remove(id, block.numbers());
         }
@@ -237,6 +305,7 @@ impl Stored {
             origin: Arc::new(Origin { name: name(), instance }),
             known: RangeSet::new(),
             gone: RangeSet::new(),
+            first_recent: u64::MAX,
         })
     }
 }

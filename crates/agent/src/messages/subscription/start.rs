@@ -1,7 +1,9 @@
-//! Finds the messages with which a subscription begins.
+//! Finds the messages with which a subscription begins. It examines blocks, not lines.
 
-use super::is_wanted;
-use crate::messages::rumor_log::{Entry, Now, Stored};
+use super::{JUMPS_MAX, is_wanted};
+use crate::messages::rumor_log::{Now, Run, Stored, ms_before};
+use rangemap::RangeSet;
+use roundelay::InstanceId;
 use roundelay_client::api::{
     cursor::Cursor,
     invalid,
@@ -10,19 +12,28 @@ use roundelay_client::api::{
         listen_request::{Start, Topics},
     },
 };
-use std::collections::VecDeque;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
 use tonic::Status;
+
+/// Ascending ranges of sequence numbers.
+pub(super) type Sequences = BTreeMap<InstanceId, VecDeque<Range<u64>>>;
 
 /// The beginning of a subscription.
 pub(super) struct Beginning {
     pub(super) cursor: Cursor,
     /// The numbers of the entries that the subscriber gets first, in the order of their publication.
-    pub(super) backlog: VecDeque<u64>,
+    pub(super) backlog: VecDeque<Range<u64>>,
+    /// The entries on other topics that the cursor passes together with the backlog. If it passed them earlier, it would
+    /// need a range for each of them.
+    pub(super) unwanted: Sequences,
     /// The first entry that the cursor may not have passed.
     pub(super) next: u64,
+    /// The time from which a new subscriber wants all messages, as in `StoredBlock::published_ms`.
+    pub(super) since_ms: Option<i64>,
 }
-
-type Numbered<'a> = (u64, Entry<'a>);
 
 pub(super) fn find(
     start: Option<Start>,
@@ -31,64 +42,135 @@ pub(super) fn find(
     log: &Stored,
     now: Now,
 ) -> Result<Beginning, Status> {
-    let wanted = log.starting_at(0).filter(|(_, entry)| is_wanted(topics, entry.topic()));
+    let wanted = log.runs().filter(|run| is_wanted(topics, run.first.topic()));
+    let is_original = |run: &Run<'_>| !run.first.block.is_repetition;
 
     let (earlier, age_ms) = match start {
         Some(Start::Cursor(bytes)) => {
             let reason = "the cursor is invalid; pass the cursor of an event unchanged";
             let cursor = Cursor::decode(&bytes).ok_or_else(|| invalid(reason))?;
 
-            let unread = wanted.filter(|(_, entry)| !entry.is_passed_by(&cursor));
-            return Ok(Beginning { backlog: numbers(&by_time(unread)), cursor, next: 0 });
+            let unread = by_time(unpassed(wanted, &cursor));
+            return Ok(Beginning::before(&unread, cursor, topics, log));
         }
         Some(Start::SinceMs(age_ms)) => {
-            let is_recent =
-                |it: Entry<'_>| !it.block.is_repetition && it.age_ms(now.boot_ms) <= age_ms;
-            (by_time(wanted.filter(|(_, entry)| is_recent(*entry))), age_ms)
+            let recent = wanted.filter(|run| run.first.age_ms(now.boot_ms) <= age_ms);
+            (by_time(recent.filter(is_original)), age_ms)
         }
-        Some(Start::Last(count @ 1..)) => {
-            let mut all = by_time(wanted.filter(|(_, entry)| !entry.block.is_repetition));
-            let count = usize::try_from(count).unwrap_or(usize::MAX);
-            (all.split_off(all.len().saturating_sub(count)), 0)
-        }
+        Some(Start::Last(count @ 1..)) => (last(by_time(wanted.filter(is_original)), count), 0),
         None if is_once => {
-            let is_current = |it: Entry<'_>| !it.block.is_repetition && !log.is_replaced(it);
-            (by_time(wanted.filter(|(_, entry)| is_current(*entry))), 0)
+            (by_time(wanted.filter(is_original).filter(|run| !log.is_replaced(run.first))), 0)
         }
         Some(Start::Last(0)) | None => (Vec::new(), 0),
     };
 
-    let mut cursor = before(&earlier, log);
+    let mut cursor = at_end(&earlier, log);
     // The messages that the agent is still fetching are no news, if they are older than all that the subscriber asks for.
-    let fetched = earlier.iter().filter_map(|(_, entry)| entry.fetched_from_ms());
-    let since_ms = fetched.fold(now.wall_ms.saturating_sub(age_ms), u64::min);
-    cursor.since_ms = (log.catch_up != CatchUp::Complete).then_some(since_ms);
-    Ok(Beginning { cursor, backlog: numbers(&earlier), next: log.end() })
+    let fetched = earlier.iter().filter_map(|run| run.first.fetched_from_ms());
+    cursor.since_ms = (log.catch_up != CatchUp::Complete)
+        .then(|| fetched.fold(now.wall_ms.saturating_sub(age_ms), u64::min));
+
+    let published = earlier.iter().map(|run| run.first.block.published_ms());
+    let since_ms = Some(published.fold(ms_before(now.boot_ms, age_ms), i64::min));
+    Ok(Beginning { next: log.end(), since_ms, ..Beginning::before(&earlier, cursor, topics, log) })
 }
 
-/// Sorts entries by the time of their publication. An agent that catches up gets them in another order.
-fn by_time<'a>(entries: impl Iterator<Item = Numbered<'a>>) -> Vec<Numbered<'a>> {
-    let mut entries: Vec<_> = entries.collect();
-    entries.sort_by_key(|(_, entry)| (entry.block.time_ms, entry.instance(), entry.sequence()));
-    entries
+impl Beginning {
+    /// Moves a cursor back, before a backlog and the entries on other topics between its messages.
+    fn before(
+        backlog: &[Run<'_>],
+        mut cursor: Cursor,
+        topics: Option<&Topics>,
+        log: &Stored,
+    ) -> Self {
+        let wanted = sequences(backlog.iter().copied());
+        let is_among_backlog = |run: &Run<'_>| {
+            let ranges = wanted.get(&run.first.instance());
+            let ends = ranges.and_then(|ranges| ranges.front().zip(ranges.back()));
+            ends.is_some_and(|(first, last)| {
+                let sequence = run.first.sequence();
+                sequence < last.end && (first.start < sequence || !run.first.is_passed_by(&cursor))
+            })
+        };
+
+        // A subscriber that stops within the backlog may later hear that those entries are missing. So a cursor keeps
+        // them passed for as long as that costs few ranges.
+        let is_scattered = wanted.values().map(VecDeque::len).sum::<usize>() > JUMPS_MAX;
+        let others = log.runs().filter(|run| !is_wanted(topics, run.first.topic()));
+        let others: Vec<_> =
+            if is_scattered { others.filter(is_among_backlog).collect() } else { Vec::new() };
+
+        for (instance, ranges) in sequences(backlog.iter().chain(&others).copied()) {
+            if let Some(passed) = cursor.passed.get_mut(&instance) {
+                for range in ranges {
+                    passed.remove(range);
+                }
+            }
+        }
+
+        let backlog = joined(backlog.iter().map(|run| run.numbers()));
+        Self { cursor, backlog, unwanted: sequences(others), next: 0, since_ms: None }
+    }
 }
 
-fn numbers(entries: &[Numbered<'_>]) -> VecDeque<u64> {
-    entries.iter().map(|(number, _)| *number).collect()
-}
-
-/// The cursor that has passed all known rumors but these.
-fn before(entries: &[Numbered<'_>], log: &Stored) -> Cursor {
+/// The cursor that has passed all known rumors. The other copies of the backlog do not stand for its messages.
+fn at_end(backlog: &[Run<'_>], log: &Stored) -> Cursor {
     let known = log.streams.iter().map(|(instance, stream)| (*instance, stream.known.clone()));
     let mut cursor = Cursor { passed: known.collect(), ..Cursor::default() };
 
-    for (_, entry) in entries {
+    for entry in backlog.iter().filter(|run| log.has_copies(**run)).flat_map(|run| run.entries()) {
         let place = entry.place();
-        let copies = log.copies_of(*entry).iter().filter(|copy| **copy != place);
+        let copies = log.copies_of(entry).iter().filter(|copy| **copy != place);
         cursor.copies.extend(copies.map(|(instance, sequences)| (*instance, sequences.start)));
-
-        let (instance, sequences) = place;
-        cursor.passed.entry(instance).or_default().remove(sequences);
     }
     cursor
+}
+
+fn unpassed<'a>(runs: impl Iterator<Item = Run<'a>>, cursor: &Cursor) -> Vec<Run<'a>> {
+    let none = RangeSet::new();
+    let passed = |run: Run<'_>| cursor.passed.get(&run.first.instance()).unwrap_or(&none);
+    runs.flat_map(|run| run.unpassed_parts(passed(run))).collect()
+}
+
+/// Sorts entries by the time of their publication. An agent that catches up gets them in another order.
+fn by_time<'a>(runs: impl IntoIterator<Item = Run<'a>>) -> Vec<Run<'a>> {
+    let mut runs = Vec::from_iter(runs);
+    runs.sort_by_key(|Run { first, .. }| (first.block.time_ms, first.instance(), first.sequence()));
+    runs
+}
+
+/// Keeps this number of entries at the end.
+fn last(mut runs: Vec<Run<'_>>, count: u64) -> Vec<Run<'_>> {
+    let mut excess = runs.iter().map(|run| run.count).sum::<u64>().saturating_sub(count);
+    runs.retain_mut(|run| {
+        let rest = run.skip(excess);
+        excess = excess.saturating_sub(run.count);
+        rest.map(|rest| *run = rest).is_some()
+    });
+    runs
+}
+
+fn sequences<'a>(runs: impl IntoIterator<Item = Run<'a>>) -> Sequences {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for run in runs {
+        all.entry(run.first.instance()).or_default().push(run.sequences());
+    }
+
+    let sorted = all.into_iter().map(|(instance, mut ranges)| {
+        ranges.sort_by_key(|range| range.start);
+        (instance, joined(ranges))
+    });
+    sorted.collect()
+}
+
+/// Joins each range with those that follow it directly.
+fn joined(ranges: impl IntoIterator<Item = Range<u64>>) -> VecDeque<Range<u64>> {
+    let mut joined = VecDeque::<Range<u64>>::new();
+    for range in ranges {
+        match joined.back_mut() {
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => joined.push_back(range),
+        }
+    }
+    joined
 }

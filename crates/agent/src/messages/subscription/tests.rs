@@ -5,6 +5,7 @@ use roundelay::{
     core::gossip::Block,
     values::{Value, Version},
 };
+use roundelay_client::api::cursor::RumorId;
 
 const TWO_DAYS: u64 = 48 * 3_600_000;
 
@@ -78,7 +79,7 @@ fn expired_and_lost_rumors_are_reported_once() {
     let mut back = resume(&log, &away);
     assert_eq!(read(&mut back, &log, 0), "(2 gone) 4");
 
-    log.settle(InstanceId(1), 7, String::new);
+    log.settle(InstanceId(1), 7, at(0), String::new);
     assert_eq!(read(&mut back, &log, 0), "(3 gone)");
     assert_eq!(read(&mut resume(&log, &back), &log, 0), "");
     assert_eq!(read(&mut subscribe(&log, None, 0), &log, 0), "");
@@ -92,7 +93,7 @@ fn log_holds_two_of_the_largest_rumors() {
     for sequence in [1093, 2186, 3279] {
         log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "news") }, at(0));
     }
-    log.settle(InstanceId(1), 3279, String::new);
+    log.settle(InstanceId(1), 3279, at(0), String::new);
 
     assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 2186 3279");
 }
@@ -136,6 +137,18 @@ fn fifo_waits_for_a_limited_time() {
 
     log.add(rumor(5, "news"), at(0));
     assert_eq!(read(&mut fifo, &log, FIFO_MS), "");
+}
+
+#[test]
+fn resumed_fifo_gets_a_message_after_another_topic_once() {
+    let away = subscribe(&log_of(&[]), None, 0);
+    let log = alternating(4);
+
+    let mut fifo = Subscription { is_fifo: true, ..resume(&log, &away) };
+    assert_eq!(read(&mut fifo, &log, 0), "1 3");
+
+    let mut fifo = Subscription { is_fifo: true, batch: 10, ..resume(&log, &away) };
+    assert_eq!(read(&mut fifo, &log, 0), "1 3");
 }
 
 #[test]
@@ -197,7 +210,7 @@ fn new_subscriber_skips_what_its_agent_is_fetching() {
 
     log.add(stamped(1, 8, |it| it.age_ms = 4000), at(6000));
     log.add(stamped(1, 9, |it| it.age_ms = 500), at(6000));
-    log.settle(InstanceId(1), 9, String::new);
+    log.settle(InstanceId(1), 9, at(0), String::new);
     assert_eq!(read(&mut resume(&log, &first), &log, 0), "(7 gone) 9");
     assert_eq!(read(&mut first, &log, 0), "9");
 
@@ -205,6 +218,234 @@ fn new_subscriber_skips_what_its_agent_is_fetching() {
     assert_eq!(read(&mut first, &log, 0), "");
     log.add(stamped(2, 1, |it| it.age_ms = 4000), at(6000));
     assert_eq!(read(&mut first, &log, 0), "1");
+}
+
+/// The log of an agent that has just started.
+fn catching_up() -> Stored {
+    let mut log = Stored::default();
+    log.catch_up = CatchUp::Running;
+    log
+}
+
+/// One of the largest rumors, which other agents have stored for this time. It takes 1093 sequence numbers.
+fn huge(sequence: u64, age_ms: u64) -> Rumor {
+    let payload = Bytes::from(vec![0; RUMOR_BYTES_MAX]);
+    Rumor { payload, ..stamped(1, sequence, |it| it.age_ms = age_ms) }
+}
+
+#[test]
+fn early_subscriber_hears_of_displaced_messages() {
+    let mut log = catching_up();
+    let mut slow = subscribe(&log, None, 5000);
+    for sequence in [1093, 2186, 3279] {
+        log.add(huge(sequence, 0), at(6000));
+    }
+
+    assert_eq!(read(&mut slow, &log, 6000), "(1093 gone) 2186 3279");
+}
+
+#[test]
+fn early_subscriber_hears_of_a_loss_after_a_new_message() {
+    let mut log = catching_up();
+    let mut reader = subscribe(&log, None, 5000);
+    log.add(rumor(1, "news"), at(6000));
+    log.settle(InstanceId(1), 3, at(6000), String::new);
+
+    assert_eq!(read(&mut reader, &log, 6000), "(2 gone) 1");
+}
+
+#[test]
+fn early_subscriber_hears_of_messages_that_other_agents_have_displaced() {
+    let mut log = catching_up();
+    let mut reader = subscribe(&log, None, 5000);
+    log.settle(InstanceId(1), 1093, at(6000), String::new);
+    assert_eq!(read(&mut reader, &log, 9000), "");
+
+    for sequence in [2186, 3279] {
+        log.add(huge(sequence, 1000), at(9000));
+    }
+    assert_eq!(read(&mut reader, &log, 9000), "2186 3279");
+
+    log.catch_up = CatchUp::Complete;
+    assert_eq!(read(&mut reader, &log, 9000), "(1093 gone)");
+}
+
+#[test]
+fn early_subscriber_that_stops_hears_of_its_gap_when_it_resumes() {
+    let mut log = catching_up();
+    let mut reader = subscribe(&log, None, 5000);
+    log.settle(InstanceId(1), 3, at(6000), String::new);
+    assert_eq!(read(&mut reader, &log, 9000), "");
+
+    let start = Start::Cursor(reader.take_event(&log, 9000).cursor);
+    assert_eq!(read(&mut subscribe(&log, Some(start), 9000), &log, 9000), "(3 gone)");
+}
+
+#[test]
+fn old_loss_makes_no_later_period_incomplete() {
+    let mut log = catching_up();
+    log.settle(InstanceId(1), 3, at(0), String::new);
+    assert!(!is_incomplete(&log, TWO_DAYS, 2 * TWO_DAYS));
+
+    // An agent without readers notices a loss late.
+    log.catch_up = CatchUp::Complete;
+    log.add(rumor(5, "news"), at(1000));
+    log.settle(InstanceId(1), 5, at(9000), String::new);
+    assert!(is_incomplete(&log, 8000, 9000) && !is_incomplete(&log, 7999, 9000));
+}
+
+fn is_incomplete(log: &Stored, age_ms: u64, now_ms: u64) -> bool {
+    subscribe(log, Some(Start::SinceMs(age_ms)), now_ms).take_event(log, now_ms).is_incomplete
+}
+
+#[test]
+fn period_is_incomplete_if_it_had_a_message_on_its_topic() {
+    let mut log = log_of(&[1]);
+    log.add(rumor(2, "other"), at(1000));
+    assert!(!is_incomplete(&log, u64::MAX, 1000));
+
+    log.expire(TWO_DAYS);
+    assert!(is_incomplete(&log, TWO_DAYS, TWO_DAYS));
+    assert!(!is_incomplete(&log, TWO_DAYS - 1, TWO_DAYS));
+
+    log.settle(InstanceId(1), 3, at(TWO_DAYS), String::new);
+    assert!(is_incomplete(&log, 1000, TWO_DAYS + 1000));
+    assert!(!is_incomplete(&log, 1000, TWO_DAYS + 1001));
+}
+
+#[test]
+fn period_is_incomplete_if_other_agents_may_have_dropped_its_messages() {
+    let mut log = catching_up();
+    log.settle(InstanceId(1), 1093, at(0), String::new);
+    assert!(is_incomplete(&log, TWO_DAYS, 0) && !is_incomplete(&log, TWO_DAYS / 2, 0));
+
+    for sequence in [2186, 3279] {
+        log.add(huge(sequence, 1000), at(0));
+    }
+    assert!(is_incomplete(&log, 1000, 0) && !is_incomplete(&log, 999, 0));
+}
+
+#[test]
+fn value_may_be_old_unless_its_agent_is_current() {
+    for is_current in [false, true] {
+        let mut log = log_of(&[1]);
+        log.is_current = is_current;
+        add_value(&mut log, 1, Some("x".into()));
+
+        let mut reader = Subscription { batch: 2, ..subscribe(&log, Some(Start::Last(1)), 0) };
+        let rumors = reader.step(&log, 0).unwrap().rumors;
+        assert!(rumors.iter().map(|it| it.may_be_old).eq([false, !is_current]));
+    }
+}
+
+/// The blocks of a pipe whose lines are their sequence numbers.
+fn piped(count: u64) -> Vec<Rumor> {
+    let lines: Vec<Bytes> = (1..=count).map(|line| line.to_string().into()).collect();
+    let topic = Topic::new("news").unwrap();
+
+    let blocks = Block::pack(&topic, &lines, usize::MAX).zip((1..).step_by(Block::MESSAGES_MAX));
+    blocks
+        .map(|((topic, payload), first)| Rumor { topic, payload, ..rumor(first, "news") })
+        .collect()
+}
+
+#[test]
+fn blocks_have_each_line_once_and_in_order() {
+    let mut log = Stored::default();
+    piped(1000).into_iter().rev().for_each(|block| log.add(block, at(0)));
+
+    for (start, is_fifo, batch, first) in [
+        (Start::Last(700), false, 1000, 301),
+        (Start::Last(700), false, 100, 301),
+        (Start::Cursor(Cursor::default().encode()), true, 7, 1),
+    ] {
+        let mut reader =
+            Subscription { is_fifo, batch, takes_blocks: true, ..subscribe(&log, Some(start), 0) };
+        let mut lines = Vec::new();
+        while let Some(event) = reader.step(&log, 0) {
+            assert!(event.rumors.len() <= 3);
+            let before = lines.len();
+            lines.extend(event.rumors.into_iter().flat_map(v1::Rumor::into_messages));
+            assert!(lines.len() - before <= batch as usize);
+        }
+
+        assert!(lines.iter().map(|it| it.sequence).eq(first..=1000));
+        assert!(lines.iter().all(|it| it.payload == it.sequence.to_string()));
+    }
+}
+
+#[test]
+fn block_waits_for_fifo_and_resumes_at_any_line() {
+    let mut log = Stored::default();
+    let mut fifo = Subscription { is_fifo: true, batch: 2, ..subscribe(&log, None, 0) };
+    piped(259).into_iter().rev().for_each(|block| log.add(block, at(0)));
+
+    let all: Vec<_> = (1..=259).map(|line| line.to_string()).collect();
+    assert_eq!(read(&mut fifo, &log, 0), all.join(" "));
+
+    let passed = fifo.cursor.passed.get_mut(&InstanceId(1)).unwrap();
+    passed.remove(7..8);
+    passed.remove(255..258);
+    assert_eq!(read(&mut resume(&log, &fifo), &log, 0), "7 255 256 257");
+}
+
+#[test]
+fn start_takes_no_memory_for_each_line() {
+    let mut log = Stored::default();
+    for block in piped(10_000) {
+        log.add(block, at(0));
+    }
+
+    assert_eq!(subscribe(&log, Some(Start::SinceMs(1)), 0).backlog.len(), 1);
+}
+
+#[test]
+fn other_topics_within_a_backlog_are_no_gap() {
+    let mut log = log_of(&[1]);
+    let payload = Bytes::from(vec![0; RUMOR_BYTES_MAX]);
+    let file = |sequence| Rumor { payload: payload.clone(), ..rumor(sequence, "files") };
+    log.add(file(1094), at(0));
+    log.add(rumor(1095, "news"), at(0));
+
+    let mut slow = subscribe(&log, Some(Start::Last(2)), 0);
+    log.add(file(2188), at(0));
+    log.add(file(3281), at(0));
+    let stopped = subscribe(&log, Some(Start::Cursor(slow.take_event(&log, 0).cursor)), 0);
+    for mut reader in [slow, stopped] {
+        assert_eq!(read(&mut reader, &log, 0), "1 1095");
+    }
+}
+
+/// Messages on `news` and on another topic in turn.
+fn alternating(count: u64) -> Stored {
+    let mut log = Stored::default();
+    for sequence in 1..=count {
+        log.add(rumor(sequence, ["other", "news"][sequence as usize % 2]), at(0));
+    }
+    log
+}
+
+#[test]
+fn cursor_does_not_grow_with_a_backlog_between_other_topics() {
+    let log = alternating(10_000);
+    let away = subscribe(&log_of(&[]), None, 0);
+
+    for reader in [subscribe(&log, Some(Start::SinceMs(1)), 0), resume(&log, &away)] {
+        let mut reader = Subscription { batch: 4096, ..reader };
+        let mut sequences = Vec::new();
+        assert!(reader.take_event(&log, 0).cursor.len() < 100);
+
+        while let Some(event) = reader.step(&log, 0) {
+            // A client saves this cursor before it has finished the first message.
+            let mut cursor = Cursor::decode(&event.cursor).unwrap();
+            for rumor in &event.rumors {
+                cursor.rewind(&RumorId::of(rumor).unwrap());
+                sequences.push(rumor.sequence);
+            }
+            assert!(cursor.encode().len() < 1000);
+        }
+        assert!(sequences.into_iter().eq((1..10_000).step_by(2)));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! The exception is a group that has lost values, as after a restore. A subscriber that tracks its values then gets those
 //! that the group has, although they are older.
 
-use super::{STEP_ENTRIES, Subscription, is_wanted};
+use super::{STEP_MAX, Subscription, is_wanted};
 use crate::messages::{
     rumor_log::{Entry, Stored, with_version},
     values::to_rumor,
@@ -100,7 +100,7 @@ impl Subscription {
 
         let Some(mut tracking) = self.tracking.take() else { return };
         self.event.kept_values = tracking.take_nameless(log);
-        for _ in 0..STEP_ENTRIES {
+        for _ in 0..STEP_MAX {
             let is_done = |(topic, known): &mut (Topic, u128)| self.revert(topic, *known, log);
             if tracking.unconfirmed.pop_if(is_done).is_none() {
                 break;
@@ -116,7 +116,7 @@ impl Subscription {
         if has_got_newer || current.is_some_and(|it| it.version.to_number() >= known) {
             return true;
         }
-        if !self.make_room(current.map_or(0, |it| it.bytes())) {
+        if !self.make_room(1, current.map_or(0, |it| it.bytes())) {
             return false;
         }
 
@@ -145,12 +145,12 @@ impl Subscription {
         let Some(last) = self.last_change else { return };
         let mut changes = log.values.changes_after(last);
 
-        for (number, value) in changes.by_ref().take(STEP_ENTRIES) {
+        for (number, value) in changes.by_ref().take(STEP_MAX) {
             let is_news = is_wanted(self.topics.as_ref(), &value.topic)
                 && self.is_news(&value.topic, value.version, value.payload.is_none());
 
             if is_news {
-                if !self.make_room(value.bytes()) {
+                if !self.make_room(1, value.bytes()) {
                     return;
                 }
                 self.event.rumors.push(to_rumor(value));

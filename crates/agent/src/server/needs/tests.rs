@@ -13,7 +13,7 @@ const COLUMNS: [&str; 8] = [
     "Values Listen Subscribe",
     "Locks Holders Members Deliveries",
     "Jobs",
-    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock ReportLeftover ReportProgress ReportStopping",
+    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock ReportLeftover ReportProgress ReportStopping Deadline",
 ];
 
 /// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.
@@ -102,7 +102,9 @@ fn each_call_meets_each_state() {
 
             for (calls, expected) in COLUMNS.iter().zip(expected) {
                 for call in calls.split(' ') {
-                    let need = super::of(call).unwrap();
+                    // The table has the reactions to a change without a lock.
+                    let need =
+                        if call == "Retain" { Need::Retain } else { super::of(call).unwrap() };
                     let found = match check(need).map(|doubt| need.reaction(doubt)) {
                         None => "-",
                         Some(Reaction::Wait) => "wait",
@@ -118,6 +120,19 @@ fn each_call_meets_each_state() {
                 "{reason:?}: {row}"
             );
         }
+    }
+}
+
+#[test]
+fn lock_exempts_a_change_only_from_the_hand_over() {
+    for (enter, row) in REASONS.into_iter().flat_map(|reason| rows(Some(reason))) {
+        let mut agent = Agent::joined(false, false);
+        enter(&mut agent);
+        agent.pass(0);
+
+        let under_lock = agent.readiness.check(super::of("Retain").unwrap(), &agent.facts);
+        agent.readiness.on_hand_over(false);
+        assert_eq!(under_lock, agent.readiness.check(Need::Retain, &agent.facts), "{row}");
     }
 }
 

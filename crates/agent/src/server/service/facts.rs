@@ -1,7 +1,7 @@
 //! Collects the facts that the checks of `health` start from.
 
 use super::Service;
-use crate::health::{Facts, Inspector, causes::explain_job, subscribers};
+use crate::health::{Facts, Inspector, causes::explain_job, last_voters, subscribers};
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
@@ -33,7 +33,7 @@ impl Service {
             facts.jobs =
                 answer.map(|it| it.into_inner().jobs).map_err(|error| error.message().into());
         } else {
-            self.add_last_members(&mut facts.list.members, &facts.examined.last_members).await;
+            self.add_last_voters(&mut facts.list.members, &last_voters(&facts.examined)).await;
         }
         if status.quorum && !versions::is_before_0_1_3(status) {
             let unrenewed = self.unrenewed_locks().await;
@@ -95,9 +95,9 @@ impl Service {
         }
     }
 
-    /// An agent outside of its group may not list the last members, but the checks have to probe them.
-    async fn add_last_members(&self, list: &mut Vec<v1::Member>, last_members: &[String]) {
-        for (name, address) in self.calls.status.roster.locate(last_members).await {
+    /// An agent outside of its group may not list the last members and their witness, but the checks have to probe them.
+    async fn add_last_voters(&self, list: &mut Vec<v1::Member>, voters: &[String]) {
+        for (name, address) in self.calls.status.roster.locate(voters).await {
             if list.iter().all(|node| node.name != name) {
                 let state = v1::member::State::Down.into();
                 list.push(v1::Member { name, address, state, ..<_>::default() });

@@ -10,7 +10,7 @@ use roundelay_client::{
     },
     streams::{self, Notice},
 };
-use roundelay_program::output::{Report, Rumor, text_and_base64};
+use roundelay_program::output::{Lines, Report, Rumor, text_and_base64};
 
 pub(super) const NEW_GROUP: &str = "a new group has replaced the old one, whose last messages may be missing; positions start at 1 again";
 
@@ -93,20 +93,7 @@ impl Item {
 
     pub(super) fn into_report(self, shows_topic: bool) -> Report {
         match self {
-            Self::Rumor(rumor) => {
-                let (text, base64) = text_and_base64(&rumor.payload);
-                Report::Rumor(Rumor {
-                    origin: rumor.origin,
-                    sequence: rumor.sequence,
-                    hops: rumor.hops,
-                    topic: shows_topic.then_some(rumor.topic),
-                    text,
-                    base64,
-                    time_ms: (rumor.time_ms > 0).then_some(rumor.time_ms),
-                    retained: !rumor.version.is_empty(),
-                    removed: rumor.removed,
-                })
-            }
+            Self::Rumor(rumor) => Report::Rumor(rumor_report(rumor, shows_topic)),
             Self::Message(message) => Kind::Message(message).into(),
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
             Self::Notice(Notice::Gap(gap)) => gap.into(),
@@ -115,5 +102,35 @@ impl Item {
                 Report::Error { message }
             }
         }
+    }
+}
+
+/// Adds a line for each message of a block. They all use one report, so that no line needs an allocation.
+pub(super) fn add_block(lines: &mut Lines, block: &v1::Rumor, shows_topic: bool) {
+    let shared = v1::Rumor { payload: Bytes::new(), ..block.clone() };
+    let mut report = Report::Rumor(rumor_report(shared, shows_topic));
+
+    for (sequence, payload) in block.lines() {
+        if let Report::Rumor(rumor) = &mut report {
+            rumor.sequence = sequence;
+            rumor.set_payload(payload);
+        }
+        lines.add(&report);
+    }
+}
+
+fn rumor_report(rumor: v1::Rumor, shows_topic: bool) -> Rumor {
+    let (text, base64) = text_and_base64(&rumor.payload);
+    Rumor {
+        origin: rumor.origin,
+        sequence: rumor.sequence,
+        hops: rumor.hops,
+        topic: shows_topic.then_some(rumor.topic),
+        text,
+        base64,
+        time_ms: (rumor.time_ms > 0).then_some(rumor.time_ms),
+        retained: !rumor.version.is_empty(),
+        removed: rumor.removed,
+        may_be_old: rumor.may_be_old,
     }
 }

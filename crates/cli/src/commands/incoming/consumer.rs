@@ -1,22 +1,20 @@
 //! Prints, saves or handles the items of a source. The saved position covers only finished items.
 
+mod print;
+
 use super::{
     batch::{Batch, Item, NEW_GROUP},
-    files,
     handler::{Handler, Outcome},
     replacements::{Replacement, Replacements},
 };
-use crate::{args::receive::Receive, report::Answer};
+use crate::args::receive::Receive;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay_client::{
     api::v1,
     streams::{Notice, Place, Position, Update},
 };
 use roundelay_program::{Shutdown, output::Output};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    iter,
-};
+use std::collections::{BTreeMap, VecDeque};
 use tokio::sync::mpsc;
 
 pub(super) struct Consumer<'a> {
@@ -34,39 +32,6 @@ pub(super) struct Consumer<'a> {
 }
 
 impl Consumer<'_> {
-    /// Writes the messages to stdout or to files.
-    pub(super) async fn print(&mut self) -> anyhow::Result<()> {
-        while let Some(Batch { mut items, position }) = self.next().await {
-            let wanted = items.iter().take_while(|item| self.admit(item)).count();
-            let rest = items.split_off(wanted);
-
-            // The reader may get a value even if this process dies before the end of the batch.
-            for item in &items {
-                self.note(item, Place::begin);
-            }
-            self.place.as_mut().map(Place::save_values).transpose()?;
-            for item in &items {
-                self.note(item, Place::finish);
-            }
-
-            // Staging is slow and comes first, so that a crash before the commit is unlikely.
-            let staged = self.stage(position.as_ref(), rest.iter())?;
-            self.write(items).await?;
-            if self.place.is_some() && !self.output.is_written().await {
-                let reason =
-                    "the names of the saved files cannot be printed; the next start repeats them";
-                anyhow::ensure!(self.receive.save.is_none(), reason);
-                break;
-            }
-            if staged.is_some() {
-                // This fails for pipes and terminals, which have nothing to make durable.
-                let _ = crate::os::sync_stdout();
-            }
-            self.commit(staged)?;
-        }
-        Ok(())
-    }
-
     /// Runs the handler for each item, at most `parallel` at a time.
     pub(super) async fn handle(
         &mut self,
@@ -128,7 +93,10 @@ impl Consumer<'_> {
                             }
                         },
                         batch = self.next(), if is_open && self.left > 0 && has_room && waiting.is_empty() => match batch {
-                            Some(batch) => (waiting, position) = (batch.items.into(), batch.position),
+                            Some(mut batch) => {
+                                batch.unpack();
+                                (waiting, position) = (batch.items.into(), batch.position);
+                            }
                             None => is_open = false,
                         },
                         else => match self.last_value(&replaced) {
@@ -238,40 +206,6 @@ impl Consumer<'_> {
             }
             notice => self.output.report_aside(Item::Notice(notice).into_report(false)).await,
         }
-    }
-
-    async fn write(&mut self, items: Vec<Item>) -> anyhow::Result<()> {
-        let mut items = items.into_iter().peekable();
-        loop {
-            self.write_messages(iter::from_fn(|| items.next_if(|it| !it.is_notice()))).await?;
-            let Some(Item::Notice(notice)) = items.next() else { return Ok(()) };
-            self.tell(notice).await;
-        }
-    }
-
-    async fn write_messages(&self, items: impl Iterator<Item = Item>) -> anyhow::Result<()> {
-        let Self { receive: Receive { raw, save, .. }, output, .. } = self;
-        let shows_topic = self.shows_topic || !output.is_human();
-        if !raw && save.is_none() {
-            output.report_all(items.map(|item| item.into_report(shows_topic))).await;
-            return Ok(());
-        }
-        for item in items {
-            match (item.payload(), save) {
-                (None, _) => output.report_aside(item.into_report(shows_topic)).await,
-                (Some(payload), None) => output.bytes(payload.clone()).await,
-                (Some(payload), Some(dir)) => {
-                    let path = files::save(dir, &item.id().unwrap_or_default(), payload)?;
-                    let path = path.display().to_string();
-                    let origin = item.origin().to_owned();
-                    let bytes = payload.len();
-                    let topic =
-                        if let Item::Rumor(rumor) = item { Some(rumor.topic) } else { None };
-                    output.report(Answer::Saved { path, bytes, origin, topic }).await;
-                }
-            }
-        }
-        Ok(())
     }
 }
 

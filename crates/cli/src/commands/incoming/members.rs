@@ -23,7 +23,7 @@ pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow
             if let Some(members) = member_list(link).await? {
                 let items: Vec<_> = changes(&mut known, members).map(Item::Member).collect();
                 if !items.is_empty() {
-                    batches.send(Batch { items, position: None }).await?;
+                    batches.send(Batch { items, blocks: Vec::new(), position: None }).await?;
                 }
             }
             sleep(POLL).await;

@@ -46,6 +46,10 @@ pub(super) struct HeldLock {
     pub(super) holder: Holder,
     shared: Arc<SharedConnection>,
     pub(super) time_limit: TimeLimit,
+    /// Tells the command of a job which run it is.
+    pub(super) job_variables: Vec<(&'static str, String)>,
+    /// Set if the command has ended under the lock, and has left processes that keep the lock.
+    pub(super) early_exit: Option<ExitStatus>,
     leftover: Leftover,
     name: String,
     /// Whether to release the lock when the command exits, even if its descendants still run.
@@ -56,7 +60,12 @@ pub(super) struct HeldLock {
 }
 
 impl HeldLock {
-    pub(super) fn new(mut holder: Holder, args: &Lock, reporter: Reporter) -> io::Result<Self> {
+    pub(super) fn new(
+        mut holder: Holder,
+        job_variables: Vec<(&'static str, String)>,
+        args: &Lock,
+        reporter: Reporter,
+    ) -> io::Result<Self> {
         let shared = Arc::new(SharedConnection::new()?);
         let sharing = Arc::clone(&shared);
         holder.call.share = Box::new(move |connection| sharing.replace(connection));
@@ -65,6 +74,8 @@ impl HeldLock {
             holder,
             shared,
             time_limit: TimeLimit::start(args),
+            job_variables,
+            early_exit: None,
             leftover: Leftover::default(),
             name: args.name.to_string(),
             ends_with_command: args.close,
@@ -110,13 +121,8 @@ impl HeldLock {
             let is_stopping = stop_until.is_some_and(|until| Instant::now() < until);
             self.holder.check_deadline().await;
             self.report_resumption();
-            if ended.is_some() && term_sent.is_none() {
-                self.leftover.check(
-                    &self.name,
-                    self.holder.granted.fence,
-                    &self.holder.call.agent,
-                    self.reporter,
-                );
+            if let Some(status) = ended.filter(|_| term_sent.is_none()) {
+                self.note_leftovers(status);
             }
             let pause =
                 self.send_due_signals(child, ended.is_some() && is_stopping, &mut term_sent);
@@ -190,6 +196,16 @@ impl HeldLock {
             Some(_) => return SCAN_INTERVAL,
         };
         next.saturating_sub(boot::now()).clamp(shortest, boot::POLL)
+    }
+
+    /// Notes that the command has ended, and that only its descendants remain.
+    fn note_leftovers(&mut self, status: ExitStatus) {
+        if !self.must_stop() {
+            self.early_exit = Some(status);
+        }
+
+        let fence = self.holder.granted.fence;
+        self.leftover.check(&self.name, fence, &self.holder.call.agent, self.reporter);
     }
 
     fn report_resumption(&mut self) {

@@ -6,7 +6,7 @@ use roundelay_client::{
     connection::Agent,
     writer::{Channel, Listener, Receipt, Retention},
 };
-use roundelay_program::output::Output;
+use roundelay_program::output::{Lines, Output};
 use std::{cell::Cell, convert::Infallible};
 
 pub(super) struct Printer {
@@ -59,7 +59,12 @@ impl Listener for Printer {
             self.output.stderr_line(text).await;
         }
 
-        self.output.report_all(receipts.iter().map(|it| self.answer(it))).await;
+        let add = |lines: &mut Lines| {
+            for receipt in receipts {
+                lines.add(&self.answer(receipt));
+            }
+        };
+        self.output.report_all(add).await;
     }
 
     async fn while_waiting(&self, agent: &Agent) -> Infallible {

@@ -51,10 +51,47 @@ async fn guard_puts_the_calls_of_its_client_under_the_lock() {
     let guard = client.lock("state").await.unwrap();
     client.set("state", "1").await.unwrap();
     group.nodes[&0].signal("STOP");
-    assert!(brief.get("state").await.is_err());
+    assert!(brief.get("other").await.is_err());
 
     drop(guard);
     assert_eq!(client.get("state").await.unwrap().unwrap().payload, "1");
+}
+
+#[test]
+fn commands_under_a_lock_wait_for_an_absent_agent() {
+    let mut group = agents(1, 0);
+    group.ok(0, "set state/a 1");
+    group.remove(0).stop();
+
+    let [mut get, mut set] = ["get state/a", "set state/b 2"].map(|line| {
+        let command = Process::spawn(group.command(0, line).env("ROUNDELAY_LOCK", "state"));
+        command.wait_stderr("waiting");
+        command
+    });
+    assert_eq!(under_lock(&group, 0, "publish news 1").code, Some(3));
+
+    group.start(0, "--data-dir $NAME");
+    assert_eq!(get.finish().ok(), "1\n");
+    set.finish().ok();
+}
+
+#[test]
+fn set_that_has_escaped_its_command_ends_with_the_lock() {
+    let group = agents(2, 0);
+    let mut holder =
+        group.spawn(1, "lock state --ttl 20s -- sh -c echo $ROUNDELAY_FENCE; read line");
+    let variables = [("ROUNDELAY_LOCK", "state".into()), ("ROUNDELAY_FENCE", holder.line())];
+    let spawn = |line| Process::spawn(group.command(1, line).envs(variables.clone()));
+
+    spawn("set state early").finish().ok();
+
+    // The second of two members cannot renew a lock alone.
+    group.nodes[&0].signal("STOP");
+    spawn("set state late --timeout 2m").finish().reports(1, "the lock has expired");
+
+    group.nodes[&0].signal("CONT");
+    assert_eq!(holder.finish().code, Some(76));
+    assert_eq!(under_lock(&group, 1, "get state").ok(), "early\n");
 }
 
 #[test]

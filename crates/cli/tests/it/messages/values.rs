@@ -91,6 +91,7 @@ fn agent_without_its_group_says_that_values_may_be_old() {
 
     group.start(1, DATA).wait_for("ready");
     group.run(1, "get config").prints(0, "old").reports(0, "has not caught up");
+    group.run(1, "subscribe config --count 1 --output json").prints(0, r#""may_be_old":true"#);
     group.run(1, "get other").reports(1, "has not caught up");
     group.run(1, "subscribe other --once").reports(1, "has not caught up");
     group.run(1, "publish config older --retain --id a").reports(1, "has not caught up");

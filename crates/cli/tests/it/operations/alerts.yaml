@@ -75,6 +75,27 @@ tests:
       - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="RoundelayTooFewMembers"}', value: 1}]}
       - {expr: *firing, eval_time: 21m, exp_samples: []}
 
+  - name: a machine stays away, and then returns
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x60}
+      - {series: 'roundelay_link_up{instance="web1", peer="web3"}', values: 1x4 0x24 1x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m, exp_samples: []}
+      - {expr: *firing, eval_time: 21m, exp_samples: &unreachable [{labels: '{alertname="RoundelayMemberUnreachable"}', value: 1}]}
+      - {expr: *firing, eval_time: 31m, exp_samples: []}
+
+  - name: a machine is away most of the time until it is forgotten, and another one only now and then
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x70}
+      - {series: 'roundelay_link_up{instance="web1", peer="web2"}', values: 1x8 0 1x8 0 1x8 0 1x8 0 1x8 0 1x20}
+      - {series: 'roundelay_link_up{instance="web1", peer="web3"}', values: 0x8 1 0x8 1 0x8 1 0x8 1 0x8 1 0x4 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 39m, exp_samples: *unreachable}
+      - {expr: *firing, eval_time: 49m, exp_samples: *unreachable}
+      - {expr: *firing, eval_time: 56m, exp_samples: []}
+
   - name: only a waiter that calls no job is stuck
     interval: 1m
     input_series:

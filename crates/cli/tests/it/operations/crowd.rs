@@ -25,6 +25,8 @@ const CLIENTS_PER_PROGRAM: usize = 100;
 /// The most memory that the agent may use per waiting call, including its share of the connection,
 /// in bytes.
 const CALL_BYTES: usize = 10 << 10;
+/// The same for a call with a connection of its own.
+const CONNECTION_BYTES: usize = 28 << 10;
 /// The number of measured hand-overs.
 const TURNS: usize = 300;
 /// The number of connections that are opened concurrently.
@@ -99,19 +101,23 @@ async fn one_agent_serves_many_waiters() {
     let files = crowd + OTHER_FILES;
     assert!(allow_files(files) >= files, "this needs {files} open files");
 
-    // The load of the machine may change between the two measurements, so the best round counts.
+    // The load of the machine may change between the two measurements. It also decides how much of the agent's code is
+    // paged in meanwhile, which adds up to 400 bytes per connection. So the best round counts.
     let deadline = Instant::now() + SOON;
     loop {
-        let [alone, crowded] = hand_over_alone_and_crowded(crowd).await;
-        if crowded < 5 * alone {
+        let ([alone, crowded], each) = hand_over_alone_and_crowded(crowd).await;
+        if crowded < 5 * alone && each <= CONNECTION_BYTES {
             break;
         }
-        assert!(Instant::now() < deadline, "{crowded:?} with many clients, {alone:?} with two");
+        assert!(
+            Instant::now() < deadline,
+            "{crowded:?} with many clients, {alone:?} with two, {each} bytes for each connection"
+        );
     }
 }
 
-/// Returns the time of a hand-over at a new agent with two clients, and with this many.
-async fn hand_over_alone_and_crowded(crowd: usize) -> [Duration; 2] {
+/// Returns the time of a hand-over at a new agent with two clients, and with this many. Also returns the bytes per connection.
+async fn hand_over_alone_and_crowded(crowd: usize) -> ([Duration; 2], usize) {
     let (group, port) = agent();
     let mut locks = [VecDeque::new()];
     for _ in 0..2 {
@@ -122,8 +128,7 @@ async fn hand_over_alone_and_crowded(crowd: usize) -> [Duration; 2] {
 
     let (each, crowded) = measure(&group[0], crowd, async || connect(port).await).await;
     println!("{each} bytes for each connection");
-    assert!(each <= 28 << 10, "{each} bytes for each connection");
-    [alone, crowded]
+    ([alone, crowded], each)
 }
 
 /// As in a program that embeds a client: all of its calls share a connection.

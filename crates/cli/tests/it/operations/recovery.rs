@@ -129,3 +129,14 @@ fn loss_of_all_disks_needs_a_new_group() {
     let advice = wait_advice(&group, 3, "run without their data: web1, web2, web3");
     assert!(advice.contains("create a new group") && !advice.contains("force"), "{advice}");
 }
+
+#[test]
+fn doctor_warns_of_old_data_beside_an_empty_member() {
+    let mut group = Group::listed(2, "--data-dir $NAME");
+    group.remove(0).stop();
+    lose_disks(&mut group, &[1]);
+    start(&mut group, 0..2);
+
+    let advice = wait_advice(&group, 0, "data is lost: roundelay force --dead web2");
+    assert!(advice.contains("have older data"), "{advice}");
+}

@@ -104,7 +104,7 @@ fn fleet_with_one_member_is_reported() {
     let mut group = Group::new(3);
     group.join(0, "--data-dir $NAME");
     add(&mut group, 1, "--observer");
-    assert_contains(&group.wait_ok(0, "doctor"), "the loss of one member can stop it");
+    assert_contains(&group.wait_ok(0, "doctor"), "the loss of its only member stops it");
 
     add(&mut group, 2, "--observer");
     group.wait_output(0, "doctor", "a group of 3 agents depends on 1 member, and should have 3");
@@ -132,7 +132,7 @@ fn every_agent_explains_a_lost_majority() {
         group.wait_output(
             index,
             "doctor",
-            "Start web1, web2, web3. Only if they are all switched off",
+            "Start 2 of web1, web2, web3. Only if they are all switched off",
         );
         group.run(index, "members").prints(0, "no majority without web1, web2, web3");
         group.wait_report(index, "force --dead web2,web3", 1, "no running agent has the data");

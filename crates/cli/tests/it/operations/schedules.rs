@@ -196,6 +196,33 @@ fn success_by_hand_stands_for_the_run_that_was_due() {
 }
 
 #[test]
+fn run_by_hand_is_told_the_time_that_it_stands_for() {
+    const PRINT: &str = "-- sh -c echo $ROUNDELAY_SCHEDULED $ROUNDELAY_ATTEMPT";
+    const MIDNIGHT: &str = "-02-29T00:00:00+09:00";
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+
+    let job = "lock report --schedule '0 0 29 2 *' --timezone Asia/Tokyo";
+    let fail = |index, line: &str, told: &str| {
+        group.run(index, &format!("{line} {PRINT}; false")).prints(1, told);
+    };
+    fail(0, job, &format!("{MIDNIGHT} 1"));
+
+    let second = format!("{MIDNIGHT} 2");
+    fail(0, "lock report --now", &second);
+    fail(1, "lock report --now", &second);
+    fail(1, &format!("{job} --now"), &second);
+    fail(1, "lock report --now --timezone UTC", "-02-28T15:00:00+00:00 2");
+    fail(1, "lock report --now --schedule @yearly --timezone UTC", "-01-01T00:00:00+00:00 1");
+
+    // After a success, a further run stands for none.
+    let by_hand = format!("lock report --now {PRINT}");
+    group.run(1, &by_hand).prints(0, &second);
+    assert!(!group.ok(1, &by_hand).contains(MIDNIGHT));
+    fail(1, &format!("{job} --now"), &format!("{MIDNIGHT} 1"));
+}
+
+#[test]
 fn repeating_caller_keeps_its_time_zone() {
     /// The last line of such a file has the rules of the zone.
     const ZONES: [&str; 2] = ["AAA-1", "BBB-2"];

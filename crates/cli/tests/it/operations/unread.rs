@@ -28,7 +28,7 @@ const STILL: Duration = ms(500);
 fn framed(position: u64) -> Bytes {
     let message = v1::Message { position, sender: "web1".into(), ..<_>::default() };
     let kind = Some(v1::delivery::Kind::Message(message));
-    let delivery = v1::Delivery { kind }.encode_to_vec();
+    let delivery = v1::Delivery { kind, ..<_>::default() }.encode_to_vec();
     let length = u32::try_from(delivery.len()).unwrap().to_be_bytes();
     [&[0], &length[..], &delivery].concat().into()
 }

@@ -80,13 +80,14 @@ impl Reader {
 
     /// Waits for a batch. Returns false after the last one.
     async fn receive(&mut self) -> anyhow::Result<bool> {
-        let Some(Batch { items, position }) = self.batches.recv().await else {
+        let Some(mut batch) = self.batches.recv().await else {
             self.source.join_next().await.transpose()?.transpose()?;
             return Ok(false);
         };
 
-        self.waiting.extend(items);
-        self.position = position;
+        batch.unpack();
+        self.waiting.extend(batch.items);
+        self.position = batch.position;
         Ok(true)
     }
 

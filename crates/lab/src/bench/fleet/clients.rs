@@ -250,7 +250,7 @@ impl Clients {
 
     /// Continues at a position, as `roundelay deliveries --name` does.
     async fn read(&self, mut calls: Client, reader: usize, next: &mut u64) -> anyhow::Result<()> {
-        let request = v1::DeliveriesRequest { from: *next };
+        let request = v1::DeliveriesRequest { from: *next, blocks: false };
         let mut deliveries = calls.deliveries(request).await?.into_inner();
 
         while let Some(delivery) = deliveries.message().await? {

@@ -188,7 +188,9 @@ async fn call_job(clients: &[Client]) -> anyhow::Result<Duration> {
 
 /// Sends the first ordered messages of the group, and reads them at all agents.
 async fn read_messages(clients: &[Client]) -> anyhow::Result<Duration> {
-    let open = async |mut calls: Client| calls.deliveries(v1::DeliveriesRequest { from: 1 }).await;
+    let open = async |mut calls: Client| {
+        calls.deliveries(v1::DeliveriesRequest { from: 1, blocks: false }).await
+    };
     let readers = try_join_all(clients.iter().cloned().map(open)).await?;
 
     let started = Instant::now();

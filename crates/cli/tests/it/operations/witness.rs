@@ -1,0 +1,80 @@
+//! Any two of three machines continue, and `doctor` says which ones to start.
+
+use crate::{
+    harness::{Group, PROGRAM, assert_contains},
+    released::programs,
+};
+
+const FLAGS: &str = "--data-dir $NAME --durable";
+
+/// Starts three agents and stops web3, which becomes the witness.
+fn pair_with_witness() -> Group {
+    let mut group = Group::listed(3, FLAGS);
+    group.ok(0, "send first");
+    group.remove(2).stop();
+    group.wait_output(1, "members", "web3 has left, witness");
+    group
+}
+
+#[test]
+fn either_member_may_fail_during_a_reboot() {
+    for (failed, survivor) in [(0, 1), (1, 0)] {
+        let mut group = pair_with_witness();
+        let tolerance = "the loss of either member stops it while its witness web3 is away";
+        assert_contains(&group.wait_ok(survivor, "doctor"), tolerance);
+        assert_eq!(group.json(survivor, "members")["members"][2]["witness"], true);
+
+        group.kill(&[failed]);
+        let name = Group::name(failed);
+        group.wait_output(survivor, "doctor", &format!("Start {name} or web3. Only if"));
+        group.run(survivor, "members").prints(0, &format!("no majority without {name}, web3"));
+
+        group.start_listed(2, FLAGS);
+        group.wait_ok(survivor, "lock nightly -- true");
+        group.wait_output(2, "deliveries --from 1 --once", "first");
+        group.wait_output(survivor, "doctor", &format!("WRONG  {name}: gone"));
+    }
+}
+
+#[test]
+fn force_accepts_the_witness_but_does_not_need_it() {
+    for dead in ["web1", "web1,web3"] {
+        let mut group = pair_with_witness();
+        group.kill(&[0]);
+        group[1].find_quorum("lost");
+
+        group.wait_ok(1, &format!("force --dead {dead}"));
+        group.ok(1, "lock nightly -- true");
+        group.wait_output(1, "doctor", "the loss of its only member stops it");
+    }
+}
+
+#[test]
+fn doctor_names_the_member_that_decides_a_tie() {
+    let mut group = Group::joined(2, "");
+    group.wait_output(1, "doctor", "web1 decides a tie, so it survives only the loss of the other");
+
+    group.kill(&[0]);
+    group.wait_output(1, "doctor", "Start web1, which decides a tie. Only if");
+}
+
+/// An earlier version would apply the tie rule, and could split the group.
+#[test]
+fn member_beside_a_witness_is_downgraded_only_after_an_orderly_stop() {
+    for released in programs() {
+        let mut group = pair_with_witness();
+        group.kill(&[0]);
+        group.program = released.clone().into();
+        group.start_listed(0, FLAGS).finish().reports(2, "cannot read its format");
+
+        group.program = PROGRAM.into();
+        group.start_listed(0, FLAGS);
+        group.wait_ok(0, "send second");
+
+        group.remove(0).stop();
+        group.program = released.into();
+        group.start_listed(0, FLAGS);
+        group.wait_ok(0, "send third");
+        assert_contains(&group.ok(0, "deliveries --from 1 --once"), "first");
+    }
+}
