@@ -83,7 +83,7 @@ impl Fleet {
         let key = Credentials::new_group_key().unwrap();
         file::replace(&world.root().join("group.key"), key.as_bytes()).unwrap();
 
-        let judge = Rc::default();
+        let judge = Rc::new(Judge::new(setup.has_witnesses()));
         let mut fleet = Self { setup, judge, world, hosts: Vec::new(), leaves: Vec::new(), dice };
         for index in 0..setup.machines + setup.observers {
             fleet.add_machine(index >= setup.machines);
@@ -117,6 +117,9 @@ impl Fleet {
     /// Gives one machine other storage than the rest. The checks of a [`Trial`](crate::trial::Trial) do not allow for that.
     pub(crate) fn set_storage(&mut self, at: usize, storage: Storage) {
         self.hosts[at].storage = storage;
+        if storage == Storage::Memory {
+            self.judge.expect_tie_rule();
+        }
     }
 
     pub(crate) fn name(&self, at: usize) -> &str {
@@ -243,6 +246,19 @@ impl Fleet {
         self.impair(one, "broken link", Impairment::CutOff);
         self.impair(other, "broken link", Impairment::FarEnd);
         self.cut(one, other);
+    }
+
+    /// Breaks the next link of a machine that loses one peer after the other.
+    pub(crate) fn fade_link(&mut self, at: usize, peer: usize) {
+        self.impair(at, "fading link", Impairment::Fading);
+        trace::note(format!("{} no longer reaches {}", self.name(at), self.name(peer)));
+        self.cut(at, peer);
+    }
+
+    pub(crate) fn lose_packets(&mut self, at: usize, percent: usize) {
+        self.impair(at, "packet loss", Impairment::PacketLoss);
+        trace::note(format!("{} loses {percent} % of its packets", self.name(at)));
+        self.world.network().lose_packets(self.hosts[at].machine.ip, percent);
     }
 
     /// Replaces a file in the data directory of a machine.

@@ -8,6 +8,8 @@ mod fact;
 mod machines;
 mod members;
 pub(crate) mod testing;
+mod trio;
+mod witness;
 
 pub(crate) use excuse::Excuse;
 pub(crate) use fact::{Fact, Impairment};
@@ -15,12 +17,14 @@ pub(crate) use fact::{Fact, Impairment};
 use crate::trace;
 use members::Members;
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, RefCell, RefMut},
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
     ops::Range,
     time::Duration,
 };
+
+type Names = BTreeSet<String>;
 
 /// Stands for the machine in a fact about the whole group.
 const GROUP: &str = "group";
@@ -53,14 +57,30 @@ pub(crate) struct Judge {
 }
 
 impl Judge {
+    pub(crate) fn new(has_witnesses: bool) -> Self {
+        let judge = Self::default();
+        judge.members().set_witnesses(has_witnesses);
+        judge
+    }
+
+    /// Notes a machine that can be a member, but neither a witness nor a member beside one.
+    pub(crate) fn expect_tie_rule(&self) {
+        self.members().set_witnesses(false);
+    }
+
     pub(crate) fn record(&self, machine: &str, fact: Fact) {
-        self.members.borrow_mut().on_fact(machine, fact);
+        self.members().on_fact(machine, fact);
         self.add(machine, fact);
         self.note_consequences();
     }
 
     pub(crate) fn record_view(&self, machine: &str, view: u64, names: &[&str]) {
-        if let Some(removed) = self.members.borrow_mut().on_view(machine, view, names) {
+        // A new group counts its views from the start, so the judge misses some.
+        if !self.has(Fact::Forgotten) && self.members().is_alone_by_failure(view, names) {
+            self.fail(format!("{} continues alone after a failure", names[0]));
+        }
+
+        if let Some(removed) = self.members().on_view(machine, view, names) {
             self.add(GROUP, Fact::NewView);
             for machine in removed {
                 self.add(&machine, Fact::Removed);
@@ -70,18 +90,18 @@ impl Judge {
     }
 
     pub(crate) fn record_cut(&self, one: &str, other: &str) {
-        self.members.borrow_mut().machines.on_cut(one, other);
+        self.members().machines.on_cut(one, other);
         self.note_consequences();
     }
 
     pub(crate) fn record_heal(&self) {
-        self.members.borrow_mut().machines.on_heal();
+        self.members().machines.on_heal();
         self.add(GROUP, Fact::Healed);
         self.note_consequences();
     }
 
     pub(crate) fn begin_round(&self) {
-        self.members.borrow_mut().begin_round();
+        self.members().begin_round();
         self.round_began.set(trace::now());
         self.note_consequences();
     }
@@ -117,11 +137,25 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    pub(crate) fn newest_view(&self) -> u64 {
+        self.members.borrow().view
+    }
+
+    /// Returns the machines that have had an impairment at any time since this one.
+    pub(crate) fn impaired_since(&self, time: Duration, impairment: Impairment) -> Names {
+        let entries = self.entries.borrow();
+        let unrepaired =
+            entries.iter().rev().take_while(|it| it.fact != Fact::Healed || it.time >= time);
+        let hits = unrepaired.filter(|it| it.fact == Fact::Impaired(impairment));
+        hits.map(|it| it.machine.clone()).collect()
+    }
+
     /// Whether an agent has run since this time, and has been in reach during the whole round.
     pub(crate) fn has_connected_agent(&self, since: Duration) -> bool {
-        use Impairment::{CutOff, FarEnd, Frozen};
+        use Impairment::{CutOff, Fading, FarEnd, Frozen, PacketLoss};
 
-        let unreachable = self.machines(&[CutOff, FarEnd, Frozen].map(Fact::Impaired));
+        let unreachable =
+            self.machines(&[CutOff, FarEnd, Fading, PacketLoss, Frozen].map(Fact::Impaired));
         !self.members.borrow().machines.running_since(since).is_subset(&unreachable)
     }
 
@@ -141,31 +175,43 @@ impl Judge {
 
     /// Returns the machines on which the group has to work now, whatever has hit the others.
     pub(crate) fn with_majority(&self) -> BTreeSet<String> {
-        if self.has(Fact::Forgotten) {
-            BTreeSet::new()
-        } else {
-            self.members.borrow().with_majority()
-        }
+        if self.has(Fact::Forgotten) { BTreeSet::new() } else { self.members().with_majority() }
     }
 
     /// Returns the excuse of a machine that waits, although [`Self::with_majority`] has named it.
     pub(crate) fn excuse_standstill(&self, machine: &str, is_durable: bool) -> Option<Excuse> {
-        let members = self.members.borrow();
-        members.excuse_left_behind(machine).or(members.excuse_standstill(is_durable))
+        let excuse = self.members().excuse_standstill(Some(machine), is_durable);
+        excuse.or(self.is_added_during_partition(machine).then_some(Excuse::AddedDuringPartition))
+    }
+
+    /// Whether a machine that is no member has had its first start during a partition that still lasts.
+    fn is_added_during_partition(&self, machine: &str) -> bool {
+        let entries = self.entries.borrow();
+        let first_start =
+            entries.iter().find(|it| it.machine == machine && it.fact == Fact::Started);
+        let Some(start) = first_start.filter(|_| !self.is_member(machine)) else { return false };
+
+        let mut unrepaired = entries.iter().rev().take_while(|it| it.fact != Fact::Healed);
+        unrepaired.any(|it| it.fact == Fact::Impaired(Impairment::CutOff) && it.time < start.time)
+    }
+
+    /// Whether exactly two of three members with data directories have to work now.
+    pub(crate) fn has_only_two_of_three(&self) -> bool {
+        self.members().has_only_two_of_three()
     }
 
     /// Returns the excuse of a repaired group that waits for `force`.
     pub(crate) fn excuse_force(&self, is_durable: bool) -> Option<Excuse> {
-        let members = self.members.borrow();
+        let members = self.members();
         match members.excuse_lost_data() {
             Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
-            excuse => excuse.or(members.excuse_standstill(is_durable)),
+            excuse => excuse.or(members.excuse_standstill(None, is_durable)),
         }
     }
 
     /// Returns the members that have lost their data, if the others cannot be sure to outvote them.
     pub(crate) fn missed_members(&self) -> BTreeSet<String> {
-        if self.has(Fact::HalfAway) { self.members.borrow().blank() } else { BTreeSet::new() }
+        if self.has(Fact::HalfAway) { self.members().blank() } else { BTreeSet::new() }
     }
 
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {
@@ -243,9 +289,16 @@ impl Judge {
         self.outcome.borrow().clone()
     }
 
+    /// Returns the members as of now.
+    fn members(&self) -> RefMut<'_, Members> {
+        let mut members = self.members.borrow_mut();
+        members.update();
+        members
+    }
+
     /// Notes what the last change means for the whole group.
     fn note_consequences(&self) {
-        let members = self.members.borrow();
+        let members = self.members();
         for fact in members.facts() {
             self.add(GROUP, fact);
         }
@@ -257,73 +310,4 @@ impl Judge {
     }
 }
 
-mod tests {
-    use super::*;
-    use crate::secs;
-
-    #[test]
-    fn one_lost_disk_of_three_excuses_nothing() {
-        let judge = Judge::of_three();
-        judge.lose_disk("n0");
-
-        assert_eq!(judge.if_disks_lost(Duration::ZERO), None);
-        assert_eq!(judge.excuse_force(false), None);
-    }
-
-    #[test]
-    fn two_lost_disks_of_three_need_force() {
-        let judge = Judge::of_three();
-        judge.lose_disk("n0");
-        judge.lose_disk("n1");
-
-        assert_eq!(judge.if_disks_lost(Duration::ZERO), Some(Excuse::DisksLost));
-        assert_eq!(judge.excuse_force(false), Some(Excuse::NeedsForce));
-    }
-
-    #[test]
-    fn force_beside_most_disks_has_its_own_excuses() {
-        for (ending, excuse) in
-            [(Fact::Crashed, Excuse::ViewOfTwo), (Fact::AskedToStop, Excuse::ViewHadShrunk)]
-        {
-            let judge = Judge::of_three();
-            judge.record("n2", ending);
-            judge.view(2, &["n0", "n1"]);
-            judge.record("n1", ending);
-            judge.view(3, &["n0"]);
-
-            judge.lose_disk("n0");
-            assert_eq!(judge.excuse_force(false), Some(excuse));
-        }
-    }
-
-    #[test]
-    fn first_of_two_members_may_leave_two_fit_machines_behind() {
-        let judge = Judge::of_three();
-        judge.view(2, &["n0", "n1"]);
-        judge.record_cut("n0", "n1");
-        judge.record_cut("n0", "n2");
-        assert_eq!(Vec::from_iter(judge.with_majority()), ["n1", "n2"]);
-
-        judge.view(3, &["n0"]);
-        let excuses = ["n0", "n1"].map(|it| judge.excuse_standstill(it, false));
-        assert_eq!(excuses, [None, Some(Excuse::ViewOfTwo)]);
-    }
-
-    #[test]
-    fn majority_is_the_larger_side_of_a_partition() {
-        let judge = Judge::of_three();
-        let began = trace::now();
-        judge.record_cut("n0", "n1");
-        assert_eq!(Vec::from_iter(judge.with_majority()), ["n2"]);
-
-        trace::advance(secs(1));
-        judge.record_cut("n0", "n2");
-        assert_eq!(Vec::from_iter(judge.with_majority()), ["n1", "n2"]);
-        assert_eq!(judge.excuse_standstill("n1", false), None);
-
-        trace::advance(secs(2));
-        judge.record_heal();
-        trace::advance(secs(4));
-        assert_eq!(["n0", "n1"].map(|it| judge.time_cut_off(it, began)), [secs(2), secs(0)]);
-    }
-}
+mod tests;

@@ -28,13 +28,16 @@ enum Fault {
     LoseDisk,
     Partition,
     BrokenLink,
+    /// One machine loses its peers one after the other.
+    Fade,
+    PacketLoss,
     SlowUplink,
     Freeze,
     SlowDisk,
     FullDisk,
 }
 
-const FAULTS: [Fault; 19] = [
+const FAULTS: [Fault; 21] = [
     Fault::TerminateAll,
     Fault::Terminate,
     Fault::Terminate,
@@ -50,6 +53,8 @@ const FAULTS: [Fault; 19] = [
     Fault::Partition,
     Fault::Partition,
     Fault::BrokenLink,
+    Fault::Fade,
+    Fault::PacketLoss,
     Fault::SlowUplink,
     Fault::Freeze,
     Fault::SlowDisk,
@@ -108,8 +113,8 @@ impl Scenario {
     fn inject(&mut self, fault: Fault) {
         let victims = match fault {
             Fault::TerminateAll => self.trial.fleet.present(),
-            // The loss of all disks leaves little to check, so it is rarer.
-            Fault::Destroy | Fault::LoseDisk => {
+            // These leave little to check if they hit all machines, so that is rarer.
+            Fault::Destroy | Fault::LoseDisk | Fault::PacketLoss => {
                 min_by_key(self.victims(), self.victims(), Vec::len)
             }
             _ => self.victims(),
@@ -151,6 +156,8 @@ impl Scenario {
                     let ends = self.dice.sample(fleet.present(), 2);
                     fleet.cut_link(ends[0], ends[1]);
                 }
+                Fault::Fade => return self.fade(at),
+                Fault::PacketLoss => fleet.lose_packets(at, self.dice.pick(&[20, 35, 60])),
                 Fault::SlowUplink => fleet.throttle(at, self.dice.pick(&[10_000, 100_000])),
                 Fault::Freeze => fleet.freeze(at),
                 Fault::SlowDisk => fleet.slow_down_disk(at, self.dice.time(&[500, 6_000])),
@@ -162,6 +169,19 @@ impl Scenario {
             let fleet = &mut self.trial.fleet;
             fleet.await_step(at, self.dice.below(STOP_STEPS.len()));
             if self.dice.one_in(3) { fleet.terminate(at) } else { fleet.kill(at) }
+        }
+    }
+
+    fn fade(&mut self, at: usize) {
+        let fleet = &mut self.trial.fleet;
+        let mut peers = fleet.present();
+        peers.retain(|peer| *peer != at);
+
+        for (count, peer) in self.dice.sample(peers.clone(), peers.len()).into_iter().enumerate() {
+            if count > 0 {
+                fleet.wait(secs(1) + self.dice.time(&[3_000, 9_000]));
+            }
+            fleet.fade_link(at, peer);
         }
     }
 

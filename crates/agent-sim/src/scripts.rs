@@ -6,16 +6,20 @@ mod holds;
 mod identity;
 mod jobs;
 mod joining;
+mod leaving;
 mod locks;
 mod messages;
 mod observers;
 mod partitions;
 mod power;
 mod slow_disks;
+mod slow_readers;
 mod stopping;
 mod storage;
 mod ttl;
+mod under_lock;
 mod values;
+mod witness;
 
 use crate::{
     dice::Dice,

@@ -52,6 +52,10 @@ impl Trial {
         machines.retain(|at| names.contains(self.fleet.name(*at)));
 
         trace::note(format!("the group has to work on {names:?}"));
+        if judge.has_only_two_of_three() {
+            judge.count("required: two of three");
+        }
+
         let probes = self.spawn_on(&machines, Workload::await_progress);
         let have_ended = |_: &Fleet| !probes.iter().any(Program::is_running);
         let excuse = |name: &str| judge.excuse_standstill(name, is_durable);

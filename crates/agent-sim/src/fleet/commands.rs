@@ -93,6 +93,15 @@ impl Fleet {
         program
     }
 
+    /// Runs `roundelay forget` on a machine.
+    pub(crate) fn forget_member(&mut self, at: usize, dead: usize) -> anyhow::Result<()> {
+        self.note(dead, "forget");
+        self.judge.record(self.name(dead), Fact::Retired);
+
+        let request = v1::ForgetRequest { member: self.name(dead).into() };
+        self.run(at, async { Ok(calls().await?.forget(request).await.map(drop)?) })
+    }
+
     /// Returns the problems and warnings of `roundelay doctor`.
     pub(crate) fn doctor(&mut self, at: usize) -> anyhow::Result<Vec<String>> {
         self.run(at, async {

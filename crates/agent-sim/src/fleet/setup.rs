@@ -77,6 +77,11 @@ impl Setup {
         self.storage != Storage::Memory
     }
 
+    /// Whether a view of two can have a witness. Agents without a key are fixed members, which keep the tie rule.
+    pub(crate) fn has_witnesses(&self) -> bool {
+        self.has_key && self.has_disks()
+    }
+
     pub(crate) fn is_durable(&self) -> bool {
         self.storage == Storage::Durable
     }
@@ -87,5 +92,15 @@ impl Setup {
             return Clock::EXACT;
         }
         Clock { percent: dice.pick(&[90, 100, 110]), ahead: dice.up_to(secs(3)) }
+    }
+}
+
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_third_of_the_seeds_has_three_members_with_data_directories() {
+        let setups = (0..900).map(|seed| Setup::draw(&mut Dice::new(seed)));
+        assert!(setups.filter(|it| it.machines == 3 && it.has_witnesses()).count() > 300);
     }
 }

@@ -11,12 +11,16 @@ pub(crate) enum Excuse {
     NeedsForce,
     /// Half of the machines have lost their data, and with it locks, values, job records or durable messages.
     DisksLost,
-    /// The view had shrunk to two members, and one of them has failed. Two of the last three could have continued.
+    /// A group without a key or without data directories had shrunk to two members, and one of them has failed.
+    /// With a witness, two of the last three would have continued.
     ViewOfTwo,
     /// Half of the view has lost its data, although most machines still have theirs: they had left the view before.
+    /// Or a larger group has removed healthy members instead of those with a bad network, and waits for the latter.
     ViewHadShrunk,
     /// A majority waits for an absent member that may have the only copy of an ordered message.
     OnlyCopyAbsent,
+    /// A machine was added during a partition, and has not found the majority.
+    AddedDuringPartition,
 
     /// A holder has lost its lock, because its agent has reached no majority for most of the time that it can wait.
     HolderCutOff,
@@ -26,7 +30,10 @@ pub(crate) enum Excuse {
     NotYetAHold,
     /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,
-    /// A holder has lost a lock that it had got while the disk of its machine was slow or full.
+    /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
+    RepeatedFailure,
+    /// A holder has lost a lock that it had got while the disk of its machine was slow or full. If its agent
+    /// stops, the disk of another machine counts, too.
     HolderOnBadDisk,
     /// A holder has lost its lock, because its agent was removed, and cannot observe without a key.
     CannotObserve,
@@ -56,9 +63,14 @@ impl Excuse {
             Self::HolderCutOff | Self::MessagesNotOnDisk => 48,
             Self::AnnouncedLoss | Self::GroupForgotten => 20,
             Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
-            Self::DisksLost | Self::ViewOfTwo | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
+            Self::DisksLost
+            | Self::RepeatedFailure
+            | Self::OnlyCopyLost
+            | Self::HolderOnBadDisk => 6,
+            Self::ViewOfTwo => 4,
             Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
             Self::ViewHadShrunk
+            | Self::AddedDuringPartition
             | Self::CannotObserve
             | Self::IdsNeedKey
             | Self::HolderForgotten

@@ -15,6 +15,8 @@ pub(crate) enum Fact {
     LostData,
     AskedToStop,
     AskedToLeave,
+    /// The operator has run `forget` for it.
+    Retired,
     /// A new view has left it out.
     Removed,
     Forced,
@@ -45,6 +47,9 @@ pub(crate) enum Impairment {
     CutOff,
     /// It is the other end of a broken link, which counts as one failure.
     FarEnd,
+    /// It has lost one more link, and loses the others seconds later.
+    Fading,
+    PacketLoss,
     Frozen,
     SlowUplink,
     SlowDisk,

@@ -1,6 +1,11 @@
 //! The true state of the agents, and of the links between their machines.
 
-use super::{Fact, Impairment};
+use super::{
+    Fact,
+    Impairment::{
+        self, CutOff, Fading, FarEnd, Frozen, FullDisk, PacketLoss, SlowDisk, SlowUplink,
+    },
+};
 use crate::trace;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +21,8 @@ pub(super) struct Machines {
     impairments: BTreeSet<(String, Impairment)>,
     /// The pairs that cannot reach each other, in both orders.
     cuts: BTreeSet<(String, String)>,
+    /// The time since which each pair has been fit and linked, in both orders.
+    together: BTreeMap<(String, String), Duration>,
 }
 
 impl Machines {
@@ -24,7 +31,7 @@ impl Machines {
             Fact::Started => {
                 self.started.insert(machine.into(), trace::now());
                 self.asked_to_stop.remove(machine);
-                self.impairments.remove(&(machine.into(), Impairment::Frozen));
+                self.impairments.remove(&(machine.into(), Frozen));
             }
             Fact::Stopped => _ = self.started.remove(machine),
             Fact::Crashed => {
@@ -44,6 +51,26 @@ impl Machines {
     pub(super) fn on_heal(&mut self) {
         self.impairments.clear();
         self.cuts.clear();
+    }
+
+    /// Notes which pairs work together after a change.
+    pub(super) fn update(&mut self) {
+        let fit = self.fit();
+        let pairs = fit.iter().flat_map(|one| fit.iter().map(move |other| (one, other)));
+
+        let with_time = |(one, other): (&String, &String)| {
+            let pair = (one.clone(), other.clone());
+            let since = self.together.get(&pair).copied().unwrap_or_else(trace::now);
+            (pair, since)
+        };
+        let linked = pairs.filter(|(one, other)| one != other && self.are_linked(one, other));
+        self.together = linked.map(with_time).collect();
+    }
+
+    /// Returns for how long two machines have been fit and linked.
+    pub(super) fn time_together(&self, one: &str, other: &str) -> Duration {
+        let since = self.together.get(&(one.into(), other.into()));
+        since.map_or(Duration::ZERO, |since| trace::now().saturating_sub(*since))
     }
 
     /// An agent that still runs after a round has refused to leave.
@@ -66,9 +93,7 @@ impl Machines {
 
     /// Returns the machines whose agents can answer a message in time. That needs no disk.
     pub(super) fn responsive(&self) -> BTreeSet<String> {
-        self.select(|machine| {
-            !self.has(machine, Impairment::Frozen) && !self.has(machine, Impairment::SlowUplink)
-        })
+        &self.running() - &self.impaired(&[Frozen, SlowUplink, PacketLoss])
     }
 
     /// Returns the machines whose agents can do all of their work, as far as the network lets them.
@@ -78,20 +103,31 @@ impl Machines {
 
     /// Returns the machines whose agents run, but have trouble with their disk or uplink.
     pub(super) fn slow(&self) -> BTreeSet<String> {
-        let troubles = [Impairment::SlowDisk, Impairment::FullDisk, Impairment::SlowUplink];
-        self.select(|machine| troubles.iter().any(|it| self.has(machine, *it)))
+        self.impaired(&[SlowDisk, FullDisk, SlowUplink, PacketLoss])
     }
 
     /// Returns the machines that are fit, and have all of their links.
     pub(super) fn healthy(&self) -> BTreeSet<String> {
-        let has_links = |machine: &str| {
-            !self.has(machine, Impairment::CutOff) && !self.has(machine, Impairment::FarEnd)
-        };
-        &self.fit() & &self.select(has_links)
+        &self.fit() - &self.impaired(&[CutOff, FarEnd, Fading])
+    }
+
+    /// Returns the machines whose agents run despite one of these impairments.
+    pub(super) fn impaired(&self, impairments: &[Impairment]) -> BTreeSet<String> {
+        self.select(|machine| impairments.iter().any(|it| self.has(machine, *it)))
     }
 
     pub(super) fn are_linked(&self, one: &str, other: &str) -> bool {
         !self.cuts.contains(&(one.into(), other.into()))
+    }
+
+    /// Whether this many of the candidates all reach each other.
+    pub(super) fn has_linked(&self, count: usize, candidates: &[&String]) -> bool {
+        let is_one_of_them = |(index, one): (usize, &&String)| {
+            let later = candidates[index + 1..].iter().copied();
+            let linked: Vec<&String> = later.filter(|other| self.are_linked(one, other)).collect();
+            self.has_linked(count - 1, &linked)
+        };
+        count == 0 || candidates.iter().enumerate().any(is_one_of_them)
     }
 
     fn has(&self, machine: &str, impairment: Impairment) -> bool {

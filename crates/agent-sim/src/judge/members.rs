@@ -1,20 +1,28 @@
 //! The members of the newest view that an agent has printed, and what has really become of them.
 
-use super::{Excuse, Fact, machines::Machines};
-use std::collections::BTreeSet;
+use super::{Excuse, Fact, Impairment, Names, machines::Machines, trio::Trio, witness::Witness};
+use crate::{secs, trace};
+use std::{collections::BTreeMap, time::Duration};
 
-type Names = BTreeSet<String>;
+/// A new member has all data after this time beside another member.
+const CATCH_UP_MAX: Duration = secs(5);
 
 #[derive(Default)]
 pub(super) struct Members {
     pub(super) machines: Machines,
-    view: u64,
+    pub(super) view: u64,
     pub(super) names: Names,
     /// The member that decides a tie.
     first: String,
     /// Whether the view has admitted a member, whose log may not have caught up.
     has_newcomer: bool,
-    /// The last view of three or more, while the view has two members, or a failure has left one of those alone.
+    /// The members that may not have caught up, each with the earliest start of its transfer.
+    behind: BTreeMap<String, Duration>,
+    /// None if the group always has the tie rule.
+    witness: Option<Witness>,
+    trio: Trio,
+    /// In a group without witnesses: the last view of three or more, while the view has two members, or a failure has
+    /// left one of those alone.
     before_two: Names,
     /// All machines that have been members in this round.
     of_round: Names,
@@ -25,8 +33,14 @@ pub(super) struct Members {
 }
 
 impl Members {
+    pub(super) fn set_witnesses(&mut self, has_witnesses: bool) {
+        self.witness = has_witnesses.then(Witness::default);
+        self.trio = Trio::default();
+    }
+
     /// Notes a view that a machine has printed, and returns the members that it has left out, if it is new.
     pub(super) fn on_view(&mut self, machine: &str, view: u64, list: &[&str]) -> Option<Names> {
+        let remaining = &self.names & &self.with_memory;
         self.admit(&Names::from([machine.to_owned()]));
         if view <= self.view {
             return None;
@@ -39,8 +53,17 @@ impl Members {
         self.admit(&(&newcomers & &self.machines.running()));
         self.has_newcomer = !newcomers.is_empty();
 
+        let joined = &names - &remaining;
+        self.behind.retain(|name, _| names.contains(name));
+        self.behind.extend(joined.iter().map(|name| (name.clone(), trace::now())));
+        self.trio.on_members(&names);
+        if let Some(witness) = &mut self.witness {
+            let staying = &self.machines.running() - self.machines.asked_to_stop();
+            witness.on_view(&self.names, &names, &(&joined & &staying));
+        }
+
         let is_left_alone = names.len() == 1 && removed.is_subset(self.machines.asked_to_stop());
-        if names.len() > 2 || is_left_alone {
+        if names.len() > 2 || is_left_alone || self.witness.is_some() {
             self.before_two.clear();
         } else if self.names.len() > 2 {
             self.before_two = self.names.clone();
@@ -55,6 +78,11 @@ impl Members {
 
     pub(super) fn on_fact(&mut self, machine: &str, fact: Fact) {
         self.machines.on_fact(machine, fact);
+        self.trio.on_fact(machine, fact);
+        if let Some(witness) = &mut self.witness {
+            witness.on_fact(machine, fact);
+        }
+
         match fact {
             Fact::Stopped | Fact::Crashed => _ = self.with_memory.remove(machine),
             Fact::LostData => _ = self.with_data.remove(machine),
@@ -65,6 +93,39 @@ impl Members {
     pub(super) fn begin_round(&mut self) {
         self.machines.begin_round();
         self.of_round = self.names.clone();
+
+        let is_trio = self.witness.is_some() && self.names.len() == 3;
+        self.trio = if is_trio { Trio::new(self.names.clone()) } else { Trio::default() };
+    }
+
+    /// Notes what the last change and the passing time have done.
+    pub(super) fn update(&mut self) {
+        self.machines.update();
+        self.trio.update(&self.machines, &self.with_data);
+
+        let members = &self.names & &self.with_memory;
+        self.behind.retain(|name, since| {
+            let is_donor = |it: &String| self.machines.time_together(name, it) >= CATCH_UP_MAX;
+            let has_donor = members.contains(name) && members.iter().any(is_donor);
+            !has_donor || trace::now() < *since + CATCH_UP_MAX
+        });
+        let outvoted = self.outvoted();
+        self.behind.extend(outvoted.into_iter().map(|name| (name, trace::now())));
+
+        if let Some(witness) = self.witness.as_mut().filter(|_| self.behind.is_empty()) {
+            witness.on_copied();
+        }
+    }
+
+    /// Whether only a failure can have caused this new view of one member, although the group has witnesses.
+    pub(super) fn is_alone_by_failure(&self, view: u64, list: &[&str]) -> bool {
+        let needs_two = self.witness.as_ref().is_some_and(|it| !it.may_leave_one(&self.names));
+        view > self.view && list.len() == 1 && needs_two
+    }
+
+    /// Whether the group has to work on two of its three machines, and the third is unfit or out of their reach.
+    pub(super) fn has_only_two_of_three(&self) -> bool {
+        self.majority(&self.trio.voters(), &self.machines.fit()).len() == 2
     }
 
     /// Returns the members that have lost their data.
@@ -81,7 +142,10 @@ impl Members {
     pub(super) fn connected(&self) -> Names {
         let mut machines = self.machines.responsive();
         let staying = &machines - self.machines.asked_to_stop();
-        let mut majority = self.majority(&self.names, &staying);
+        let mut majority = self.quorum(&staying);
+        if self.lacks_only_copy() {
+            majority = self.majority(&self.names, &staying);
+        }
         if self.continues_alone(&staying) {
             majority.insert(self.first.clone());
         }
@@ -92,24 +156,43 @@ impl Members {
 
     /// Returns the machines on which the group has to work: they are fit, and reach all members of a fit majority.
     pub(super) fn with_majority(&self) -> Names {
-        let mut machines = self.machines.fit();
-        let mut majority = self.majority(&self.names, &machines);
+        let fit = self.machines.fit();
+        let mut majority = self.quorum(&fit);
         if majority.is_empty() {
-            majority = self.majority(&self.before_two, &machines);
+            majority = self.majority(&self.before_two, &fit);
         }
 
-        let reaches_all = |one: &str| majority.iter().all(|it| self.machines.are_linked(one, it));
-        machines.retain(|one| !majority.is_empty() && reaches_all(one));
-        machines
+        // The second one does not depend on the views, so agents that install a wrong one cannot escape the check.
+        let majorities = [majority, self.majority(&self.trio.voters(), &fit)];
+        let reaches = |one: &str, majority: &Names| {
+            let needed = majority | &self.lasting(majority);
+            !majority.is_empty() && needed.iter().all(|it| self.machines.are_linked(one, it))
+        };
+        fit.into_iter().filter(|one| majorities.iter().any(|it| reaches(one, it))).collect()
     }
 
-    /// Returns the excuse of a group that waits, although [`Self::with_majority`] names machines.
-    pub(super) fn excuse_standstill(&self, is_durable: bool) -> Option<Excuse> {
+    /// Returns the excuse of a machine or a whole group that waits, although [`Self::with_majority`] has named it.
+    pub(super) fn excuse_standstill(
+        &self,
+        machine: Option<&str>,
+        is_durable: bool,
+    ) -> Option<Excuse> {
+        let required = self.with_majority();
         let majority = self.majority(&self.names, &self.machines.fit());
+
+        // The view has changed since, and the members are out of its reach.
+        let is_left_behind = machine.is_some_and(|it| !required.contains(it));
+        let lacks_first = majority.is_empty() && !self.continues_alone(&required);
+        if !self.before_two.is_empty() && (is_left_behind || lacks_first) {
+            return Some(Excuse::ViewOfTwo);
+        }
+
+        let sick = self.machines.impaired(&[Impairment::Fading, Impairment::PacketLoss]);
+        if is_left_behind && !self.names.is_disjoint(&sick) {
+            return Some(Excuse::ViewHadShrunk);
+        }
         if majority.is_empty() {
-            let is_weak =
-                !self.before_two.is_empty() && !self.continues_alone(&self.with_majority());
-            return is_weak.then_some(Excuse::ViewOfTwo);
+            return self.lacks_only_copy().then_some(Excuse::OnlyCopyAbsent);
         }
 
         // A durable log is as good as memory, once it has caught up.
@@ -119,15 +202,15 @@ impl Members {
         (may_wait && has_too_few && majority != self.names).then_some(Excuse::OnlyCopyAbsent)
     }
 
-    /// Returns the excuse of a machine that waits because the first of two members has continued out of its reach.
-    pub(super) fn excuse_left_behind(&self, machine: &str) -> Option<Excuse> {
-        let is_left_behind = !self.before_two.is_empty() && !self.with_majority().contains(machine);
-        is_left_behind.then_some(Excuse::ViewOfTwo)
-    }
-
     /// If half of the members have lost their data, returns the excuse that fits the number of lost disks.
     pub(super) fn excuse_lost_data(&self) -> Option<Excuse> {
-        if is_majority(&self.with_data, &self.names) {
+        let witnesses = self.witnesses();
+        let has_copy = |name: &String| self.with_data.contains(name) && !self.is_behind(name);
+        let has_witness = !witnesses.is_empty() && witnesses.is_subset(&self.with_data);
+
+        if is_majority(&self.with_data, &self.names)
+            || (has_witness && self.names.iter().any(has_copy))
+        {
             None
         } else if is_majority(&self.with_data, &self.before_two) {
             Some(Excuse::ViewOfTwo)
@@ -165,15 +248,93 @@ impl Members {
 
     /// Whether the first of two members works, and needs no other. It does not remove one that is only slow.
     fn continues_alone(&self, working: &Names) -> bool {
+        // Beside a witness, it needs the vote of the second one, which that gives while it stops.
+        let stopping = &self.machines.responsive() & self.machines.asked_to_stop();
+        let gives_way =
+            |it: &String| stopping.contains(it) && self.machines.are_linked(&self.first, it);
+
         self.names.len() == 2
+            && (self.witness.is_none() || self.names.iter().any(gives_way))
             && working.contains(&self.first)
             && self.with_memory.contains(&self.first)
             && self.names.is_disjoint(&self.machines.slow())
     }
 
-    /// Returns the working members of a view that each reach a working majority of it.
+    /// Returns the slow members that may keep their places beside a majority. Every other member has to reach them.
+    fn lasting(&self, majority: &Names) -> Names {
+        let machines = &self.machines;
+        let going = &machines.impaired(&[Impairment::Frozen]) | machines.asked_to_stop();
+        let partners = majority & &self.names;
+
+        let mut slow = &(&self.names & &machines.slow()) - &going;
+        slow.retain(|one| partners.iter().any(|other| machines.are_linked(one, other)));
+        slow
+    }
+
+    /// Returns the possible witnesses. None counts after an orderly stop, which may have decided a view of one unnoticed.
+    fn witnesses(&self) -> Names {
+        let witness = self.witness.as_ref().filter(|it| !it.may_leave_one(&self.names));
+        witness.map(Witness::candidates).unwrap_or_default()
+    }
+
+    /// Returns the members of a view of two that the other one may have replaced with the witness, without printing that.
+    fn outvoted(&self) -> Names {
+        let machines = &self.machines;
+        let awake =
+            &(&machines.running() - &machines.impaired(&[Impairment::Frozen])) & &self.with_data;
+        let witnesses = &self.witnesses() & &awake;
+        let has_witness = |one: &&String| witnesses.iter().any(|it| machines.are_linked(one, it));
+
+        let responsive = machines.responsive();
+        let misses = |one: &str, other: &str| {
+            one != other && !(responsive.contains(other) && machines.are_linked(one, other))
+        };
+        let proposers: Names =
+            self.names.intersection(&awake).filter(has_witness).cloned().collect();
+        self.names
+            .iter()
+            .filter(|it| proposers.iter().any(|one| misses(one, it)))
+            .cloned()
+            .collect()
+    }
+
+    /// Whether one of two members is away, and may be the only one that has caught up.
+    fn lacks_only_copy(&self) -> bool {
+        let Some(witness) = &self.witness else { return false };
+
+        let present = &(&self.names & &self.machines.fit()) & &self.with_data;
+        let is_behind = |name: &String| witness.awaits_copy() || self.is_behind(name);
+        self.names.len() == 2 && present.iter().any(is_behind)
+    }
+
+    fn is_behind(&self, name: &str) -> bool {
+        self.behind.contains_key(name)
+    }
+
+    /// Returns the working voters that can end the view: a majority of its members, or one of two and the witness.
+    fn quorum(&self, working: &Names) -> Names {
+        let majority = self.majority(&self.names, working);
+        let voters = working & &self.with_data;
+        let witnesses = self.witnesses();
+
+        // The witness has to save its vote, and then all data.
+        let can_vote = witnesses.is_subset(&(&voters & &self.machines.fit()));
+        if !majority.is_empty() || witnesses.is_empty() || !can_vote {
+            return majority;
+        }
+
+        let mut members = &self.names & &voters;
+        members.retain(|one| witnesses.iter().all(|it| self.machines.are_linked(one, it)));
+        if members.is_empty() { members } else { &members | &witnesses }
+    }
+
+    /// Returns the working members of a view that each reach a working majority of it, if some majority has all its links.
     fn majority(&self, view: &Names, working: &Names) -> Names {
         let voters = &(view & working) & &self.with_data;
+        if !self.machines.has_linked(view.len() / 2 + 1, &Vec::from_iter(&voters)) {
+            return Names::new();
+        }
+
         let reaches_majority = |one: &&String| {
             let linked = voters.iter().filter(|other| self.machines.are_linked(one, other));
             2 * linked.count() > view.len()

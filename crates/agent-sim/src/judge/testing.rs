@@ -7,7 +7,7 @@ use std::rc::Rc;
 impl Judge {
     /// Returns the judge of the members `n0`, `n1` and `n2`, which have worked for a minute.
     pub(crate) fn of_three() -> Rc<Self> {
-        let judge = Rc::new(Self::default());
+        let judge = Rc::new(Self::new(true));
         for machine in ["n0", "n1", "n2"] {
             judge.record(machine, Fact::Started);
         }

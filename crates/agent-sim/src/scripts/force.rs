@@ -43,9 +43,11 @@ fn former_member_observes_during_force() {
             fleet.kill(at);
             fleet.wait(secs(1));
         }
-        fleet.erase(6);
+
+        // The last two members need their witness, which is the machine that has left last.
+        (5..7).for_each(|at| fleet.erase(at));
     });
-    assert!(excuses.contains(&Excuse::ViewOfTwo), "{excuses:?}");
+    assert!(excuses.contains(&Excuse::ViewHadShrunk), "{excuses:?}");
 }
 
 #[test]
@@ -65,6 +67,7 @@ fn machine_returns_after_a_restart_and_force() {
         (0..2).for_each(|at| fleet.cut_power(at));
         fleet.start_all(&[0, 1]);
 
+        // The witness would make `force` needless, but it is still off.
         fleet.discard(0);
         fleet.wait(secs(10));
         let (at, request) = fleet.advised_force(1).unwrap();

@@ -1,8 +1,8 @@
 //! An agent finds its name and its address.
 
-use super::{before_start, on_fleet};
+use super::{OBSERVER, before_start, on_fleet};
 use crate::{
-    fleet::{DNS_NAME, List, Setup},
+    fleet::{DNS_NAME, Fleet, List, Setup},
     secs,
 };
 
@@ -104,4 +104,79 @@ fn own_name_on_loopback_does_not_hide_an_agent() {
             assert_eq!(fleet.doctor(1).unwrap(), [""; 0]);
         });
     }
+}
+
+/// The members keep dialing the first address of n2, so the replacement has to dial both of its connections.
+#[test]
+fn replaced_machine_is_refused_after_a_boot() {
+    // With the current list, the old machine finds its name at the address of the replacement, and advertises that.
+    for listed in ["10.0.0.3", "10.0.0.4"] {
+        on_fleet(by_dns(), |fleet| {
+            let new = fleet.add_machine(false);
+            fleet.cut_power(2);
+            replace_n2(fleet, new);
+
+            expect_refusal_of_n2(fleet, new, |fleet| {
+                fleet.set_dns(DNS_NAME, &["10.0.0.1", "10.0.0.2", listed]);
+                fleet.start(2);
+            });
+        });
+    }
+}
+
+/// The old agent has started before its replacement, but comes second.
+#[test]
+fn replaced_machine_is_refused_after_a_partition() {
+    on_fleet(by_dns(), |fleet| {
+        let new = fleet.add_machine(false);
+        fleet.cut_off(&[2]);
+        replace_n2(fleet, new);
+        expect_refusal_of_n2(fleet, new, Fleet::heal);
+
+        // The name is free as soon as its agent has stopped.
+        fleet.stop(&[new]);
+        fleet.lock(2, "x");
+    });
+}
+
+/// The observer has kept its link to the old agent, and passes on its claims to the name.
+#[test]
+fn replaced_machine_gives_up_its_name_behind_an_observer() {
+    on_fleet(Setup { observers: 1, ..by_dns() }, |fleet| {
+        let new = fleet.add_machine(false);
+        fleet.cut_off(&[2, OBSERVER]);
+        fleet.wait(secs(15));
+        replace_n2(fleet, new);
+
+        fleet.expect_failure(2);
+        expect_refusal_of_n2(fleet, new, Fleet::heal);
+        assert!(!fleet.is_running(2));
+        fleet.lock(OBSERVER, "x");
+    });
+}
+
+fn ip_of(machine: usize) -> String {
+    format!("10.0.0.{}", machine + 1)
+}
+
+fn replace_n2(fleet: &mut Fleet, new: usize) {
+    fleet.wait(secs(6));
+    fleet.set_dns(DNS_NAME, &["10.0.0.1", "10.0.0.2", &ip_of(new)]);
+    fleet.start_with(new, &["--name=n2"]);
+    fleet.lock(new, "ready");
+}
+
+fn expect_refusal_of_n2(fleet: &mut Fleet, new: usize, bring_back: impl FnOnce(&mut Fleet)) {
+    let holder = fleet.hold(new, "backup");
+    fleet.wait(secs(5));
+
+    bring_back(fleet);
+    fleet.wait(secs(30));
+
+    assert!(holder.is_running());
+    assert!(!fleet.has_printed(new, "n0 is down") && !fleet.has_printed(new, "n1 is down"));
+    let refusal = format!("the name n2 is already used by the node at {}", ip_of(new));
+    assert!(fleet.has_printed(2, &refusal));
+    assert!(!fleet.doctor(0).unwrap().concat().contains("cannot connect"));
+    fleet.lock(new, "x");
 }

@@ -86,3 +86,35 @@ fn new_group_waits_for_former_holders_only_without_disks() {
         });
     }
 }
+
+/// Each of the two is the first to answer the other, and neither has heard of the only member.
+#[test]
+fn former_members_that_meet_each_other_first_still_return() {
+    on_fleet(Setup { list: List::Dns, ..Setup::of(3) }, |fleet| {
+        fleet.stop(&[1]);
+        fleet.stop(&[2]);
+        let new = fleet.add_machine(false);
+        fleet.start_all(&[new]);
+        fleet.stop(&[0]);
+        fleet.discard(0);
+
+        fleet.start_all(&[1, 2]);
+    });
+}
+
+#[test]
+fn search_for_the_last_member_disturbs_no_link() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        for at in [1, 2, 0] {
+            fleet.stop(&[at]);
+        }
+        for at in [1, 2] {
+            fleet.start(at);
+            fleet.wait(secs(1));
+        }
+        fleet.wait(secs(30));
+        assert!(!fleet.has_printed(1, "n2 is down") && !fleet.has_printed(2, "n1 is down"));
+
+        fleet.start_all(&[0, 1, 2]);
+    });
+}

@@ -39,6 +39,20 @@ fn renewals_do_not_pile_up_on_a_slow_link() {
     });
 }
 
+#[test]
+fn frozen_observer_does_not_keep_the_lock_that_it_has_asked_for() {
+    on_fleet(observed(), |fleet| {
+        let _holder = fleet.hold(0, "file");
+        let _waiter = fleet.wait_for_lock(OBSERVER, "file");
+        fleet.wait(secs(1));
+
+        fleet.freeze(OBSERVER);
+        fleet.call(0, async |client| client.break_lock("file").await.unwrap());
+        fleet.wait(secs(1));
+        fleet.lock(1, "file");
+    });
+}
+
 /// Starts two members and an observer, whose locks stay ordinary ones.
 fn start_without_holds(fleet: &mut Fleet, lease: &str) {
     (0..3).for_each(|at| fleet.start_with(at, &[lease]));

@@ -6,8 +6,9 @@ use crate::{
     judge::{Excuse, Judge},
     secs, trace,
 };
-use roundelay_client::{Client, Value};
+use roundelay_client::{Client, Guard, Value};
 use std::{cell::RefCell, rc::Rc, time::Duration};
+use tokio::time::timeout;
 
 const TOPIC: &str = "counter";
 /// An agent takes "a few seconds" to notice that it is cut off.
@@ -32,10 +33,17 @@ impl Counter {
     }
 
     /// Writes the next value or removes the last one, and usually reads that before. The client holds the lock.
-    pub(super) async fn advance(&self, client: &Client, mut dice: Dice) -> bool {
-        let is_blind = dice.one_in(4);
-        if !is_blind && !self.read(client).await {
-            return false;
+    pub(super) async fn advance(&self, client: &Client, guard: &Guard, mut dice: Dice) -> bool {
+        // The second read is a local one.
+        for _ in 0..dice.pick(&[0, 1, 1, 2]) {
+            if !self.read(client).await || guard.check().is_err() {
+                return false;
+            }
+        }
+
+        // Like a service, some holders work for a while, and save their state early if they have to stop.
+        if dice.one_in(6) && timeout(dice.up_to(secs(4)), guard.lost()).await.is_ok() {
+            self.judge.count("change of a holder that stops");
         }
 
         let is_removal = dice.one_in(8);

@@ -12,10 +12,11 @@ use roundelay_client::{Error, Guard};
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    pin::pin,
     rc::{Rc, Weak},
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// A holder goes on for this time after the loss of its lock. The manual grants it about a sixth of the lease.
 const TIME_TO_STOP: Duration = millis(700);
@@ -86,7 +87,7 @@ impl Locks {
         let request = user.dice.pick(&[WRITER, WRITER, READER, WORKER, service]);
         let time = user.dice.time(&[100, 2_000, 30_000]);
 
-        self.run(user, request, async { sleep(time).await }).await;
+        self.run(user, request, async |guard| drop(timeout(time, guard.lost()).await)).await;
     }
 
     /// Takes the lock of the counter, and advances that if the fleet has values. Returns whether that has succeeded.
@@ -94,16 +95,18 @@ impl Locks {
         let client = user.limited();
         let dice = user.dice.fork();
 
-        let work = async { !self.setup.has_records || self.counter.advance(&client, dice).await };
+        let work = async |guard: &Guard| {
+            !self.setup.has_records || self.counter.advance(&client, guard, dice).await
+        };
         self.run(user, COUNTER, work).await == Some(true)
     }
 
-    /// Runs `work` under a lock, and stops it if the lock is lost.
+    /// Runs `work` under a lock. Returns None if the lock is refused or lost.
     async fn run<T>(
         &self,
         user: &mut User,
         request: Request,
-        work: impl Future<Output = T>,
+        work: impl AsyncFnOnce(&Guard) -> T,
     ) -> Option<T> {
         let Request { name, access, .. } = request;
         let acquired = acquire(user, request).await;
@@ -112,22 +115,35 @@ impl Locks {
         let guard = acquired.ok()?;
         let holder = self.on_grant(&user.machine, request, guard.fence(), guard.slot());
 
-        let result = tokio::select! {
-            biased;
-            error = guard.lost() => {
-                self.on_loss(&holder, &error.to_string());
-                None
-            }
-            result = work => Some(result),
-        };
-        if result.is_none() {
-            sleep(TIME_TO_STOP).await;
-        }
+        let result = self.supervise(holder, &guard, work(&guard)).await;
 
-        drop(holder);
         trace::note(format!("unlock {name}"));
         drop(guard.release().await);
         result
+    }
+
+    /// Gives the work its time to stop after a loss. At an expiry, a call goes on, as in a thread that nothing interrupts.
+    async fn supervise<T>(
+        &self,
+        holder: Rc<Holder>,
+        guard: &Guard,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut work = pin!(work);
+        let loss = tokio::select! {
+            biased;
+            error = guard.lost() => error.to_string(),
+            result = &mut work => return Some(result),
+        };
+        self.on_loss(&holder, &loss);
+
+        let (stopped, ()) = tokio::join!(timeout(TIME_TO_STOP, &mut work), sleep(TIME_TO_STOP));
+        drop(holder);
+        if stopped.is_err() && loss.ends_with("in time") {
+            self.judge.count("call that outlasts its lock");
+            work.await;
+        }
+        None
     }
 
     fn on_grant(

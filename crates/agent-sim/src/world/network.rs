@@ -32,6 +32,8 @@ pub(crate) struct Network {
     switched_on: BTreeSet<IpAddr>,
     /// The pairs of machines that cannot reach each other.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
+    /// The share of the packets from and to each machine that get lost, in percent.
+    losses: BTreeMap<IpAddr, usize>,
     latency: Duration,
     dice: Dice,
     /// All ports and all ends of connections that have ever been open. Their indexes identify them.
@@ -62,6 +64,7 @@ impl Network {
             dns_delay: None,
             switched_on: BTreeSet::new(),
             cuts: BTreeSet::new(),
+            losses: BTreeMap::new(),
             latency,
             dice,
             ports: Vec::new(),
@@ -87,8 +90,13 @@ impl Network {
         }
     }
 
+    pub(crate) fn lose_packets(&mut self, host: IpAddr, percent: usize) {
+        self.losses.insert(host, percent);
+    }
+
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
+        self.losses.clear();
         self.ends.iter_mut().for_each(|end| end.byte_time = Duration::ZERO);
     }
 
@@ -145,11 +153,23 @@ impl Network {
         busy.dedup();
 
         for id in busy {
+            // TCP repeats all that is due together, so one draw decides for all of it.
+            if self.ends[id].is_due(now) && self.draw_loss(id) {
+                self.ends[id].lose_packet();
+            }
+
             while self.ends[id].is_due(now) && self.transmit(id) {}
             if self.ends[id].is_sending() {
                 self.busy.push(id);
             }
         }
+    }
+
+    /// Returns whether the next packet of an end gets lost.
+    fn draw_loss(&mut self, id: usize) -> bool {
+        let hosts = [self.ends[id].owner.host, self.ends[id].remote_host()];
+        let mut losses = hosts.iter().filter_map(|host| self.losses.get(host));
+        hosts[0] != hosts[1] && losses.any(|percent| self.dice.below(100) < *percent)
     }
 
     /// Tries to deliver the next segment of an end. Returns false if that has to wait.

@@ -32,6 +32,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, has_key: bool) -> Option<Ex
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
         (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
+        (has_repeated_failure(judge, last_renewal), Excuse::RepeatedFailure),
     ];
     let excuse = cases.into_iter().find_map(|(applies, excuse)| applies.then_some(excuse));
     excuse.or(judge.if_disks_lost(holder.granted))
@@ -67,10 +68,12 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {
     let is_repair = |entry: &&Entry| entry.fact == Fact::Healed && entry.time <= holder.granted;
+    // A hold waits for all disks, and an ordinary lock ends with its agent.
+    let agent_stops = judge.has_hit(&holder.machine, holder.granted, &[Fact::AskedToStop]);
 
     judge.round().iter().rev().take_while(|it| !is_repair(it)).any(|entry| {
         matches!(entry.fact, Fact::Impaired(Impairment::SlowDisk | Impairment::FullDisk))
-            && entry.machine == holder.machine
+            && (entry.machine == holder.machine || agent_stops)
             && entry.time <= holder.granted + BEFORE_FAILURE
     })
 }
@@ -79,4 +82,15 @@ fn has_two_other_failures(judge: &Judge, machine: &str, since: Duration) -> bool
     let mut failures = judge.since(since);
     failures.retain(|entry| entry.fact.is_failure() && entry.machine != machine);
     failures.iter().any(|entry| entry.machine != failures[0].machine)
+}
+
+/// Whether a member has been losing packets since this time, or a fading link has been one of several failures.
+fn has_repeated_failure(judge: &Judge, since: Duration) -> bool {
+    let mut failures = judge.since(since);
+    failures.retain(|entry| entry.fact.is_failure());
+    let has_faded = failures.iter().any(|it| it.fact == Fact::Impaired(Impairment::Fading));
+
+    let was_member = |it: &str| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]);
+    let lossy = judge.impaired_since(since, Impairment::PacketLoss);
+    (has_faded && failures.len() > 1) || lossy.iter().any(|machine| was_member(machine))
 }

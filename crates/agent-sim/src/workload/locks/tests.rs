@@ -112,3 +112,18 @@ fn second_failure_has_to_hit_another_machine() {
     loss_after(&[], &crashes(["n1", "n2"]), true).expect_excuses(&[Excuse::SecondFailure]);
     loss_after(&[], &crashes(["n0", "n1"]), true).expect_violation("lost");
 }
+
+#[test]
+fn fading_machine_excuses_a_holder_only_with_its_second_link() {
+    let link = ("n1", Fact::Impaired(Impairment::Fading));
+    loss_after(&[], &[link, link], true).expect_excuses(&[Excuse::RepeatedFailure]);
+    loss_after(&[link], &[link], true).expect_violation("lost");
+}
+
+#[test]
+fn packet_loss_excuses_a_holder_only_while_it_hits_a_member() {
+    let loss = Fact::Impaired(Impairment::PacketLoss);
+    loss_after(&[("n1", loss)], &[], true).expect_excuses(&[Excuse::RepeatedFailure]);
+    loss_after(&[("n1", loss), ("n1", Fact::Healed)], &[], true).expect_violation("lost");
+    loss_after(&[("n3", loss)], &[], true).expect_violation("lost");
+}

@@ -16,6 +16,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// The first pause before a retransmission, and the default time until they end. Both are those of Linux.
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_mins(15);
+/// The first pause before Linux repeats a lost packet of the handshake.
+const HANDSHAKE_RETRY_MIN: Duration = Duration::from_secs(1);
 
 pub(super) enum Segment {
     Open,
@@ -130,8 +132,19 @@ impl End {
         segment
     }
 
-    /// Doubles the pause before the next retransmission, or gives up.
+    /// Stalls the connection, because the other machine is out of reach.
     pub(super) fn back_off(&mut self) {
+        self.retry_later(RETRY_MIN);
+    }
+
+    /// Stalls the connection, because its next packet has got lost.
+    pub(super) fn lose_packet(&mut self) {
+        let is_handshake = matches!(self.outgoing[0], (_, Segment::Open));
+        self.retry_later(if is_handshake { HANDSHAKE_RETRY_MIN } else { RETRY_MIN });
+    }
+
+    /// Doubles the pause before the next retransmission, or gives up.
+    fn retry_later(&mut self, first_pause: Duration) {
         let now = trace::now();
         let (due, _) = self.outgoing[0];
         let deadline = due + self.user_timeout.unwrap_or(TIMEOUT);
@@ -139,7 +152,7 @@ impl End {
         if now >= deadline {
             return self.fail(ErrorKind::TimedOut);
         }
-        self.retry_at = deadline.min(now + now.saturating_sub(due) + RETRY_MIN);
+        self.retry_at = deadline.min(now + now.saturating_sub(due) + first_pause);
     }
 
     pub(super) fn receive(&mut self, segment: Segment) {

@@ -1,0 +1,129 @@
+//! The answers of `leave`, its drain and its cancellation are true, in any order with signals.
+
+use super::on_fleet;
+use crate::{
+    fleet::{Fleet, Program, Setup, calls},
+    millis, secs,
+};
+use futures_util::{StreamExt as _, stream};
+use roundelay_client::api::v1;
+
+/// Starts `roundelay leave --drain 1h` on the first machine.
+fn drain(fleet: &mut Fleet) -> Program<anyhow::Result<()>> {
+    let program = fleet.spawn(0, async {
+        let request = v1::DrainRequest { limit_ms: 3_600_000 };
+        let mut changes = calls().await?.drain(request).await?.into_inner();
+        while changes.message().await?.is_some() {}
+        Ok(())
+    });
+    fleet.wait(millis(100));
+    program
+}
+
+fn cancel(fleet: &mut Fleet) -> Program<anyhow::Result<()>> {
+    fleet.spawn(0, async {
+        calls().await?.cancel_drain(v1::CancelDrainRequest {}).await?;
+        Ok(())
+    })
+}
+
+fn expect_error(fleet: &mut Fleet, program: Program<anyhow::Result<()>>, text: &str) {
+    let error = fleet.join(program).unwrap_err().to_string();
+    assert!(error.contains(text), "{error}");
+}
+
+/// Gives the first machine the only copy of a value.
+fn isolate(fleet: &mut Fleet) {
+    fleet.cut_off(&[0]);
+    fleet.call(0, async |client| client.set("motd", "new").await.unwrap());
+}
+
+#[test]
+fn leave_after_a_signal_does_not_claim_to_have_retired_the_agent() {
+    on_fleet(Setup::of(3), |fleet| {
+        let holder = fleet.hold(0, "service");
+        fleet.terminate(0);
+        fleet.wait(millis(100));
+
+        for program in [fleet.leave(0), drain(fleet)] {
+            expect_error(fleet, program, "before it could leave for good");
+        }
+        assert!(holder.is_running());
+    });
+}
+
+#[test]
+fn drain_cannot_be_cancelled_after_sigterm() {
+    on_fleet(Setup::of(3), |fleet| {
+        let _holder = fleet.hold(0, "service");
+        let draining = drain(fleet);
+        fleet.terminate(0);
+        fleet.wait(millis(100));
+
+        let cancelling = cancel(fleet);
+        expect_error(fleet, cancelling, "SIGTERM");
+
+        fleet.call(1, async |client| client.break_lock("service").await.unwrap());
+        fleet.join(draining).unwrap();
+    });
+}
+
+#[test]
+fn drain_cannot_be_cancelled_beside_a_leave() {
+    on_fleet(Setup::of(3), |fleet| {
+        (1..3).for_each(|at| fleet.slow_down_disk(at, secs(2)));
+        fleet.call(0, async |client| client.set("motd", "new").await.unwrap());
+        let programs = [fleet.leave(0), drain(fleet)];
+
+        let cancelling = cancel(fleet);
+        expect_error(fleet, cancelling, "leaving its group already");
+        for program in programs {
+            fleet.join(program).unwrap();
+        }
+    });
+}
+
+#[test]
+fn refused_drain_does_not_promise_to_stay_after_sigterm() {
+    on_fleet(Setup::of(3), |fleet| {
+        isolate(fleet);
+        let draining = drain(fleet);
+        fleet.terminate(0);
+
+        expect_error(fleet, draining, "it still stops");
+        fleet.stop(&[0]);
+    });
+}
+
+#[test]
+fn refused_drain_is_no_loss_of_a_later_stop() {
+    on_fleet(Setup::of(3), |fleet| {
+        isolate(fleet);
+        let draining = drain(fleet);
+        expect_error(fleet, draining, "this agent stays");
+        fleet.heal();
+        fleet.lock(0, "healed");
+
+        let pipe = fleet.spawn(0, last_unconfirmed_lines());
+        fleet.wait(secs(1));
+        fleet.stop(&[0]);
+        assert_eq!(fleet.join(pipe), Some(0));
+        assert!(!fleet.has_printed(0, "was cancelled"));
+    });
+}
+
+/// Publishes lines until the agent ends the call. Returns how many of them may be lost.
+async fn last_unconfirmed_lines() -> Option<u64> {
+    let lines = stream::repeat(()).then(async |()| {
+        tokio::time::sleep(millis(20)).await;
+        let payloads = vec!["line".into()];
+        v1::PublishBatch { payloads, reports_unconfirmed: true, ..<_>::default() }
+    });
+    let mut answers = calls().await.unwrap().publish_stream(lines).await.unwrap().into_inner();
+
+    let mut unconfirmed = None;
+    while let Ok(Some(answer)) = answers.message().await {
+        unconfirmed = answer.unconfirmed;
+    }
+    unconfirmed
+}

@@ -1,0 +1,77 @@
+//! A subscriber that starts together with its agent gets each message, or hears that it is missing.
+
+use super::on_fleet;
+use crate::{
+    fleet::{Fleet, Program, Setup, connect},
+    secs,
+};
+use roundelay_client::Event;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// An agent stores about 128 messages of this size.
+const MESSAGE_BYTES: usize = 1 << 20;
+const BURST: usize = 160;
+
+/// The number of messages that a subscriber has got, and its number of reports of missing ones.
+type Outcome = (usize, usize);
+
+/// Restarts an agent apart from the others, so that it is still catching up when its subscriber starts.
+fn start_with_agent(fleet: &mut Fleet, at: usize, busy: Duration) -> Program<Outcome> {
+    fleet.kill(at);
+    fleet.cut_off(&[at]);
+    fleet.start(at);
+
+    let subscriber = fleet.spawn(at, subscribe(busy));
+    fleet.wait(secs(2));
+    subscriber
+}
+
+async fn subscribe(busy: Duration) -> Outcome {
+    let mut stream = connect().await.subscribe("log").await.unwrap();
+    sleep(busy).await;
+
+    let mut messages = 0;
+    let mut reports = 0;
+    while let Ok(event) = timeout(secs(40), stream.next()).await {
+        match event.unwrap().unwrap() {
+            Event::Message(_) => messages += 1,
+            Event::Missed(_) => reports += 1,
+            _ => {}
+        }
+    }
+    (messages, reports)
+}
+
+fn publish(fleet: &mut Fleet, at: usize, count: usize) {
+    fleet.call(at, async move |client| {
+        for _ in 0..count {
+            client.publish("log", vec![0; MESSAGE_BYTES]).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn early_subscriber_that_falls_behind_hears_of_its_gap() {
+    on_fleet(Setup::of(2), |fleet| {
+        let subscriber = start_with_agent(fleet, 1, secs(60));
+        publish(fleet, 1, 20);
+        fleet.heal();
+        publish(fleet, 1, BURST - 20);
+
+        let (messages, reports) = fleet.join(subscriber);
+        assert!(messages < BURST && reports > 0, "{messages} messages, {reports} reports");
+    });
+}
+
+#[test]
+fn early_subscriber_hears_of_a_burst_that_its_agent_has_missed() {
+    on_fleet(Setup::of(3), |fleet| {
+        let subscriber = start_with_agent(fleet, 2, Duration::ZERO);
+        publish(fleet, 0, BURST);
+        fleet.heal();
+
+        let (messages, reports) = fleet.join(subscriber);
+        assert!(messages < BURST && reports > 0, "{messages} messages, {reports} reports");
+    });
+}

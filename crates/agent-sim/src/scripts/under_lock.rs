@@ -1,0 +1,285 @@
+//! A lock and its values begin and end together.
+
+use super::{OBSERVER, acquire, observed, on_fleet};
+use crate::{
+    fleet::{Fleet, Program, Setup, calls, connect},
+    millis, secs,
+};
+use roundelay_client::{Client, ErrorKind, api::v1};
+use std::{future::pending, time::Duration};
+use tokio::time::sleep;
+
+/// The name of the lock and of its topic.
+const NAME: &str = "service";
+
+async fn read(client: &Client) -> u32 {
+    let value = client.get(NAME).await.unwrap();
+    value.map_or(0, |value| str::from_utf8(&value.payload).unwrap().parse().unwrap())
+}
+
+async fn write(client: &Client, count: u32) -> Result<(), ErrorKind> {
+    client.set(NAME, count.to_string()).await.map(drop).map_err(|error| error.kind())
+}
+
+/// Adds one to the counter under its lock, and returns the sum.
+fn increment(fleet: &mut Fleet, at: usize) -> u32 {
+    fleet.call(at, async |client| {
+        let guard = client.lock(NAME).await.unwrap();
+        let count = read(&client).await + 1;
+
+        write(&client, count).await.unwrap();
+        guard.release().await.unwrap();
+        count
+    })
+}
+
+/// Starts a holder that has read the counter. Its `work` begins one second after this returns.
+fn start_holder<T: 'static>(
+    fleet: &mut Fleet,
+    at: usize,
+    work: impl AsyncFnOnce(Client) -> T + 'static,
+) -> Program<T> {
+    let (has_read, reading) = tokio::sync::oneshot::channel();
+    let holder = fleet.spawn(at, async move {
+        let client = connect().await;
+        let _guard = client.lock(NAME).await.unwrap();
+        read(&client).await;
+
+        // The lock becomes a hold meanwhile.
+        sleep(secs(2)).await;
+        has_read.send(()).unwrap();
+        sleep(secs(1)).await;
+        work(client).await
+    });
+
+    assert!(fleet.run_until(secs(30), |_| !reading.is_empty()));
+    holder
+}
+
+#[test]
+fn holder_saves_its_state_when_it_has_to_stop() {
+    let leave: fn(&mut Fleet, usize) = |fleet, at| {
+        let leave = fleet.leave(at);
+        fleet.join(leave).unwrap();
+    };
+    let break_lock: fn(&mut Fleet, usize) = |fleet, _| {
+        fleet.call(1, async |client| client.break_lock(NAME).await.unwrap());
+    };
+
+    // In the fleet of eight, an observer takes the place of the member first.
+    for (setup, at, stop) in [
+        (observed(), 0, leave),
+        (observed(), OBSERVER, leave),
+        (Setup::of(8), 0, leave),
+        (observed(), 0, break_lock),
+    ] {
+        on_fleet(setup, |fleet| {
+            let service = fleet.spawn(at, async {
+                let client = connect().await;
+                let guard = client.lock(NAME).await.unwrap();
+                guard.lost().await;
+
+                let client = client.with_timeout(secs(1));
+                write(&client, read(&client).await + 1).await
+            });
+            fleet.wait(secs(2));
+
+            stop(fleet, at);
+            assert_eq!(fleet.join(service), Ok(()));
+            assert_eq!(increment(fleet, 1), 2);
+        });
+    }
+}
+
+#[test]
+fn holder_saves_its_state_when_its_machine_shuts_down() {
+    for machines in [&[0][..], &[OBSERVER], &[0, 1, 2]] {
+        let setup = if machines.len() == 1 { observed() } else { Setup::of(3) };
+
+        on_fleet(setup, |fleet| {
+            let service = fleet.spawn(machines[0], save_after_signal(secs(2)));
+            fleet.wait(secs(2));
+            fleet.stop(machines);
+            fleet.join(service);
+
+            fleet.start_all(machines);
+            assert_eq!(increment(fleet, 1), 2);
+        });
+    }
+}
+
+/// Acts like a command under `roundelay lock` that gets SIGTERM after a while, and is slow to stop.
+async fn save_after_signal(signal_after: Duration) {
+    let mut holder = acquire(secs(4)).await;
+    sleep(signal_after).await;
+    holder.call.report_stopping();
+    sleep(secs(3)).await;
+
+    let message = v1::PublishRequest { topic: NAME.into(), payload: "1".into(), ..<_>::default() };
+    let request = v1::RetainRequest { message: Some(message), under_lock: true, ..<_>::default() };
+    calls().await.unwrap().retain(request).await.unwrap();
+    holder.release(None, pending()).await;
+}
+
+#[test]
+fn waiting_change_ends_with_its_lock() {
+    let cut_off: fn(&mut Fleet, usize) = |fleet, at| fleet.cut_off(&[at]);
+
+    for (at, fault) in [(0, cut_off), (0, Fleet::freeze), (OBSERVER, Fleet::freeze)] {
+        on_fleet(observed(), |fleet| {
+            let writer = start_holder(fleet, at, async |client| write(&client, 1).await);
+            fault(fleet, at);
+            assert_eq!([1, 2].map(|other| increment(fleet, other)), [1, 2]);
+
+            fleet.heal();
+            let written = fleet.join(writer);
+            assert_eq!((written, increment(fleet, 1)), (Err(ErrorKind::Lost), 3));
+        });
+    }
+}
+
+#[test]
+fn agent_that_freezes_during_a_change_neither_applies_nor_confirms_it_late() {
+    let mut failures = Vec::new();
+
+    for delay in (1050..1600).step_by(120) {
+        on_fleet(Setup { latency: millis(100), ..Setup::of(3) }, |fleet| {
+            let writer = start_holder(fleet, 0, async |client| write(&client, 1).await);
+            fleet.wait(millis(delay));
+            fleet.freeze(0);
+            let [first, last] = [1, 2].map(|other| increment(fleet, other));
+
+            fleet.heal();
+            let written = fleet.join(writer);
+            assert!(written.is_err() || first == 2);
+            assert_eq!(increment(fleet, 1), last + 1);
+            failures.extend(written.err());
+        });
+    }
+    assert!(
+        failures.contains(&ErrorKind::Lost) && failures.contains(&ErrorKind::UnknownOutcome),
+        "{failures:?}"
+    );
+}
+
+#[test]
+fn waiting_change_ends_with_the_release_of_a_broken_lock() {
+    on_fleet(Setup::of(3), |fleet| {
+        let written = fleet.call(0, async |client| {
+            let guard = client.lock(NAME).await.unwrap();
+            client.break_lock(NAME).await.unwrap();
+            guard.lost().await;
+
+            tokio::join!(biased; write(&client, 1), async { drop(guard) }).0
+        });
+        assert_eq!(written, Err(ErrorKind::Lost));
+    });
+}
+
+#[test]
+fn local_read_without_a_majority_may_be_old() {
+    on_fleet(Setup::of(3), |fleet| {
+        let reader = fleet.spawn(0, async {
+            let client = connect().await;
+            let _guard = client.lock(NAME).ttl(secs(60)).await.unwrap();
+            write(&client, 1).await.unwrap();
+
+            sleep(secs(15)).await;
+            client.get(NAME).await.unwrap().unwrap()
+        });
+        fleet.wait(secs(3));
+
+        fleet.cut_off(&[0]);
+        assert!(fleet.join(reader).may_be_old);
+    });
+}
+
+#[test]
+fn slow_change_succeeds_while_its_lock_is_renewed() {
+    on_fleet(Setup::of(3), |fleet| {
+        let writer = fleet.spawn(0, async {
+            let client = connect().await;
+            let _guard = client.lock(NAME).ttl(secs(2)).await.unwrap();
+            sleep(secs(3)).await;
+            write(&client, 1).await
+        });
+        fleet.wait(millis(2500));
+
+        // The exchange before the change waits until the disks have this value.
+        (1..3).for_each(|at| fleet.slow_down_disk(at, secs(3)));
+        fleet.call(0, async |client| client.set("other", "1").await.unwrap());
+        assert_eq!(fleet.join(writer), Ok(()));
+    });
+}
+
+#[test]
+fn change_of_another_task_or_after_the_end_has_no_deadline() {
+    on_fleet(Setup::of(3), |fleet| {
+        let writer = start_holder(fleet, 0, async |client| {
+            let other = tokio::spawn(client.set("other", "1").into_future());
+            sleep(secs(12)).await;
+            (write(&client, 1).await, other.await.unwrap().is_ok())
+        });
+        fleet.cut_off(&[0]);
+        fleet.wait(secs(15));
+
+        fleet.heal();
+        assert_eq!(fleet.join(writer), (Ok(()), true));
+    });
+}
+
+/// Returns whether the holder on the first machine reads the counter at once, after `before` and beside a frozen member.
+fn reads_locally<T>(
+    before: impl AsyncFnOnce(&Client) -> T + 'static,
+    meanwhile: fn(&mut Fleet),
+) -> bool {
+    let mut is_local = false;
+
+    on_fleet(Setup::of(3), |fleet| {
+        increment(fleet, 0);
+        let (frozen, freezing) = tokio::sync::oneshot::channel();
+        let reader = start_holder(fleet, 0, async |client| {
+            let _kept = before(&client).await;
+            freezing.await.unwrap();
+            client.with_timeout(secs(1)).get(NAME).await.is_ok()
+        });
+        meanwhile(fleet);
+        fleet.wait(secs(4));
+
+        fleet.freeze(2);
+        frozen.send(()).unwrap();
+        is_local = fleet.join(reader);
+    });
+    is_local
+}
+
+#[test]
+fn holder_reads_a_topic_locally_after_one_exchange() {
+    assert!(reads_locally(async |_| {}, |_| {}));
+
+    let write_under_new_lock = async |client: &Client| {
+        let guard = client.lock("other").await.unwrap();
+        write(client, 2).await.unwrap();
+        guard.release().await.unwrap();
+    };
+    assert!(reads_locally(write_under_new_lock, |_| {}));
+}
+
+#[test]
+fn grant_loss_restart_and_shared_lock_end_local_reads() {
+    assert!(!reads_locally(async |client| client.lock("other").await.unwrap(), |_| {}));
+    assert!(!reads_locally(async |client| client.break_lock(NAME).await.unwrap(), |_| {}));
+
+    let restart = |fleet: &mut Fleet| {
+        fleet.stop(&[0]);
+        fleet.start_all(&[0]);
+    };
+    assert!(!reads_locally(async |_| {}, restart));
+
+    let read_under_shared_lock = async |client: &Client| {
+        let guard = client.lock("other").shared().await.unwrap();
+        read(client).await;
+        guard
+    };
+    assert!(!reads_locally(read_under_shared_lock, |_| {}));
+}

@@ -1,0 +1,401 @@
+//! Any two of three machines continue, because the one that has left last keeps its vote.
+
+use super::{on_fleet, under_load};
+use crate::{
+    fleet::{Fleet, Program, Setup, Storage, calls, connect},
+    judge::Excuse,
+    millis, secs, trace,
+};
+use futures_util::{StreamExt as _, stream};
+use roundelay_client::{Event, api::v1};
+use tokio::{sync::oneshot, time::sleep};
+
+/// The machine that the scripts remove first.
+const WITNESS: usize = 2;
+
+fn durable() -> Setup {
+    Setup { storage: Storage::Durable, ..Setup::of(3) }
+}
+
+/// Waits for a view with exactly these members.
+fn await_members(fleet: &mut Fleet, members: &[usize]) {
+    let is_reached = |fleet: &Fleet| {
+        (0..3).all(|at| fleet.judge.is_member(fleet.name(at)) == members.contains(&at))
+    };
+    assert!(fleet.run_until(secs(30), is_reached), "no view of {members:?}");
+}
+
+fn lose_witness(fleet: &mut Fleet, fault: fn(&mut Fleet, usize)) {
+    fault(fleet, WITNESS);
+    await_members(fleet, &[0, 1]);
+    fleet.wait(secs(1));
+}
+
+/// Lets the witness join the first member, which sends it 50 kB per second.
+fn admit_witness_slowly(fleet: &mut Fleet) {
+    fleet.wait(secs(10));
+    fleet.start(WITNESS);
+
+    // The witness has connected by then, but has not voted yet.
+    fleet.wait(millis(500));
+    fleet.throttle(0, 50_000);
+    await_members(fleet, &[0, WITNESS]);
+}
+
+#[test]
+fn others_continue_when_the_network_of_the_first_fades() {
+    for peers in [[1, 2], [2, 1]] {
+        on_fleet(Setup::of(3), |fleet| {
+            fleet.lock(0, "file");
+            for peer in peers {
+                fleet.fade_link(0, peer);
+                fleet.wait(secs(8));
+            }
+
+            let waiter = fleet.wait_for_lock(0, "file");
+            for peer in peers {
+                fleet.lock(peer, "file");
+            }
+            fleet.wait(secs(15));
+            assert!(waiter.is_running());
+
+            fleet.heal();
+            fleet.join(waiter);
+        });
+    }
+}
+
+#[test]
+fn others_continue_when_the_first_loses_packets() {
+    let excuses = under_load(durable(), |trial| {
+        trial.fleet.lose_packets(0, 60);
+        trial.fleet.wait(secs(30));
+        trial.require_majority();
+    });
+    assert!(!excuses.contains(&Excuse::OnlyCopyAbsent), "{excuses:?}");
+}
+
+#[test]
+fn rebooted_machine_continues_with_the_one_that_has_survived() {
+    for (dead, survivor) in [(0, 1), (1, 0)] {
+        on_fleet(durable(), |fleet| {
+            fleet.stop(&[WITNESS]);
+            fleet.cut_power(WITNESS);
+
+            let first = fleet.send(dead, "first");
+            assert!(fleet.runs_daily_job(dead, "backup"));
+            let hold = fleet.call(dead, async |client| {
+                let guard = client.lock("motd").await.unwrap();
+                client.set("motd", "new").await.unwrap();
+                guard.release().await.unwrap();
+                client.acquire("deploy", secs(300)).await.unwrap()
+            });
+
+            fleet.discard(dead);
+            fleet.wait(secs(10));
+            fleet.start_all(&[WITNESS, survivor]);
+
+            assert_eq!(fleet.send(WITNESS, "first"), first);
+            assert_eq!(fleet.send(WITNESS, "second"), first + 1);
+            assert!(!fleet.runs_daily_job(WITNESS, "backup"));
+            let value = fleet.call(WITNESS, async |client| {
+                let _guard = client.lock("motd").await.unwrap();
+                client.get("motd").await.unwrap().unwrap()
+            });
+            assert_eq!(value.payload, "new");
+
+            let rival = fleet.wait_for_lock(survivor, "deploy");
+            fleet.wait(secs(10));
+            let released = trace::now();
+            fleet.call(WITNESS, async move |it| it.release("deploy", &hold.id).await.unwrap());
+            assert!(fleet.join(rival) >= released);
+        });
+    }
+}
+
+#[test]
+fn one_member_and_the_witness_continue_after_a_power_cut() {
+    for storage in [Storage::DataDir, Storage::Durable] {
+        for member in [0, 1] {
+            on_fleet(Setup { storage, ..Setup::of(3) }, |fleet| {
+                lose_witness(fleet, Fleet::cut_power);
+                let first = fleet.send(0, "first");
+                let fence = fleet.lock(0, "file");
+
+                (0..2).for_each(|at| fleet.cut_power(at));
+                fleet.start_all(&[member, WITNESS]);
+                assert!(fleet.lock(WITNESS, "file") > fence);
+
+                let second = fleet.send(WITNESS, "second");
+                assert!(second > first);
+                assert!(storage != Storage::Durable || second == first + 1);
+            });
+        }
+    }
+}
+
+#[test]
+fn first_member_waits_for_the_witness_after_a_further_crash() {
+    on_fleet(Setup::of(3), |fleet| {
+        lose_witness(fleet, Fleet::kill);
+        fleet.kill(1);
+        fleet.wait(secs(6));
+
+        let waiter = fleet.wait_for_lock(0, "file");
+        fleet.wait(secs(20));
+        assert!(waiter.is_running());
+
+        fleet.start(WITNESS);
+        fleet.join(waiter);
+    });
+}
+
+/// Lets `n1` and the witness decide a view without `n0`. The witness loses power before it learns the result.
+fn interrupt_witness(fleet: &mut Fleet) {
+    fleet.cut_power(0);
+    fleet.wait(secs(6));
+
+    fleet.start(WITNESS);
+    await_members(fleet, &[1, WITNESS]);
+    fleet.cut_power(WITNESS);
+}
+
+#[test]
+fn witness_restarts_after_its_vote() {
+    for setup in [Setup::of(3), durable()] {
+        on_fleet(setup, |fleet| {
+            lose_witness(fleet, Fleet::cut_power);
+            let first = fleet.send(0, "first");
+            interrupt_witness(fleet);
+
+            fleet.start_all(&[WITNESS, 1]);
+            assert_eq!(fleet.send(WITNESS, "second"), first + 1);
+        });
+    }
+}
+
+#[test]
+fn restarted_witness_does_not_decide_another_view_with_the_other_member() {
+    on_fleet(durable(), |fleet| {
+        lose_witness(fleet, Fleet::cut_power);
+        let first = fleet.send(0, "first");
+        interrupt_witness(fleet);
+        let rival = format!("view {}: n0", fleet.judge.newest_view());
+
+        fleet.cut_off(&[1]);
+        fleet.start(0);
+        fleet.start(WITNESS);
+        fleet.wait(secs(30));
+        assert!(!fleet.has_printed(0, &rival));
+
+        fleet.heal();
+        fleet.start_all(&[0, 1, WITNESS]);
+        assert_eq!(fleet.send(0, "second"), first + 1);
+    });
+}
+
+#[test]
+fn witness_with_an_empty_disk_neither_votes_nor_prevents_force() {
+    for (dead, survivor) in [(0, 1), (1, 0)] {
+        on_fleet(Setup::of(3), |fleet| {
+            lose_witness(fleet, Fleet::erase);
+            fleet.discard(dead);
+            fleet.wait(secs(6));
+
+            fleet.start(WITNESS);
+            let waiter = fleet.wait_for_lock(survivor, "file");
+            fleet.wait(secs(20));
+            assert!(waiter.is_running());
+
+            let (at, request) = fleet.advised_force(survivor).unwrap();
+            assert!(!request.anyway);
+            fleet.force(at, request).unwrap();
+            fleet.join(waiter);
+            fleet.lock(WITNESS, "file");
+        });
+    }
+}
+
+#[test]
+fn orderly_stops_leave_one_member() {
+    for [one, other, last] in [[2, 1, 0], [0, 1, 2]] {
+        on_fleet(Setup::of(3), |fleet| {
+            fleet.stop(&[one]);
+            fleet.stop(&[other]);
+            await_members(fleet, &[last]);
+            let first = fleet.send(last, "first");
+
+            fleet.stop(&[last]);
+            fleet.start_all(&[last]);
+            assert_eq!(fleet.send(last, "second"), first + 1);
+        });
+    }
+}
+
+#[test]
+fn first_of_two_decides_alone_after_leave_or_forget() {
+    let leave: fn(&mut Fleet, usize) = |fleet, at| {
+        let leave = fleet.leave(at);
+        fleet.join(leave).unwrap();
+    };
+    let forget: fn(&mut Fleet, usize) = |fleet, at| {
+        fleet.cut_power(at);
+        fleet.wait(secs(30));
+        fleet.forget_member(1, at).unwrap();
+    };
+
+    for retire in [leave, forget] {
+        on_fleet(Setup::of(3), |fleet| {
+            lose_witness(fleet, retire);
+            fleet.kill(1);
+
+            await_members(fleet, &[0]);
+            fleet.lock(0, "afterwards");
+        });
+    }
+}
+
+#[test]
+fn first_of_two_keeps_the_other_after_it_was_frozen() {
+    on_fleet(Setup::of(2), |fleet| {
+        let view = fleet.judge.newest_view();
+
+        // The pauses vary the phase of the heartbeats.
+        for _ in 0..3 {
+            fleet.freeze(0);
+            fleet.wait(secs(5));
+            fleet.heal();
+            fleet.wait(millis(10_330));
+        }
+        fleet.lock(1, "afterwards");
+        assert_eq!(fleet.judge.newest_view(), view);
+    });
+}
+
+#[test]
+fn refused_forget_leaves_the_witness_its_vote() {
+    on_fleet(Setup::of(3), |fleet| {
+        lose_witness(fleet, Fleet::kill);
+        fleet.kill(1);
+        fleet.wait(secs(6));
+        assert!(fleet.forget_member(0, WITNESS).is_err());
+
+        fleet.start_all(&[1, 0]);
+        fleet.wait(secs(10));
+        fleet.discard(0);
+        fleet.start_all(&[WITNESS, 1]);
+        fleet.lock(WITNESS, "file");
+    });
+}
+
+#[test]
+fn repeated_send_waits_until_the_witness_has_the_message() {
+    let send = || async { connect().await.send(vec![7; 500_000]).id("large").await.unwrap() };
+
+    on_fleet(durable(), |fleet| {
+        lose_witness(fleet, Fleet::cut_power);
+        fleet.cut_power(1);
+        let first = fleet.spawn(0, send());
+        admit_witness_slowly(fleet);
+
+        let second = fleet.spawn(0, send());
+        fleet.wait(secs(3));
+        assert!(first.is_running() && second.is_running());
+
+        fleet.heal();
+        assert_eq!(fleet.join(first).position, fleet.join(second).position);
+    });
+}
+
+/// Starts a pipe that has sent a short line. The returned sender makes it send a long one.
+fn start_pipe(fleet: &mut Fleet) -> (oneshot::Sender<()>, Program<()>) {
+    let batch = |bytes| {
+        let id = Some(v1::MessageId { series: "pipe".into(), number: 1, ..<_>::default() });
+        v1::SendBatch { payloads: vec![vec![7; bytes].into()], id, ..<_>::default() }
+    };
+    let (go_on, told) = oneshot::channel();
+    let batches = stream::iter([batch(1)]).chain(stream::once(told).map(move |_| batch(500_000)));
+
+    let pipe = fleet.spawn(0, async {
+        let mut answers = calls().await.unwrap().send_stream(batches).await.unwrap().into_inner();
+        while answers.message().await.unwrap().is_some() {}
+    });
+    fleet.wait(secs(3));
+    (go_on, pipe)
+}
+
+#[test]
+fn repeated_line_of_an_open_pipe_waits_until_the_witness_has_it() {
+    on_fleet(durable(), |fleet| {
+        let [(send, first), (repeat, second)] = [start_pipe(fleet), start_pipe(fleet)];
+        lose_witness(fleet, Fleet::cut_power);
+        fleet.cut_power(1);
+        send.send(()).unwrap();
+        admit_witness_slowly(fleet);
+
+        fleet.wait(secs(1));
+        repeat.send(()).unwrap();
+        fleet.wait(secs(2));
+        assert!(first.is_running() && second.is_running());
+
+        fleet.heal();
+        fleet.join(first);
+        fleet.join(second);
+    });
+}
+
+#[test]
+fn force_keeps_the_messages_that_only_the_witness_has() {
+    let request = |dead: &[&str]| {
+        let dead = dead.iter().map(ToString::to_string).collect();
+        v1::ForceRequest { dead, ..<_>::default() }
+    };
+
+    on_fleet(durable(), |fleet| {
+        lose_witness(fleet, Fleet::cut_power);
+        fleet.call(0, async |client| client.send(vec![7; 500_000]).await.unwrap());
+        let position = fleet.send(0, "confirmed");
+        fleet.wait(secs(2));
+        fleet.cut_power(1);
+        admit_witness_slowly(fleet);
+
+        fleet.wait(secs(1));
+        fleet.discard(0);
+        fleet.start(1);
+        fleet.wait(secs(20));
+        for at in [1, WITNESS] {
+            let refusal = fleet.force(at, request(&["n0"])).unwrap_err().to_string();
+            assert!(
+                refusal.contains("stop n2, and run `roundelay force --dead n0,n2` on n1"),
+                "{refusal}"
+            );
+        }
+
+        fleet.stop(&[WITNESS]);
+        fleet.force(1, request(&["n0", "n2"])).unwrap();
+        fleet.start_all(&[WITNESS]);
+        let kept = fleet
+            .call(1, async move |client| client.deliveries().start(position).await?.next().await);
+        assert!(matches!(kept, Ok(Some(Event::Message(it))) if it.payload == "confirmed"));
+    });
+}
+
+#[test]
+fn witness_returns_although_values_keep_changing() {
+    on_fleet(Setup { disk_delay: millis(100), ..Setup::of(3) }, |fleet| {
+        fleet.stop(&[WITNESS]);
+        fleet.stop(&[1]);
+        let _writer = fleet.spawn(0, async {
+            let client = connect().await;
+            for count in 0..1000 {
+                tokio::spawn(client.set("busy", count.to_string()).into_future());
+                sleep(millis(30)).await;
+            }
+        });
+
+        fleet.start_all(&[1]);
+        fleet.wait(secs(6));
+        fleet.discard(0);
+        fleet.start_all(&[WITNESS, 1]);
+    });
+}
