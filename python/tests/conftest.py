@@ -38,7 +38,6 @@ def _endless_limits(monkeypatch: pytest.MonkeyPatch) -> None:
         for module in modules:
             if limit in vars(module):
                 monkeypatch.setattr(module, limit, 3600)
-    monkeypatch.setattr("roundelay._question.Question.repeat.__defaults__", (3600,))
 
 
 @pytest.fixture

@@ -62,6 +62,32 @@ sys.setprofile(None)
 print(len(seen))
 """
 
+#: The same functions of gevent serve all waits, so a point includes its callers.
+HANDLER_IN_GEVENT = """
+import traceback
+seen = set()
+
+def handler(frame, event, _):
+    is_in_wait = any(name in frame.f_code.co_filename for name in ("/gevent/", "/threads.py"))
+    if event in ("call", "c_return") and is_in_wait:
+        point = tuple((each.f_code, each.f_lasti) for each, _ in traceback.walk_stack(frame))
+        if point not in seen:
+            seen.add(point)
+            roundelay.publish(topic, "handler")
+
+use("first")
+sys.setprofile(handler)
+use("work")
+sys.setprofile(None)
+print(len(seen))
+"""
+
+IMPORTS = """
+before = set(sys.modules)
+use("work")
+print(*set(sys.modules) - before)
+"""
+
 EXITS_EVERYWHERE = """
 import gc
 seen = set()
@@ -84,6 +110,18 @@ while True:
         errors.append(error)
 sys.setprofile(None)
 print(len(seen), len(errors))
+"""
+
+EXITS_AS_A_THREAD_STARTS = """
+def handler(frame, event, _):
+    if event == "call" and frame.f_code.co_name == "_acquire_restore":
+        sys.exit()
+
+# The new thread then runs only once this one waits for it.
+sys.setswitchinterval(60)
+sys.setprofile(handler)
+use("work")
+print("goes on")
 """
 
 READS_IN_A_HANDLER = """
@@ -214,9 +252,24 @@ def test_handler_may_interrupt_the_client_anywhere(topic: str) -> None:
         assert program.wait() == 0
 
 
+def test_handler_may_interrupt_any_wait_of_a_greenlet(topic: str) -> None:
+    script = "from gevent import monkey; monkey.patch_all()" + USE + HANDLER_IN_GEVENT
+    assert int(run_script(script, topic)) > 20
+
+
+@RUNTIMES
+def test_first_calls_import_nothing(prelude: str, topic: str) -> None:
+    """A handler that interrupts an import finds half a module, and the import may swallow its `sys.exit`."""
+    assert run_script(prelude + USE + IMPORTS, topic).split() == []
+
+
 def test_exit_in_a_handler_always_reaches_the_program(topic: str) -> None:
     raised, caught = map(int, run_script(USE + EXITS_EVERYWHERE, topic).split())
     assert raised == caught > 50
+
+
+def test_exit_in_a_handler_survives_the_start_of_a_thread(topic: str) -> None:
+    assert run_script(USE + EXITS_AS_A_THREAD_STARTS, topic) == ""
 
 
 def test_handler_may_close_but_not_read_the_interrupted_stream(topic: str) -> None:

@@ -84,6 +84,15 @@ def test_job_is_paused_and_run_out_of_turn(topic: str) -> None:
 
 
 @pytest.mark.usefixtures("local")
+def test_run_by_hand_is_told_the_time_that_was_due(topic: str) -> None:
+    with pytest.raises(KeyError), roundelay.lock(topic, every=HOUR) as failed:
+        raise KeyError
+
+    with roundelay.lock(topic, now=True) as by_hand:
+        assert (by_hand.scheduled, by_hand.attempt) == (failed.scheduled, 2)
+
+
+@pytest.mark.usefixtures("local")
 def test_success_by_hand_stands_for_the_run_that_was_due(topic: str) -> None:
     with roundelay.lock(topic, now=True) as by_hand:
         pass

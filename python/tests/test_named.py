@@ -18,6 +18,7 @@ import pytest
 import roundelay
 from processes import PROGRAM, ROOT, Machine, Process, run, wait_until
 from roundelay import aio
+from roundelay._streams import inbox
 from roundelay._streams.cursor import Cursor
 
 
@@ -106,6 +107,46 @@ def test_task_finishes_only_its_own_message(subscribe: Subscribe, topic: str) ->
     with suppress(KeyError):
         asyncio.run(main())
     assert first_text(subscribe) == "two"
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_task_that_ends_with_its_message_is_reported(
+    subscribe: Subscribe, topic: str, count: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def take(rumors: aio.Stream[roundelay.Rumor]) -> None:
+        await anext(rumors)
+
+    async def main() -> None:
+        async with aio.subscribe(topic, name="app") as rumors:
+            for _ in range(count):
+                await asyncio.create_task(take(rumors))
+            assert len(rumors._feed.inbox._unfinished) == 1
+
+    asyncio.run(main())
+    assert caplog.text.count("the subscription app cannot save its progress") == 1
+    assert first_text(subscribe) == "one"
+
+
+def test_thread_that_ends_with_its_message_is_reported(
+    subscribe: Subscribe, caplog: pytest.LogCaptureFixture
+) -> None:
+    with subscribe() as rumors:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(next, rumors).result()
+        next(rumors)
+        assert "has ended without finishing" in caplog.text
+
+
+def test_reader_that_falls_far_behind_is_reported(
+    subscribe: Subscribe, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(inbox, "LEAD_MAX", 2)
+    with ThreadPoolExecutor(1) as pool, subscribe() as rumors:
+        pool.submit(next, rumors).result()
+        next(rumors)
+        next(rumors)
+        assert "cannot save" not in caplog.text
+    assert "takes very long to finish" in caplog.text
 
 
 def test_end_of_an_async_block_finishes_its_message(subscribe: Subscribe, topic: str) -> None:

@@ -10,7 +10,6 @@ import pytest
 import roundelay
 from fakes import FakeAgent
 from processes import Machine, wait_until
-from roundelay import _question
 from roundelay._streams import history, order, watch
 
 
@@ -20,7 +19,6 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "TOLERANCE", 0.1)
     monkeypatch.setattr(history, "LAG_MAX", 0.3)
     monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
-    monkeypatch.setattr(_question.Question.repeat, "__defaults__", (0.5,))
 
 
 def read_once(agent: str) -> list[tuple[str, bool]]:

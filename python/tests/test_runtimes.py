@@ -90,6 +90,18 @@ lose()
 gevent.spawn(lose).get()
 """
 
+GREENLET_PER_MESSAGE = """
+from gevent import monkey
+monkey.patch_all()
+import logging, sys, gevent, roundelay
+logging.basicConfig(stream=sys.stdout)
+
+with roundelay.subscribe(sys.argv[1], name="app") as rumors:
+    roundelay.publish(sys.argv[1], "one")
+    gevent.spawn(next, rumors).get()
+    gevent.idle()
+"""
+
 EVENTLET = """
 import eventlet
 eventlet.monkey_patch()
@@ -117,6 +129,10 @@ def test_child_leaves_the_stream_to_its_parent(topic: str) -> None:
 
 def test_greenlets_use_locks_and_streams(topic: str) -> None:
     assert run_script(GEVENT, topic).split() == ["105", "lost", "lost"]
+
+
+def test_greenlet_that_ends_with_its_message_is_reported(topic: str) -> None:
+    assert "cannot save its progress" in run_script(GREENLET_PER_MESSAGE, topic)
 
 
 def test_eventlet_makes_calls_and_is_refused_a_lock(topic: str) -> None:

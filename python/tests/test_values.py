@@ -113,7 +113,7 @@ def test_lock_carries_values_to_other_threads() -> None:
 
             other.send_signal(signal.SIGSTOP)
             with pytest.raises(roundelay.Error):
-                threads.submit(roundelay.get, "state", timeout=1, agent=own.address).result()
+                threads.submit(roundelay.get, "unread", timeout=1, agent=own.address).result()
             with pytest.raises(roundelay.Error):
                 threads.submit(roundelay.set, "state", "v2", timeout=1, agent=own.address).result()
             other.send_signal(signal.SIGCONT)

@@ -1,11 +1,19 @@
 """Explains a wait that may never end. The call goes on, because somebody may still remove the cause."""
 
+import time
+
 from . import _api, _calls
 from ._io.steps import Steps
 from ._status import doubt_of
+from ._turns import Ticket
 
 #: The number of `STATE_LEFT`.
 _LEFT = 4
+#: Seconds for which an answer also serves other calls. They have been waiting for longer than that.
+ANSWER_AGE_MAX = 1.0
+
+#: The last answer by address and method, and the time of its arrival.
+_answers: dict[tuple[str, str], tuple[float, _api.Proto]] = {}
 
 
 def on_group(address: str, subject: str) -> Steps[str | None]:
@@ -28,4 +36,12 @@ def on_audience(address: str, needed: int) -> Steps[str | None]:
 
 
 def _ask(address: str, method: str) -> Steps[_api.Proto]:
-    return _calls.read(address, method, _calls.ANSWER_TIMEOUT)
+    """Asks once for all calls that wait."""
+    key = (address, method)
+    with Ticket(("advice", key), limit=1) as ticket:
+        yield from ticket.until(ticket.is_admitted)
+
+        if key not in _answers or time.monotonic() >= _answers[key][0] + ANSWER_AGE_MAX:
+            answer = yield from _calls.read(address, method, _calls.ANSWER_TIMEOUT)
+            _answers[key] = (time.monotonic(), answer)
+        return _answers[key][1]

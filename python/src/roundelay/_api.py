@@ -102,7 +102,8 @@ def explain(failed: CallError, address: str) -> Error:
     if failed.code == Code.UNIMPLEMENTED:
         return Refused(f"the agent at {address} runs a version without this call; upgrade it")
     if is_late:
-        return OutcomeUnknown(f"the agent at {address} did not answer in time; run `roundelay doctor`")
+        kind = OutcomeUnknown if failed.may_have_arrived else NotSent
+        return kind(f"the agent at {address} did not answer in time; run `roundelay doctor`")
     if address.startswith("/") and failed.errno == errno.EACCES:
         return Refused(
             f"permission denied for the socket {address}; run this program as a user who may write to it "

@@ -7,12 +7,14 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
-from typing import TypeAlias
+from typing import ClassVar, TypeAlias
 
 from . import _api
 from ._arguments import SECONDS_MAX, check_seconds
 from ._errors import Error, NoAgent, NotSent, OutcomeUnknown, Unavailable
 from ._io import loop, runners
+from ._io.call import Call
+from ._io.connection import Connection
 from ._io.steps import Condition, Notifier, Steps, T
 
 #: Returns the reason why a call may wait forever, if there is one.
@@ -71,13 +73,11 @@ class Deadline:
 def write(
     method: str,
     fields: Mapping[str, object],
-    timeout: float | None,
-    agent: _api.Address | None,
+    deadline: Deadline,
+    address: str,
     explained: Explainer = _api.explained,
 ) -> Steps[_api.Proto]:
     """Makes a request that changes something. It reaches the agent at most once, unless it is refused."""
-    address = _api.address_of(agent)
-    deadline = Deadline(timeout)
 
     def attempt() -> Steps[_api.Proto]:
         yield from probe(address, deadline.after_loss().limit())
@@ -134,6 +134,10 @@ def ask(
         yield from supervise(call, call.is_done, address, limit, advice, runners.warn)
         with explained(address):
             return (yield from call.result())
+    except Frozen as error:
+        if call.stream:
+            raise
+        raise NotSent(*error.args) from None
     finally:
         call.cancel()
 
@@ -153,10 +157,10 @@ def supervise(
 
     adviser = loop.spawn(_advise(advice, warn)) if advice else None
     try:
-        while limit is None and not (yield from answer.until(is_done, CHECK_INTERVAL)):
-            if (yield from _is_frozen(answer, is_done, address)):
-                raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
-        yield from answer.until(is_done, deadline.left())
+        if limit is None:
+            yield from _await_while_responsive(answer, is_done, address)
+        else:
+            yield from answer.until(is_done, deadline.left())
     finally:
         if adviser:
             adviser.cancel()
@@ -173,16 +177,53 @@ def _advise(advice: Advice, warn: Callable[[str], object]) -> Steps[None]:
         yield CHECK_INTERVAL
 
 
-def _is_frozen(answer: Notifier, is_done: Condition, address: str) -> Steps[bool]:
+def _await_while_responsive(answer: Notifier, is_done: Condition, address: str) -> Steps[None]:
     """Checks the agent, but never delays the answer: it may be a lock, whose lease is already running."""
-    check = _api.start(loop.current().shared(address), "Status", {"local": True})
-    patience = Deadline(RESTART_MAX)
-    try:
-        # The call itself reports a connection that has failed.
-        while not ((yield from answer.until(is_done, RETRY)) or check.is_done()):
-            if patience.left() == 0:
-                check.connection.is_retired = True
-                return True
-        return False
-    finally:
-        check.cancel()
+    if (yield from answer.until(is_done, CHECK_INTERVAL)):
+        return
+
+    began = time.monotonic()
+    with _Monitor.of(loop.current().shared(address)) as monitor:
+        while not monitor.is_frozen(began):
+            if (yield from answer.until(is_done, CHECK_INTERVAL)):
+                return
+    raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
+
+
+class _Monitor:
+    """Checks the agent once for all calls that wait on a connection."""
+
+    _in_use: ClassVar[dict[Connection, "_Monitor"]] = {}
+
+    def __init__(self, address: str) -> None:
+        self._address = address
+        self._users = 0
+        self._check: Call | None = None
+        self._asked_at = -math.inf
+
+    @classmethod
+    @contextmanager
+    def of(cls, connection: Connection) -> Iterator["_Monitor"]:
+        monitor = cls._in_use.setdefault(connection, cls(connection.address))
+        monitor._users += 1
+        try:
+            yield monitor
+        finally:
+            monitor._users -= 1
+            if not monitor._users:
+                del cls._in_use[connection]
+                if monitor._check:
+                    monitor._check.cancel()
+
+    def is_frozen(self, since: float) -> bool:
+        """Begins a check if one is due. Returns whether the agent has been silent for too long since then."""
+        now = time.monotonic()
+        # The waiting call itself reports a connection that has failed.
+        if self._check is None or (self._check.is_done() and now >= self._asked_at + CHECK_INTERVAL):
+            self._check = _api.start(loop.current().shared(self._address), "Status", {"local": True})
+            self._asked_at = now
+
+        if self._check.is_done() or now < max(self._asked_at, since) + RESTART_MAX:
+            return False
+        self._check.connection.is_retired = True
+        return True

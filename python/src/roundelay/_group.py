@@ -2,16 +2,19 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Literal
 
 from . import _api, _calls
 from ._arguments import check_texts
-from ._errors import Refused, Unavailable
+from ._calls import Deadline, Frozen
+from ._errors import NoAgent, NotSent, Refused, Unavailable
 from ._io.runners import warn
 from ._io.steps import Steps
 from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
 from ._status import Doubt, doubt_of
+from ._turns import Turn
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
@@ -57,7 +60,19 @@ def history(name: str, timeout: float | None, agent: _api.Address | None) -> Ste
 
 def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
     check_texts(job=name)
-    yield from _calls.write("PauseJob", {"name": name, "paused": paused}, timeout, agent)
+    address = _api.address_of(agent)
+    deadline = Deadline(timeout)
+    write = partial(_calls.write, "PauseJob", {"name": name, "paused": paused}, deadline, address)
+
+    with Turn(address, "PauseJob", deadline) as turn:
+        was_queued = yield from turn.wait()
+        try:
+            yield from _calls.repeat(write, deadline.after_loss()) if was_queued else write()
+        except NoAgent as error:
+            # A call that has lost its answer has not waited for the agent, so it must not end the queue.
+            if not isinstance(error, NotSent | Frozen):
+                turn.leave()
+            raise
 
 
 def _read(
@@ -78,7 +93,7 @@ def _read(
             raise Unavailable(f"the agent at {question.address} {doubt}")
         return (yield from question.ask(method, fields)), doubt is not None
 
-    return (yield from question.repeat(attempt))
+    return (yield from question.repeat(method, attempt))
 
 
 def _require_jobs(answer: _api.Proto, may_be_old: bool) -> None:

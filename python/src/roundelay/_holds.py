@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from . import _api, _calls
+from . import _api, _calls, _held
 from ._arguments import check_texts
 from ._calls import Deadline, Frozen
 from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused, Unavailable
@@ -58,7 +58,9 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     def attempt() -> Steps[_api.Proto]:
         yield from _calls.probe(address, request.answer_timeout())
         limit = request.deadline.with_margin()
-        return (yield from _calls.ask(address, "Detach", request.fields(), limit, _explained, advice))
+        granted = yield from _calls.ask(address, "Detach", request.fields(), limit, _explained, advice)
+        _held.forget_exchanges()
+        return granted
 
     doubt = None
     while True:
@@ -85,19 +87,25 @@ def _can_repeat(address: str, deadline: Deadline) -> Steps[bool]:
 
 
 def renew(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[Hold]:
-    return _to_hold((yield from _calls.write("Renew", _hold_request(name, hold), timeout, agent, _explained)))
+    return _to_hold((yield from _write("Renew", _hold_request(name, hold), timeout, agent)))
 
 
 def release(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
-    yield from _calls.write("Release", _hold_request(name, hold), timeout, agent, _explained)
+    yield from _write("Release", _hold_request(name, hold), timeout, agent)
 
 
 def break_lock(
     name: str, by: str | None, timeout: float | None, agent: _api.Address | None
 ) -> Steps[list[Holder]]:
     check_texts(name=name, by=by)
-    answer = yield from _calls.write("Break", {"lock": name, "by": by or _user()}, timeout, agent, _explained)
+    answer = yield from _write("Break", {"lock": name, "by": by or _user()}, timeout, agent)
     return _to_holders(name, answer)
+
+
+def _write(
+    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
+) -> Steps[_api.Proto]:
+    return _calls.write(method, fields, Deadline(timeout), _api.address_of(agent), _explained)
 
 
 def _hold_request(name: str, hold: str) -> dict[str, object]:

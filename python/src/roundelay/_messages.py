@@ -40,7 +40,7 @@ class Rumor(_Content):
     reset: bool = field(default=False, compare=False, repr=False)
     """Whether it takes back a value that the group no longer has, as after a restore from a backup."""
     may_be_old: bool = field(default=False, compare=False, repr=False)
-    """Set by `get` and `values` if the agent cannot vouch for the value: its group may have a newer one."""
+    """Set if the agent cannot vouch for the value: its group may have a newer one."""
 
 
 @dataclass(frozen=True)
@@ -81,6 +81,7 @@ def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
         retained=bool(rumor.version),
         removed=rumor.removed,
         reset=rumor.reverted,
+        may_be_old=rumor.may_be_old,
     )
 
 

@@ -1,11 +1,13 @@
 """Questions whose answer is only useful if the agent vouches for it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 
 from . import _api, _calls
 from ._calls import Deadline
+from ._errors import NotSent, Unavailable
 from ._io.steps import Steps, T
 from ._status import SETTLE_TIMEOUT
+from ._turns import Turn
 
 
 class Question:
@@ -18,15 +20,38 @@ class Question:
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
         return _calls.read(self.address, method, self.deadline.after_loss().limit(), fields)
 
-    def repeat(self, attempt: Callable[[], Steps[T]], patience: float = SETTLE_TIMEOUT) -> Steps[T]:
-        """Repeats an attempt that raises `Unavailable`, or that finds no agent.
+    def repeat(self, kind: Hashable, attempt: Callable[[], Steps[T]], under_lock: bool = False) -> Steps[T]:
+        """Waits for a turn, and repeats an attempt that raises `Unavailable`, or that finds no agent.
 
-        Without a timeout, it does so for `patience` seconds.
+        Without a timeout, it does so for `SETTLE_TIMEOUT` seconds, or under a lock as long as for a restart.
+        A question that was queued also waits for a restart of the agent.
         """
-        deadline = self.deadline
-        if deadline.timeout is None:
-            # The question then waits for the group, but not for the start of the agent.
-            yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
-            deadline = Deadline(patience)
+        with Turn(self.address, kind, self.deadline) as turn:
+            was_queued = yield from turn.wait()
+            if self.deadline.timeout is not None:
+                return (yield from _calls.repeat(attempt, self.deadline))
 
-        return (yield from _calls.repeat(attempt, deadline))
+            patience = _calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT
+            # Without a group, the questions of a queue must not each wait for it again, in turn.
+            left = max(patience - turn.stalled_for(), 0)
+            if was_queued:
+                return (yield from _repeat_across_restart(attempt, Deadline(left)))
+
+            # The agent has to run at the start. But a lock outlives a restart of its agent.
+            if not under_lock:
+                yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
+            return (yield from _calls.repeat(attempt, Deadline(left)))
+
+
+def _repeat_across_restart(attempt: Callable[[], Steps[T]], deadline: Deadline) -> Steps[T]:
+    """Extends the deadline once the agent is absent, because it then has to start and to find its group."""
+    restart = Deadline(_calls.RESTART_MAX)
+    while True:
+        try:
+            return (yield from attempt())
+        except (NotSent, Unavailable) as error:
+            if isinstance(error, NotSent):
+                deadline = restart
+            if not deadline.allows_retry():
+                raise
+        yield _calls.RETRY

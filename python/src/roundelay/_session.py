@@ -12,7 +12,7 @@ from contextlib import closing
 from contextvars import ContextVar
 from functools import partial
 
-from . import _advice, _api, _calls, _lock
+from . import _advice, _api, _calls, _held, _lock
 from ._errors import LockLost, NoAgent, NotSent, Unavailable
 from ._io import runners
 from ._io.loop import Task
@@ -26,15 +26,8 @@ CHECK_INTERVAL = 0.25
 
 #: The sessions that the current thread or task has begun.
 _requested: ContextVar[tuple["Session", ...]] = ContextVar("requested", default=())
-#: The sessions whose blocks run, in any thread. The work of a block often runs in further threads.
-_running: set["Session"] = set()
 
 _log = logging.getLogger("roundelay")
-
-
-def is_under_lock() -> bool:
-    """Whether this process holds a lock, which then carries the values that it reads and changes."""
-    return bool(_running or os.environ.get("ROUNDELAY_LOCK"))
 
 
 class Caller:
@@ -113,14 +106,19 @@ class Session(Notifier):
 
     def watch(self, on_lost: Callable[[LockLost], object]) -> None:
         """Calls `on_lost` if the lock is lost. It runs in the thread for locks, and must not block."""
-        _running.add(self)
+        if self.lock:
+            is_exclusive = not (self._options.shared or self._options.permits)
+            _held.begin_block(self.lock, self.address, is_exclusive)
+
         self._on_lost = on_lost
         self._call.notify()
 
     def finish(self, error: BaseException | None) -> None:
         """Begins the release. `error` is the exception that has ended the work."""
-        if self.lock and self.lock.held:
-            self.lock._end(None)
+        if self.lock:
+            _held.end_block(self.lock)
+            if self.lock.held:
+                self.lock._end(None)
 
         self._exit_code = (0 if error is None else 1) if self._options.is_job else None
         self._is_finished = True
@@ -155,8 +153,12 @@ class Session(Notifier):
         """Withdraws the request or drops the lock, without waiting."""
         if self._task and not self._is_closed:
             self._task.cancel()
+        self._mark_closed()
+
+    def _mark_closed(self) -> None:
+        if self.lock:
+            _held.forget_lock(self.lock)
         self._is_closed = True
-        _running.discard(self)
 
     def _log_warnings(self) -> None:
         while self._warnings:
@@ -177,8 +179,7 @@ class Session(Notifier):
         except Exception as error:
             self._error = error
 
-        _running.discard(self)
-        self._is_closed = True
+        self._mark_closed()
         self.notify()
 
     def _await_grant(self, request: LockRequest, caller: Caller) -> Steps[Lock]:

@@ -6,12 +6,12 @@ from . import _api, _calls
 from ._arguments import check_texts
 from ._calls import Deadline
 from ._errors import Refused, Unavailable
+from ._held import Exchange, is_under_lock
 from ._io.runners import warn
 from ._io.steps import Steps
 from ._messages import Rumor, to_rumor
 from ._question import Question
-from ._session import is_under_lock
-from ._status import SETTLE_TIMEOUT, CatchUp, Doubt, doubt_in, doubt_of
+from ._status import CatchUp, Doubt, doubt_in, doubt_of
 
 
 def get(topic: str, timeout: float | None, agent: _api.Address | None) -> Steps[Rumor | None]:
@@ -30,10 +30,16 @@ def read(
     # The last quarter of the time is for reading the values that the agent has by then.
     catching_up = Deadline(timeout and timeout * 3 / 4)
     under_lock = is_under_lock()
+    exchange = Exchange(address, topic, is_pattern)
 
     def page(after: str) -> Steps[_api.Proto]:
         fields = {"topic": topic, "is_pattern": is_pattern, "after": after}
-        return question.ask("Values", {**fields, "under_lock": under_lock and not after})
+        if under_lock and not after:
+            fields |= {"under_lock": True, "exchanged_by": exchange.made_by()}
+
+        answer = yield from question.ask("Values", fields)
+        exchange.note(answer)
+        return answer
 
     def attempt() -> Steps[list[Rumor]]:
         status = yield from question.ask("Status", {"local": True})
@@ -64,7 +70,8 @@ def read(
             return [replace(value, may_be_old=True) for value in values]
         return values
 
-    return (yield from question.repeat(attempt, _calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT))
+    asks_members = under_lock and not exchange.made_by()
+    return (yield from question.repeat(("Values", asks_members), attempt, under_lock))
 
 
 def _is_awaited(catch_up: int, patience: Deadline) -> bool:

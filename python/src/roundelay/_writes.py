@@ -4,20 +4,21 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal, TypeAlias
 
-from . import _advice, _api, _calls
+from . import _advice, _api, _calls, _lock
 from ._arguments import check_count, check_texts
 from ._calls import Deadline, Frozen
-from ._errors import Error, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
+from ._errors import Error, LockLost, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
+from ._held import Exchange, Expiry, is_under_lock
 from ._io.call import CallError, Code
 from ._io.steps import Steps
 from ._messages import Receipt, encode
-from ._session import is_under_lock
+from ._turns import Ticket, Turn
 
 Fields = Mapping[str, object]
 #: A number of nodes, including the local one, or all that are alive.
@@ -64,7 +65,9 @@ def publish(topic: str, payload: bytes | str, retain: bool, options: WriteOption
         _require_topic(topic)
     if retain and not content:
         _log.warning("the new value of %s is empty; to remove a value, use remove()", topic)
-    return _Write("Retain" if retain else "Publish", {"topic": topic, "payload": content}, options).steps()
+
+    fields = {"topic": topic, "payload": content}
+    return (_Change(fields, options) if retain else _Write("Publish", fields, options)).steps()
 
 
 def set_value(topic: str, payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
@@ -76,7 +79,7 @@ def set_value(topic: str, payload: bytes | str, options: WriteOptions) -> Steps[
 
 def remove(topic: str, options: WriteOptions) -> Steps[Receipt]:
     _require_topic(topic)
-    return _Write("Retain", {"topic": topic}, options, is_removal=True).steps()
+    return _Change({"topic": topic}, options, is_removal=True).steps()
 
 
 def _require_topic(topic: str) -> None:
@@ -88,17 +91,17 @@ def _require_topic(topic: str) -> None:
 class _Write:
     """One message, with all attempts to send it."""
 
-    def __init__(self, method: str, fields: Fields, options: WriteOptions, is_removal: bool = False) -> None:
+    def __init__(self, method: str, fields: Fields, options: WriteOptions) -> None:
         check_texts(topic=fields.get("topic"))
 
         self._method = method
         self._fields = fields
-        self._is_removal = is_removal
         self._audience = options.wait
         self._is_named = options.id is not None
         self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
         self._address = _api.address_of(options.agent)
         self._has_timeout = options.timeout is not None
+        self._waits_at_first = self._has_timeout
         self._deadline = Deadline(options.timeout)
         #: Describes the first attempt, if an agent could recognize it.
         self._attempt: Fields | None = None
@@ -106,6 +109,20 @@ class _Write:
         self._position = 0
 
     def steps(self) -> Steps[Receipt]:
+        with Turn(self._address, self._kind(), self._deadline) as turn:
+            if (yield from turn.wait()):
+                self._note_queued()
+            return (yield from self._deliver())
+
+    def _kind(self) -> Hashable:
+        """Tells apart the writes that wait for different machines."""
+        return self._method, self._audience
+
+    def _note_queued(self) -> None:
+        # The agent had to run when the call began. It may be restarting by now.
+        self._waits_at_first = True
+
+    def _deliver(self) -> Steps[Receipt]:
         try:
             return (yield from self._offer())
         except OutcomeUnknown as doubt:
@@ -116,7 +133,7 @@ class _Write:
 
     def _offer(self) -> Steps[Receipt]:
         """Repeats the first attempt for as long as it certainly has no effect."""
-        if not self._has_timeout:
+        if not self._waits_at_first:
             # The agent has to run at the start, but may be about to restart.
             with suppress(Unavailable):
                 return (yield from self._first_attempt())
@@ -124,7 +141,11 @@ class _Write:
         return (yield from _calls.repeat(self._first_attempt, self._deadline.after_loss()))
 
     def _first_attempt(self) -> Steps[Receipt]:
-        status = yield from self._recent_status()
+        # A write that finds a recent status must not overtake one that is still asking for it.
+        with Ticket((self._address, "order of writes"), limit=1) as ticket:
+            status = yield from self._recent_status()
+            yield from ticket.until(ticket.is_admitted, self._deadline.after_loss().limit())
+
         has_ids = status.HasField("features")
         if not has_ids and (self._is_named or self._method == "Retain"):
             raise Refused(f"{status.node} runs a version without message ids and values; upgrade it")
@@ -137,7 +158,7 @@ class _Write:
 
         try:
             answer = yield from self._ask({"is_new": not self._is_named})
-        except Unavailable:
+        except (NotSent, Unavailable):
             # The next attempt may reach another run of the agent.
             _statuses.pop(self._address, None)
             raise
@@ -175,20 +196,21 @@ class _Write:
         return status
 
     def _ask(self, details: Fields) -> Steps[_api.Proto]:
-        message = {**self._fields, "id": {**self._id, **details}}
-        limit = self._deadline.limit()
+        return self._call(self._message(details))
 
+    def _message(self, details: Fields) -> Fields:
+        message = {**self._fields, "id": {**self._id, **details}}
         if self._audience is not None:
             left = self._deadline.left()
             message["audience"] = {
                 "nodes": 0 if self._audience == "all" else self._audience,
                 "within_ms": None if left is None else math.ceil(left * 1e3),
             }
-            limit = self._deadline.with_margin()
+        return message
 
-        if self._method == "Retain":
-            message = {"message": message, "remove": self._is_removal, "under_lock": is_under_lock()}
-        return _calls.ask(self._address, self._method, message, limit, _explained, self._advice())
+    def _call(self, request: Fields) -> Steps[_api.Proto]:
+        limit = self._deadline.limit() if self._audience is None else self._deadline.with_margin()
+        return _calls.ask(self._address, self._method, request, limit, _explained, self._advice())
 
     def _advice(self) -> _calls.Advice | None:
         if self._method == "Send":
@@ -216,6 +238,70 @@ class _Write:
         return receipt
 
 
+class _Change(_Write):
+    """Sets or removes a value. The caller's own thread or task creates this, because its locks count."""
+
+    def __init__(self, fields: Fields, options: WriteOptions, is_removal: bool = False) -> None:
+        super().__init__("Retain", fields, options)
+        self._is_removal = is_removal
+        self._expiry = Expiry(self._address)
+        self._exchange = Exchange(self._address, str(fields["topic"]), is_pattern=False)
+        self._is_confirmed_late = False
+        self._is_under_lock = is_under_lock()
+        # A lock outlives a restart of its agent.
+        self._waits_at_first |= self._is_under_lock
+
+    def steps(self) -> Steps[Receipt]:
+        receipt = yield from super().steps()
+        if self._is_confirmed_late:
+            raise OutcomeUnknown(
+                "the lock has expired before the change was confirmed, so the next holder may have missed it"
+            )
+        return receipt
+
+    def _kind(self) -> Hashable:
+        return super()._kind(), self._is_under_lock
+
+    def _note_queued(self) -> None:
+        super()._note_queued()
+        self._expiry.note_queued()
+
+    def _ask(self, details: Fields) -> Steps[_api.Proto]:
+        """Leaves the deadline to the agent: a cancelled attempt would have an unknown outcome."""
+        deadline_ns = yield from self._lock_deadline()
+        while True:
+            request = {
+                "message": self._message(details),
+                "remove": self._is_removal,
+                "under_lock": self._is_under_lock,
+                "deadline_ns": deadline_ns,
+            }
+            try:
+                answer = yield from self._call(request)
+            except LockLost:
+                renewed_ns = yield from self._lock_deadline()
+                if renewed_ns <= deadline_ns:
+                    raise
+                deadline_ns = renewed_ns
+            else:
+                self._exchange.note(answer)
+                # Version 0.1.4 names no exchange, and knows no deadlines.
+                if answer.exchanged_by:
+                    self._is_confirmed_late = yield from self._has_expired(deadline_ns)
+                return answer
+
+    def _has_expired(self, deadline_ns: int) -> Steps[bool]:
+        """Whether the deadline of an attempt has passed, and no renewal has moved it far enough."""
+        now_ns = _lock.now() * 1e9
+        if 0 < deadline_ns <= now_ns:
+            with suppress(Error):
+                deadline_ns = yield from self._lock_deadline()
+        return 0 < deadline_ns <= now_ns
+
+    def _lock_deadline(self) -> Steps[int]:
+        return self._expiry.earliest(self._deadline.after_loss().limit())
+
+
 @contextmanager
 def _explained(address: str) -> Iterator[None]:
     with _api.explained(address):
@@ -224,4 +310,7 @@ def _explained(address: str) -> Iterator[None]:
         except CallError as failed:
             if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
                 raise _Undecidable(failed.details) from None
+            # After `Refused`, a program may repeat its write, which would then be under no lock.
+            if failed.code == Code.ABORTED and _api.is_refusal(failed):
+                raise LockLost(failed.details) from None
             raise

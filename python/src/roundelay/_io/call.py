@@ -171,7 +171,8 @@ class Call(Notifier):
     def _expire(self) -> None:
         # The other machine may be gone, which TCP would notice only after minutes.
         self.connection.is_retired = True
-        self.connection.end(self, CallError(Code.DEADLINE_EXCEEDED, "no answer in time"))
+        late = CallError(Code.DEADLINE_EXCEEDED, "no answer in time", may_have_arrived=bool(self.stream))
+        self.connection.end(self, late)
 
 
 def error_in(trailers: Mapping[str, str]) -> CallError | None:

@@ -15,6 +15,8 @@ from .http2 import Http2, muted
 
 #: The most bytes per read or write.
 CHUNK = 64 << 10
+#: Further calls use another connection. An agent serves 16,384 on each, and all of them may wait for locks.
+CALLS_MAX = 16_000
 #: Seconds of silence after which `keep_alive` sends a ping, and seconds for its answer.
 PING_INTERVAL = 10.0
 PING_TIMEOUT = 5.0
@@ -53,6 +55,7 @@ class Connection:
             call.on_end(CallError(Code.UNAVAILABLE, "the connection has ended", may_have_arrived=False))
         else:
             self._queued.append(call)
+            self.is_retired |= len(self._open) + len(self._queued) >= CALLS_MAX
 
     def end(self, call: Call, error: CallError | None) -> None:
         """Ends a call. This does not use h2, whose state is undefined after a signal handler has raised."""

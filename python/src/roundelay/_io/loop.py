@@ -4,9 +4,9 @@ import heapq
 import itertools
 import math
 import os
-import select
 import time
 from collections import deque
+from collections.abc import Hashable
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from typing import Any, Generic
@@ -17,6 +17,8 @@ from .steps import BLOCK_MAX, Notifier, Steps, T, Wait, check_process
 
 #: The most connections that wait for their next exclusive user.
 SPARE_MAX = 8
+#: The most steps of tasks between two polls.
+STEPS_MAX = 1024
 
 _current: ContextVar["Loop"] = ContextVar("loop")
 
@@ -115,6 +117,8 @@ class Loop:
         self.process = os.getpid()
         self.ready: deque[Task[Any]] = deque()
         self.tasks: set[Task[Any]] = set()
+        #: The queues of calls that are in use. A closed loop abandons its tasks, so both must end with it.
+        self.queues: dict[Hashable, Any] = {}
         self._is_woken = False
         self._is_polling = False
         self._wakeups, self._waker = sockets.pair()
@@ -177,7 +181,10 @@ class Loop:
         now = time.monotonic()
         while self._timers and self._timers[0][0] <= now:
             self.ready.append(heapq.heappop(self._timers)[2])
-        for _ in range(len(self.ready)):
+        # A task that another one wakes runs in the same turn, so a queue of them needs no poll for each.
+        for _ in range(STEPS_MAX):
+            if not self.ready:
+                break
             self._run(self.ready.popleft())
 
         for connection in self._connections:
@@ -185,20 +192,18 @@ class Loop:
         self._connections = [each for each in self._connections if not each.is_closed]
 
     def _poll(self, seconds: float) -> None:
-        poller = threads.poller(self.has_own_thread)
         check_process(self.process)
-        poller.register(self._wakeups.fileno(), select.POLLIN)
         connections = {each.socket.fileno(): each for each in self._connections if each.socket}
-        for descriptor, connection in connections.items():
-            poller.register(descriptor, select.POLLIN | (select.POLLOUT if connection.output else 0))
+        watched = {descriptor: bool(each.output) for descriptor, each in connections.items()}
+        watched[self._wakeups.fileno()] = False
 
         # `wake` uses the two flags in the opposite order, so at least one side sees the other.
         self._is_polling = True
-        events = poller.poll(0 if self._is_woken or self.ready else math.ceil(seconds * 1e3))
+        ready = threads.poll(watched, 0 if self._is_woken or self.ready else seconds, self.has_own_thread)
         self._is_polling = False
         check_process(self.process)
 
-        for descriptor, _ in events:
+        for descriptor in ready:
             if descriptor in connections:
                 connections[descriptor].read()
             else:

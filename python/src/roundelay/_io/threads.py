@@ -4,15 +4,20 @@ The threads of the client are always real ones, so a greenlet that never waits c
 """
 
 import _thread
+import math
 import select
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from types import ModuleType
 from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
+
+#: The events of a watcher of gevent.
+_READ = 1
+_WRITE = 2
 
 
 def gevent() -> Any:  # noqa: ANN401
@@ -30,8 +35,15 @@ def start(name: str, work: Callable[[], object]) -> None:
 
     if gevent():
         _start_new_thread(work, ())
-    else:
+        return
+
+    try:
         threading.Thread(target=work, name=f"roundelay {name}", daemon=True).start()
+    except RuntimeError as error:
+        # `start` waits for an `Event`, which may replace the exception of a signal handler with this one.
+        if error.args == ("release unlocked lock",) and error.__context__:
+            raise error.__context__ from None
+        raise
 
 
 def run_apart(name: str, work: Callable[[], object]) -> None:
@@ -62,10 +74,21 @@ class Callback(Generic[T]):
             self._pending.close()
 
 
-def poller(is_own_thread: bool) -> "select.poll":
-    """Returns a poll object. In a thread of the application, it lets other greenlets run."""
-    create = select.poll if not is_own_thread and _can_switch() else _poll
-    return create()
+def poll(sockets: Mapping[int, bool], seconds: float, is_own_thread: bool) -> list[int]:
+    """Waits for sockets, and returns those that are ready. `sockets` says whether each descriptor has output.
+
+    In a thread of the application, other greenlets run meanwhile.
+    """
+    if not is_own_thread and _can_switch():
+        lock = threading.Lock()
+        lock.acquire()
+        _park_greenlet(lock, seconds, sockets)
+        seconds = 0
+
+    poller = _poll()
+    for descriptor, has_output in sockets.items():
+        poller.register(descriptor, select.POLLIN | (select.POLLOUT if has_output else 0))
+    return [descriptor for descriptor, _ in poller.poll(math.ceil(seconds * 1e3))]
 
 
 class Parker:
@@ -80,17 +103,20 @@ class Parker:
             self._lock = threading.Lock()
             # Only this kind of watcher may be used from another thread.
             self._watcher = gevent().get_hub().loop.async_()
-            self._watcher.start(self._release)
+            self._watcher.start(_release, self._lock)
         else:
             self._lock = allocate_lock()
         self._lock.acquire()
 
     def park(self, seconds: float) -> None:
-        self._lock.acquire(timeout=seconds)
+        if self._watcher is None:
+            self._lock.acquire(timeout=seconds)
+        else:
+            _park_greenlet(self._lock, seconds, {})
 
     def wake(self) -> None:
         if self._watcher is None:
-            self._release()
+            _release(self._lock)
         else:
             self._watcher.send()
 
@@ -98,9 +124,31 @@ class Parker:
         if self._watcher is not None:
             self._watcher.stop()
 
-    def _release(self) -> None:
-        with suppress(RuntimeError):  # It is awake already.
-            self._lock.release()
+
+def _park_greenlet(lock: "threading.Lock", seconds: float, sockets: Mapping[int, bool]) -> None:
+    """Waits until the lock is released, the time has passed, or one of the sockets is ready."""
+    # A timeout of gevent is an exception that the hub throws into the greenlet. Suppose that a signal
+    # handler interrupts this function, and waits, too: it would get that exception. So a timer only wakes.
+    loop = gevent().get_hub().loop
+    # The timer repeats, because the exception of a signal handler may end its callback.
+    timer = loop.timer(math.ceil(seconds * 1e3) / 1e3, repeat=1)
+    watchers = [timer]
+
+    try:
+        timer.start(_release, lock, update=True)
+        for descriptor, has_output in sockets.items():
+            watchers.append(loop.io(descriptor, _READ | (_WRITE if has_output else 0)))
+            watchers[-1].start(_release, lock)
+        lock.acquire()
+    finally:
+        for watcher in watchers:
+            watcher.stop()
+            watcher.close()
+
+
+def _release(lock: "threading.Lock") -> None:
+    with suppress(RuntimeError):  # It is awake already.
+        lock.release()
 
 
 def _can_switch() -> bool:
@@ -121,3 +169,8 @@ def _original(module: ModuleType, name: str) -> Any:  # noqa: ANN401
 allocate_lock = _original(_thread, "allocate_lock")
 _poll = _original(select, "poll")
 _start_new_thread = _original(_thread, "start_new_thread")
+
+# gevent imports modules when it creates its first hub. If the first call of the client did that, a signal
+# handler that interrupts it would find them half initialized.
+if gevent():
+    gevent().get_hub()

@@ -105,7 +105,7 @@ class Feed(Generic[T]):
         if self._naming and not self.inbox.bookmark:
             status = yield from self._link.status()
             place = Place(self._naming, status.node, self._source.subject)
-            self.inbox.keep_in(place)
+            self.inbox.keep_in(place, self._naming.name)
             if place.saved is not None:
                 self._source.resume(place.saved)
             yield from self._await_handlers(place)

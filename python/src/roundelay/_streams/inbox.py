@@ -5,8 +5,11 @@ that is implemented in C, and neither such a handler nor the thread for streams 
 """
 
 import _thread
+import asyncio
+import logging
+import threading
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Generic, TypeVar
@@ -22,8 +25,12 @@ ENTRIES_MAX = 1024
 BYTES_MAX = 4 << 20
 #: Seconds after which the task of the stream tries again to get the mutex.
 RETRY = 0.001
+#: A named stream warns if it has returned this many messages after one that is still unfinished.
+LEAD_MAX = 1000
 
 T = TypeVar("T")
+
+_log = logging.getLogger("roundelay")
 
 
 @dataclass(frozen=True)
@@ -54,6 +61,9 @@ class Inbox(Notifier, Generic[T]):
         self._position: Position | None = None
         #: The entry that each reader of a named subscription works on.
         self._unfinished: dict[object, _Entry[T]] = {}
+        #: The oldest entry whose reader has ended without finishing it. The bookmark never passes it.
+        self._abandoned: _Entry[T] | None = None
+        self._has_warned = False
         self._has_begun = False
         self._is_closed = False
         self._error: Exception | None = None
@@ -61,8 +71,9 @@ class Inbox(Notifier, Generic[T]):
 
     # The task of the stream calls these methods.
 
-    def keep_in(self, place: Place) -> None:
+    def keep_in(self, place: Place, name: str) -> None:
         """Saves the position in this place from now on."""
+        self._name = name
         self.bookmark = Bookmark(place, self.notify)
         if self._is_closed:
             self.bookmark.close()
@@ -100,6 +111,9 @@ class Inbox(Notifier, Generic[T]):
 
     def take(self, reader: object) -> T | None:
         """Finishes the last message of this reader, and returns the next one if it is ready."""
+        if self._unfinished:
+            self._check_others(reader)
+
         entry = None
         try:
             with self._mutex:
@@ -142,6 +156,7 @@ class Inbox(Notifier, Generic[T]):
 
     def finish(self, reader: object) -> None:
         """Finishes the last message of this reader. Another one may have failed, or still be at work."""
+        self._check_others(reader)
         with self._mutex:
             if not self._is_changing:
                 self._unfinished.pop(reader, None)
@@ -195,12 +210,42 @@ class Inbox(Notifier, Generic[T]):
             self._unfinished.pop(reader, None)
         self.notify()
 
+    def _check_others(self, reader: object) -> None:
+        """Warns once if the message of another reader keeps the stream from saving its progress."""
+        others = {each: entry for each, entry in self._unfinished.copy().items() if each is not reader}
+        if not others:
+            return
+
+        for ended in _ended_among(others):
+            self._abandon(ended)
+
+        returned = self._count - len(self._unread)
+        is_held_up = any(returned - entry.number >= LEAD_MAX for entry in others.values())
+        if (self._abandoned or is_held_up) and not self._has_warned:
+            self._has_warned = True
+            _log.warning(
+                "the subscription %s cannot save its progress, because a task or thread %s its message, so "
+                "the next run repeats all later ones; request the next message in the same task or thread",
+                self._name,
+                "has ended without finishing" if self._abandoned else "takes very long to finish",
+            )
+
+    def _abandon(self, reader: object) -> None:
+        """Forgets a reader that has ended. A program may start another one for each message."""
+        with self._mutex:
+            entry = self._unfinished.get(reader)
+            if entry and (self._abandoned is None or entry.number < self._abandoned.number):
+                self._abandoned = entry
+            self._unfinished.pop(reader, None)
+
     def _move_bookmark(self) -> None:
         """Moves the bookmark to the oldest entry that is not finished."""
         if not self.bookmark or self._is_closed:
             return
 
         entries = [*self._unfinished.values()]
+        if self._abandoned:
+            entries.append(self._abandoned)
         if self._unread:
             entries.append(self._unread[0])
 
@@ -215,3 +260,16 @@ class Inbox(Notifier, Generic[T]):
 
     def _is_half_empty(self) -> bool:
         return self._is_closed or (len(self._unread) <= ENTRIES_MAX / 2 and self._bytes <= BYTES_MAX / 2)
+
+
+def _ended_among(readers: Iterable[object]) -> list[object]:
+    # `Thread.is_alive` marks a running thread as ended if a signal handler raises in it.
+    threads = set(threading.enumerate())
+
+    def has_ended(reader: object) -> bool:
+        if isinstance(reader, asyncio.Task):
+            return reader.done()
+        # A callback of an event loop has no task.
+        return reader is not None and reader not in threads
+
+    return [each for each in readers if has_ended(each)]

@@ -30,6 +30,7 @@ KEPT = (
     "the subscriber keeps %d values that its agent lacks: the agent may only have forgotten them, or "
     "version 0.1.2 has saved them without their topics; compare them with values()"
 )
+INCOMPLETE = "messages of this period may be missing: the agent no longer stores all of them"
 
 _log = logging.getLogger("roundelay")
 
@@ -130,6 +131,7 @@ class Rumors:
             return (yield from self._read_without_cursor(link, inbox))
 
         is_group_checked = self._once
+        doubt = None
         while True:
             self._check_catch_up(event, link)
             is_checked = self._once and event.catch_up == CatchUp.COMPLETE and event is first
@@ -140,10 +142,12 @@ class Rumors:
                 # A follower gets the current values after any other doubt, but never from a stray.
                 if doubt_of((yield from link.status(is_local=True))) is Doubt.STRAY:
                     _log.warning("the agent at %s %s", link.address, Doubt.STRAY)
+            if event.is_incomplete:
+                _log.warning(INCOMPLETE)
             for gap in event.gaps:
                 self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
 
-            yield from self._pass_on(event, inbox)
+            yield from self._pass_on(event, inbox, bool(doubt) or event.catch_up != CatchUp.COMPLETE)
             if event is first:
                 link.confirm()
                 inbox.begin()
@@ -157,13 +161,15 @@ class Rumors:
         while self._settling.left() and doubt_of((yield from link.status()), "values") not in settled:
             yield RETRY
 
-    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> Steps[None]:
+    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor], has_doubt: bool) -> Steps[None]:
         cursor = Cursor(event.cursor)
         self._cursor = cursor.short()
         self._received.name(cursor.topics)
         for rumor in event.rumors:
             if rumor.version:
                 self._received.finish(*change_of(rumor))
+                # Up to version 0.1.4, the agent does not mark its values.
+                rumor.may_be_old |= has_doubt
 
         if reverted := [rumor.topic for rumor in event.rumors if rumor.reverted]:
             _log.warning(REVERTED, len(reverted), reverted[0])
