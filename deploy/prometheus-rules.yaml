@@ -46,14 +46,19 @@ groups:
           summary: "{{ $labels.instance }} is in no group"
           description: Its log names the members it waits for, or the reason why it cannot join.
       - alert: RoundelayMemberUnreachable
-        expr: roundelay_link_up == 0 unless on (instance) roundelay_observer == 1
+        # The second part is for a machine that comes and goes, and is away most of the time.
+        expr: >-
+          (roundelay_link_up == 0
+          or roundelay_link_up and avg_over_time(roundelay_link_up[30m]) < 0.5 and changes(roundelay_link_up[1h]) > 2)
+          unless on (instance) roundelay_observer == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
           description: >-
-            The group continues without it as long as a majority is running. Run `roundelay doctor`. The alert ends when
-            another agent takes its place. If the machine never returns, run `roundelay forget {{ $labels.peer }}`.
+            That machine has failed, has stopped, or is away most of the time, so the group survives fewer failures. Run
+            `roundelay doctor`. The alert ends when it is back, or another agent takes its place. If it never returns, run
+            `roundelay forget {{ $labels.peer }}`.
       - alert: RoundelayLinkSlow
         expr: roundelay_link_queue_bytes > 1048576
         for: 5m

@@ -20,6 +20,18 @@ SCRIPTS = {
 }
 
 
+@pytest.fixture
+def scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Changes to a directory with the scripts of the guide."""
+    page = blocks((ROOT / "docs/standby.md").read_text())
+    for name, text in (SCRIPTS | {it.argument: it.text for it in page if it.mark == "file"}).items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+    (tmp_path / "roundelay").symlink_to(PROGRAM)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+
+
 def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
     require("systemd-analyze")
     unit = tmp_path / "standby.service"
@@ -30,20 +42,39 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
     assert "standby" not in done.stderr
 
 
-def test_service_is_reloaded_and_fails_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("unit", sorted(ROOT.glob("deploy/*.service")), ids=lambda unit: unit.name)
+def test_no_unit_starts_a_stopped_agent(unit: Path) -> None:
+    text = unit.read_text()
+    if unit.name == "roundelay.service":
+        assert "\nRestart=on-failure\n" in text
+    else:
+        assert re.findall(r"^(\w+)=.*roundelay\.service", text, re.MULTILINE) == ["After"]
+
+
+@pytest.mark.usefixtures("scripts")
+@pytest.mark.parametrize(("crash", "code"), [("exit 42", 42), ("kill -KILL $$", 137)])
+def test_crash_is_reported_and_leaves_no_worker(crash: str, code: int) -> None:
+    Path("serve.sh").write_text(f"#!/bin/sh\nsleep 600 & echo $! >worker; {crash}")
+
+    with group(1) as (agent,):
+        line = [PROGRAM, "lock", "web", "--", "./lead.sh", "web1:8080"]
+        env = os.environ | {"ROUNDELAY_AGENT": agent.address}
+        done = subprocess.run(line, env=env, capture_output=True, text=True, timeout=120)
+
+    assert done.returncode == 76
+    assert f"the command ended with exit code {code};" in done.stderr
+    assert "broken by" not in done.stderr
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(Path("worker").read_text()), 0)
+
+
+@pytest.mark.usefixtures("scripts")
+def test_service_is_reloaded_and_fails_over(monkeypatch: pytest.MonkeyPatch) -> None:
     def start(host: str, waiting: int) -> Process:
         line = re.search("ExecStart=/usr/bin/(.*)", UNIT)[1].replace("%H", host)
         unit = stack.enter_context(Process(*line.split()))
         wait_until(lambda: f'"waiting":{waiting}' in run(PROGRAM, "locks", "web", "--output=json"))
         return unit
-
-    page = blocks((ROOT / "docs/standby.md").read_text())
-    for name, text in (SCRIPTS | {it.argument: it.text for it in page if it.mark == "file"}).items():
-        (tmp_path / name).write_text(text)
-        (tmp_path / name).chmod(0o755)
-    (tmp_path / "roundelay").symlink_to(PROGRAM)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
 
     with group(1) as (agent,), ExitStack() as stack:
         # Under `nohup`, the service would inherit that SIGHUP is ignored.
