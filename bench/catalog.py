@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from . import commands, corosync, nats, peers, workloads
+from . import commands, corosync, nats, peers, readers, workloads
 from .servers import Consul, Etcd, Roundelay, Service
 from .trial import Figures, Trial
 
@@ -129,6 +129,31 @@ SHORT = {
         workloads.gossip,
         [Row("p50us", "a message reaches 32 nodes", "µs"), Row("rate", "64 messages in flight", "/s")],
         rounds=3,
+    ),
+    "read": Benchmark(
+        readers.into_file,
+        [
+            Row("publish_s", "processor time of command and agent to publish 700,000 lines", "s"),
+            Row("read", "that of reading them into a file", "\N{MULTIPLICATION SIGN} publishing"),
+            Row("named", "the same with `--as`", "\N{MULTIPLICATION SIGN} publishing"),
+        ],
+    ),
+    "read-start": Benchmark(
+        readers.start,
+        [
+            Row("since", "processor time of an agent with 1.7 million lines to start `--since`", "ms"),
+            Row("last", "the same for `--last`", "ms"),
+        ],
+        rounds=3,
+    ),
+    "read-backlog": Benchmark(
+        readers.backlog,
+        [
+            Row("mixed", "processor time in Python per message of a backlog on alternating topics", "ms"),
+            Row("alone", "the same on one topic", "ms"),
+        ],
+        rounds=3,
+        limit=600,
     ),
     "subscribers-100": _subscribers(100),
     "subscribers-1000": _subscribers(1000),

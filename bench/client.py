@@ -3,6 +3,9 @@
 import json
 import os
 import sys
+import time
+from collections.abc import Callable
+from itertools import islice
 
 import grpc
 
@@ -32,6 +35,23 @@ def empty_calls(count: int) -> float:
         return median_ms(lambda: (check(b""), check(b"")), count)
 
 
+def named_stream(count: int, topic: str) -> float:
+    """Returns the processor time per message of a topic whose payloads count from 0."""
+    with roundelay.subscribe(topic, name=topic, since=3600) as messages:
+        payloads = [next(messages).payload]
+
+        began = time.process_time()
+        payloads += [message.payload for message in islice(messages, count)]
+        seconds = time.process_time() - began
+
+    verify(payloads == [b"%d" % number for number in range(count + 1)], "a message is missing")
+    return 1e3 * seconds / count
+
+
 if __name__ == "__main__":
-    measure = {"locks": locks, "empty_calls": empty_calls}[sys.argv[1]]
-    print(json.dumps({"ms": measure(int(sys.argv[2]))}))
+    measures: dict[str, Callable[..., float]] = {
+        "locks": locks,
+        "empty_calls": empty_calls,
+        "named_stream": named_stream,
+    }
+    print(json.dumps({"ms": measures[sys.argv[1]](int(sys.argv[2]), *sys.argv[3:])}))
