@@ -140,14 +140,6 @@ fn mute_member_is_left_out() {
     cluster.heal();
     cluster.wait_view(&ALL);
     agree(&mut cluster, "one");
-    cluster.stop_and_check();
-}
-
-/// This needs a new group: after an earlier failure, either end of the link may be a suspect (V10).
-#[test]
-fn later_end_of_a_broken_link_is_left_out() {
-    let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, 20);
 
     // One direction of one link fails: one of its two members must leave the view.
     cluster.net.cut(0, 1, true);

@@ -8,13 +8,12 @@ use super::{
     pace::Paces,
     paxos::{Paxos, Proposer},
     state::{Cx, Ending, Local, MemberState},
-    suspects::Suspects,
+    suspects::{Suspects, keeps_suspects},
     types::{Body, Event, Message},
 };
 use crate::{
     id::NodeId,
     mutation::{Mutation, RestartMutation},
-    roles::knows_witnesses,
     time::Time,
     view::{
         MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View,
@@ -34,7 +33,7 @@ impl MemberState {
         let patience = node.config.patience;
         let peers = view.peers(node.id);
         node.links.expect(&peers, now + patience);
-        let suspects = knows_witnesses(node.config.life).then(|| Suspects::of(&installed));
+        let suspects = keeps_suspects(node.config.life).then(|| Suspects::of(&installed));
 
         Self {
             group_id: node.group_id,
@@ -209,7 +208,7 @@ impl MemberState {
     pub(super) fn next_suspects(&self, keep: u64, node: &Local) -> Suspects {
         let broken = self.connectivity.broken_link(self.heard(node), keep);
 
-        match broken.filter(|_| knows_witnesses(node.config.life)) {
+        match broken.filter(|_| keeps_suspects(node.config.life)) {
             Some(ends) => self.suspects.after(ends.map(|position| self.id(position))),
             None => self.suspects.clone(),
         }

@@ -8,14 +8,19 @@
 //! little-endian id of each. They are left out if there are none.
 
 use crate::{
-    id::NodeId,
-    roles::after_absent,
+    id::{InstanceId, NodeId},
+    roles::{after_absent, knows_witnesses, storage_of},
     view::{Value, View, positions::set_of},
 };
 use alloc::vec::Vec;
 use bytes::{Buf as _, BufMut as _};
 
 const SUSPECTS_MARK: &[u8] = b"link";
+
+/// Whether an instance follows this rule. Among fixed members, the later end of a broken link always goes.
+pub(super) fn keeps_suspects(instance: InstanceId) -> bool {
+    knows_witnesses(instance) && storage_of(instance).is_some()
+}
 
 /// The nodes that were an end of each of the last broken links. There are at most two.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
