@@ -148,22 +148,10 @@ fn push_replaced(shown: &mut String, mut text: &str, replace: fn(&mut String, ch
 /// The first unsafe character, with its offset.
 fn find_unsafe(text: &str) -> Option<(usize, char)> {
     // Most texts are ASCII, which needs no decoding.
-    let (words, _) = text.as_bytes().as_chunks();
-    let plain = 8 * words.iter().take_while(|word| is_printable_ascii(**word)).count();
+    let plain = text.bytes().position(|byte| !(b' '..=b'~').contains(&byte))?;
 
     let (at, c) = text[plain..].char_indices().find(|(_, c)| is_unsafe(*c))?;
     Some((plain + at, c))
-}
-
-/// Whether all bytes are between a space and `~`. It compares them at once.
-fn is_printable_ascii(bytes: [u8; 8]) -> bool {
-    const EACH: u64 = u64::from_ne_bytes([1; 8]);
-    let word = u64::from_ne_bytes(bytes);
-
-    // In one of these, a byte outside the range has its highest bit set. Only such a byte causes a carry.
-    let below_space = word.wrapping_sub(0x20 * EACH);
-    let above_tilde = word.wrapping_add(EACH) | word;
-    (below_space | above_tilde) & (0x80 * EACH) == 0
 }
 
 /// Whether this is a control character, a line separator or a bidirectional override.
