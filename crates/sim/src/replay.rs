@@ -87,7 +87,7 @@ impl<P: SystemUnderTest> Replay<P> {
         if replayed == self.hash { Ok(()) } else { Err(Divergence::Effects) }
     }
 
-    /// Returns the effects of the last input.
+    /// Returns the effects of the last input. In a [`History`], those after a lost save are left out.
     pub fn effects(&self) -> &[EffectOf<P>] {
         &self.effects
     }

@@ -10,12 +10,13 @@ use roundelay_core::{
     protocol::{Context, Input, InputOf, Protocol, Rng},
     recording::{self, Header, Recorder},
     stack::{Command, Stack},
+    time::Time,
 };
 use roundelay_sim::{
-    Scenario, SystemUnderTest,
+    CrashPoint, Scenario, Selection, SystemUnderTest,
     invariant::Invariants,
     replay::{Divergence, Failure, Gap, History, Problem, Reader},
-    scenario::set_instance,
+    scenario::{Outage, set_instance},
     sim::Clock,
 };
 use std::iter;
@@ -77,6 +78,27 @@ fn every_run_replays_as_one_history() {
         assert!(outcome.failure.is_none(), "seed {seed}: {outcome:?}");
         assert_eq!((outcome.inputs, outcome.unmatched), (steps, 0), "seed {seed}: {outcome:?}");
         assert_eq!((outcome.gap, outcome.checked), (None, invariant_count()));
+    }
+}
+
+/// The first of two members decides alone. If it cannot save that view, the two agree on another one after their restart.
+#[test]
+fn view_that_was_never_saved_is_no_violation() {
+    let pairs =
+        (0..40).map(|seed| Scenario::with(seed, Selection { nodes: Some(2), ..Selection::ALL }));
+
+    for mut scenario in pairs.filter(Scenario::group_can_start) {
+        let (seed, span) = (scenario.seed, scenario.fault_time / 2);
+        let outage = |node: usize, crash_point| {
+            let node = scenario.nodes[node].id();
+            Outage { node, at: Time::ZERO + span, crash_point, span, keeps_disk: true }
+        };
+        scenario.fault_plan.outages =
+            vec![outage(0, Some(CrashPoint::FailedSave)), outage(1, None)];
+
+        let outcome = replayed::<Stack>(&record(scenario, unchanged).files);
+        assert!(outcome.failure.is_none(), "seed {seed}: {outcome:?}");
+        assert_eq!(outcome.gap, None, "seed {seed}");
     }
 }
 

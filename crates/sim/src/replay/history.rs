@@ -4,7 +4,7 @@ use super::{Divergence, ReadError, Reader, Replay};
 use crate::{
     invariant::{Instance, Invariants, Violation},
     scenario::closed_ring,
-    sim::{Reading, Step},
+    sim::{CrashPoint, Reading, Step},
     system::SystemUnderTest,
 };
 use core::hash::{BuildHasher as _, BuildHasherDefault, Hash};
@@ -17,6 +17,7 @@ use roundelay_core::{
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
+    view::Record,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -166,9 +167,10 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     pub fn advance(&mut self, watch: &mut dyn FnMut(&Step<'_, P>)) -> Result<bool, Box<Failure>> {
         let Some((at, Next { entry, time, .. })) = self.take_next()? else { return Ok(false) };
         let compared = self.instances[at].replay.step(&entry);
+        let ended = self.end_at_lost_save(at);
 
         let instance = &self.instances[at];
-        let step = instance.step(time, entry);
+        let step = instance.step(time, entry, ended);
         if !matches!(compared, Err(Divergence::Panic | Divergence::Input)) {
             watch(&step);
         }
@@ -196,12 +198,13 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     ) -> Result<bool, Box<Failure>> {
         let Some((at, Next { entry, time, .. })) = self.take_next()? else { return Ok(false) };
         let compared = self.instances[at].replay.step(&entry);
+        let ended = self.end_at_lost_save(at);
 
         let instance = &self.instances[at];
         let may_differ = instance.reader.header().version != version;
         // The last input of a killed node has no hash that would show a difference.
         let is_doubtful = entry.handled.is_none() && self.diverged.contains(&instance.who.node);
-        let step = instance.step(time, entry);
+        let step = instance.step(time, entry, ended);
 
         match compared {
             Err(divergence) if divergence == Divergence::Input || !may_differ => {
@@ -226,6 +229,47 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
 
         self.inputs += 1;
         Ok(true)
+    }
+
+    /// Drops the effects of an instance's last input, from the first save that the next instance does not find.
+    fn end_at_lost_save(&mut self, at: usize) -> Option<CrashPoint> {
+        // A node records its input before it saves. Suppose the first of two members decides on a view, and is killed
+        // during the save. Nobody has seen that view, so the two may later agree on another one with the same number.
+        let lost = self.first_lost_save(at)?;
+
+        // An unreadable entry fails again when it is due.
+        let instance = &mut self.instances[at];
+        if instance.read_next().is_err() || instance.next.is_some() {
+            return None;
+        }
+
+        instance.replay.effects.truncate(lost);
+        Some(CrashPoint::FailedSave)
+    }
+
+    /// Returns the index of the first effect that saves a later record than the one with which the node restarts.
+    fn first_lost_save(&self, at: usize) -> Option<usize> {
+        let RecordedInstance { replay, who, .. } = &self.instances[at];
+        let effects = replay.effects();
+        let is_save = |effect: &EffectOf<P>| matches!(effect, Effect::Save(_));
+        let first = effects.iter().position(is_save)?;
+
+        let found = self.record_at_restart(who.node)?;
+        let is_found = |effect: &EffectOf<P>| matches!(effect, Effect::Save(it) if **it == *found);
+        match effects.iter().rposition(is_found) {
+            Some(done) => (done + 1..effects.len()).find(|index| is_save(&effects[*index])),
+            // An unknown record may come from an instance without a recording.
+            None => self.disks.get(&who.node)?.records.contains(&hash(found)).then_some(first),
+        }
+    }
+
+    /// Returns the record with which the next instance of a node starts.
+    fn record_at_restart(&self, node: NodeId) -> Option<&Record> {
+        let instances = self.instances.iter().filter(|it| it.who.node == node);
+        let next = instances.filter_map(|it| it.next.as_ref()).min_by_key(|next| next.time)?;
+
+        let Input::Start(Some(saved)) = &next.entry.input else { return None };
+        Some(&saved.record)
     }
 
     /// Takes the next input of the history, with the index of its instance.
@@ -381,7 +425,7 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
     }
 
     /// Returns the step of the entry that the node has just handled.
-    fn step(&self, time: Time, entry: StackEntry) -> Step<'_, P> {
+    fn step(&self, time: Time, entry: StackEntry, ended: Option<CrashPoint>) -> Step<'_, P> {
         Step {
             time,
             node: self.who.node,
@@ -390,7 +434,7 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
             input: entry.input,
             effects: self.replay.effects(),
             machine: self.replay.machine(),
-            ended: None,
+            ended,
         }
     }
 
