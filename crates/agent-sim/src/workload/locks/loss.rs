@@ -62,7 +62,7 @@ fn is_ordinary(judge: &Judge, holder: &Holder) -> bool {
 fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
     let Holder { machine, granted, is_on_member, .. } = holder;
     !is_on_member
-        || judge.has_hit(machine, *granted, &[Fact::Crashed, Fact::Removed])
+        || judge.has_hit(machine, *granted, &[Fact::Crashed, Fact::Removed, Fact::AskedToStop])
         || !judge.time_cut_off(machine, *granted).is_zero()
 }
 

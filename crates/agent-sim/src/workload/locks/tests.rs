@@ -66,6 +66,21 @@ fn failure_at_the_grant_excuses_only_the_holders_of_the_failed_member() {
     locks.judge.expect_violation("lost");
 }
 
+#[test]
+fn stop_excuses_only_the_holders_that_began_at_a_failure() {
+    let locks = locks();
+    let early = locks.on_grant("n0", READER, 1, None);
+    trace::advance(secs(1));
+    let late = locks.on_grant("n0", READER, 2, None);
+    locks.judge.record("n1", Fact::Crashed);
+    locks.judge.record("n0", Fact::AskedToStop);
+
+    locks.on_loss(&late, "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&early, "lost");
+    locks.judge.expect_violation("lost");
+}
+
 /// Returns the judge of a loss on `n0`, after these facts before and after its grant.
 fn loss_after(before: &[(&str, Fact)], after: &[(&str, Fact)], has_key: bool) -> Rc<Judge> {
     let locks = Locks::new(Judge::of_three(), Setup { has_key, ..Setup::of(3) });
