@@ -3,6 +3,7 @@
 import inspect
 import math
 import socket
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
@@ -12,7 +13,7 @@ import pytest
 import roundelay
 from fakes import FakeAgent
 from processes import wait_until
-from roundelay import _calls
+from roundelay import _api, _calls
 
 CALLS = [name for name in (*roundelay.__all__, "set") if inspect.isfunction(getattr(roundelay, name))]
 #: These options take anything for true or false, or are used only later.
@@ -55,6 +56,39 @@ def test_arguments_are_checked_first(function: str) -> None:
     for name in inspect.signature(getattr(roundelay, function)).parameters.keys() - UNCHECKED:
         with pytest.raises((TypeError, ValueError), match="topic" if name == "pattern" else name):
             call(function, **{"timeout": 1, name: object()})
+
+
+@pytest.mark.usefixtures("_silent")
+@pytest.mark.parametrize("function", CALLS)
+def test_deadline_that_has_passed_sends_nothing(function: str) -> None:
+    with pytest.raises(roundelay.NotSent):
+        call(function, timeout=-0.5)
+
+
+def test_timeout_names_the_silent_member(fake: FakeAgent, monkeypatch: pytest.MonkeyPatch) -> None:
+    def hang(*_: object) -> object:
+        has_ended.wait(60)
+        return {}
+
+    has_ended = threading.Event()
+    missing = [{"name": "web3", "member": True}]
+    fake.methods["Status"] = lambda *call: fake.status(*call) | {"missing": missing}
+    fake.methods |= {"Values": hang, "Send": hang}
+    monkeypatch.setattr(_calls, "CAUSE_TIMEOUT", 60)
+    monkeypatch.setenv("ROUNDELAY_LOCK", "a")
+
+    try:
+        with pytest.raises(roundelay.Unavailable, match="no answer from web3"):
+            roundelay.get("config", timeout=3)
+        with pytest.raises(roundelay.OutcomeUnknown, match="no answer from web3"):
+            roundelay.send("text", timeout=3)
+    finally:
+        has_ended.set()
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1:7465", "[::1]:7465"])
+def test_address_may_be_the_one_that_the_agent_prints(address: str) -> None:
+    assert _api.address_of(f"http://{address}/") == address
 
 
 @pytest.mark.usefixtures("_silent", "_endless_limits")

@@ -36,6 +36,10 @@ for _file in FileDescriptorSet.FromString(files("roundelay").joinpath("client.bi
 _service = _pool.FindServiceByName("roundelay.client.v1.Agent")
 
 
+class Unanswered(OutcomeUnknown):
+    """The time of a call has ended after its request had left."""
+
+
 def address_of(agent: Address | None) -> str:
     """Returns `host:port`, or the absolute path of a socket."""
     address = agent or os.environ.get("ROUNDELAY_AGENT") or "127.0.0.1"
@@ -48,6 +52,9 @@ def address_of(agent: Address | None) -> str:
     # `unix:7464` is a host with a port.
     if marked := re.fullmatch(r"unix:(?!\d+$)(?://)?(.*)", address):
         return address_of(Path(marked[1]))
+    # An agent prints its address in this form.
+    if url := re.fullmatch(r"http://([^/]+:\d+)/?", address):
+        return url[1]
     if "://" not in address and ("/" in address or address.endswith(".sock")):
         return address_of(Path(address))
 
@@ -102,7 +109,7 @@ def explain(failed: CallError, address: str) -> Error:
     if failed.code == Code.UNIMPLEMENTED:
         return Refused(f"the agent at {address} runs a version without this call; upgrade it")
     if is_late:
-        kind = OutcomeUnknown if failed.may_have_arrived else NotSent
+        kind = Unanswered if failed.may_have_arrived else NotSent
         return kind(f"the agent at {address} did not answer in time; run `roundelay doctor`")
     if address.startswith("/") and failed.errno == errno.EACCES:
         return Refused(

@@ -16,6 +16,7 @@ from ._io import loop, runners
 from ._io.call import Call
 from ._io.connection import Connection
 from ._io.steps import Condition, Notifier, Steps, T
+from ._status import cause_of_wait
 
 #: Returns the reason why a call may wait forever, if there is one.
 Advice: TypeAlias = Callable[[], Steps[str | None]]
@@ -34,6 +35,8 @@ MARGIN = 3.0
 CHECK_INTERVAL = 5.0
 #: Seconds after which a call looks for the reason of its wait.
 ADVICE_AFTER = 2.0
+#: Seconds in which the agent may say why it has not answered a call in time.
+CAUSE_TIMEOUT = 0.25
 
 
 class Frozen(NoAgent):
@@ -138,8 +141,24 @@ def ask(
         if call.stream:
             raise
         raise NotSent(*error.args) from None
+    except _api.Unanswered as error:
+        is_exchange = bool(fields.get("under_lock"))
+        cause = None if method == "Status" else (yield from _cause(address, is_exchange))
+        if cause is None:
+            raise OutcomeUnknown(*error.args) from None
+
+        # A read under a lock has reached a working agent, and changes nothing.
+        kind = Unavailable if is_exchange and method == "Values" else OutcomeUnknown
+        raise kind(f"no answer in time: the agent at {address} {cause}") from None
     finally:
         call.cancel()
+
+
+def _cause(address: str, is_exchange: bool) -> Steps[str | None]:
+    """Returns what a working agent waits for, if it says so at once."""
+    with suppress(Error):
+        return cause_of_wait((yield from probe(address, CAUSE_TIMEOUT)), is_exchange)
+    return None
 
 
 def supervise(
