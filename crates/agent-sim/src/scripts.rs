@@ -16,6 +16,7 @@ mod slow_disks;
 mod slow_readers;
 mod stopping;
 mod storage;
+mod timeouts;
 mod ttl;
 mod under_lock;
 mod values;

@@ -31,5 +31,5 @@ pub use fleet::MEMBERS_ADVISED_MAX;
 pub use inspector::Inspector;
 pub(crate) use locks::ignored_lease;
 pub use locks::short_ttl;
-pub use summary::{doubt, embargo, lease_wait, obstacle};
-pub(crate) use summary::{summarize_peers, way_in};
+pub(crate) use summary::summarize_peers;
+pub use summary::{doubt, embargo, lease_wait};

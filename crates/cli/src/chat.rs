@@ -11,12 +11,15 @@ mod queue;
 
 use crate::{
     args::{client::Call, tools::Chat},
-    commands::calls::within,
+    commands::calls::for_at_most,
     screen::Screen,
 };
 use link::{Link, not_delivered};
 use page::Page;
-use roundelay_client::link::Patience;
+use roundelay_client::{
+    link::Patience,
+    waits::{Awaited, Wait},
+};
 use roundelay_program::{
     Shutdown, log,
     output::{self, Output},
@@ -38,7 +41,8 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
 
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
-        return within(timeout, async { on_screen(open(Some(1)).await?, &shutdown).await }).await;
+        return for_at_most(timeout, async { on_screen(open(Some(1)).await?, &shutdown).await })
+            .await;
     }
 
     log::start(None, None)?;
@@ -48,8 +52,10 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
         output.stop_when_closed();
     }
 
-    let ended =
-        within(timeout, async { plain::run(open(None).await?, &output, &shutdown).await }).await;
+    let wait = Wait::new(client.target.to_target(), Awaited::Members);
+    let ended = wait
+        .within(timeout, async { plain::run(open(None).await?, &output, &shutdown).await })
+        .await;
     crate::exit::finish(ended, &output, patience.deadline()).await
 }
 

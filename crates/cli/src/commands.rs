@@ -22,7 +22,7 @@ mod show;
 mod texts;
 mod unlock;
 
-pub(crate) use front::{catch, is_keeper};
+pub(crate) use front::is_keeper;
 pub(crate) use incoming::witness::{is_witness, run_witness};
 pub(crate) use lock::run_keeper;
 

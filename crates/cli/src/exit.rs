@@ -1,17 +1,25 @@
 //! The end of a command: its last output, and the exit by a signal.
 
-use crate::{commands::catch, os};
-use futures_util::{StreamExt as _, future::OptionFuture, stream};
+use crate::os;
+use futures_util::{
+    StreamExt as _,
+    future::OptionFuture,
+    stream::{self, BoxStream, SelectAll, poll_fn},
+};
 use roundelay_program::output::Output;
 use rustix::process::Signal;
 use signal_hook::{flag::register_conditional_shutdown, low_level::emulate_default_handler};
 use std::{
+    io,
     pin::pin,
     process::{self, ExitCode},
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    time::{Instant, sleep_until, timeout},
+};
 
 /// The signals that ask a command to end.
 pub(crate) const STOP_SIGNALS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
@@ -59,6 +67,17 @@ pub(crate) async fn wait_for_reader(
 
     output.stop().request();
     timeout(GRACE, written).await.or_else(|_| signal.map_or(Ok(false), Err))
+}
+
+/// Receives these signals. From now on, they have no other effect on this process, even if the
+/// stream is dropped. Ignored signals stay ignored.
+pub(crate) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
+    let mut all = SelectAll::new();
+    for one in wanted.iter().copied().filter(|one| !os::processes().is_ignored(*one)) {
+        let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;
+        all.push(poll_fn(move |cx| listener.poll_recv(cx)).map(move |()| one));
+    }
+    Ok(all.boxed())
 }
 
 /// From now on, a signal ends this process at once, with this code.

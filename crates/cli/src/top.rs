@@ -25,6 +25,7 @@ use roundelay_client::{
     api::v1,
     connection::Agent,
     link::{Link, Patience},
+    waits::Awaited,
 };
 use roundelay_program::{Shutdown, log, output::Output};
 use snapshot::{Snapshot, Work, has_group, read_jobs};
@@ -35,13 +36,15 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the overview until the user leaves, or prints it once.
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
-    let Top { once, call: Call { client, timeout } } = args;
-    if once || !Screen::is_wanted(client.output.format) {
+    let Top { once, call } = args;
+    if once || !Screen::is_wanted(call.client.output.format) {
         log::start(None, None)?;
-        return with_agent(&client, timeout, print_once).await;
+        return with_agent(&call, Awaited::Answer, print_once).await;
     }
+
     // Log messages would destroy the screen, so there are none.
-    calls::within(timeout, on_screen(client.target, Patience::within(timeout))).await
+    let Call { client, timeout } = call;
+    calls::for_at_most(timeout, on_screen(client.target, Patience::within(timeout))).await
 }
 
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {

@@ -5,6 +5,7 @@ pub mod cursor;
 mod errors;
 pub mod grace;
 pub mod jobs;
+pub mod obstacle;
 pub mod readiness;
 mod topics;
 pub mod versions;

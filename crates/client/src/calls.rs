@@ -21,19 +21,6 @@ pub const CHECK_BACKOFF: Backoff = Backoff::new(CHECK_DELAY, Duration::from_mins
 #[error("{0}")]
 pub struct TimedOut(pub String);
 
-/// Fails if `work` exceeds the time limit, if there is one.
-pub async fn within<T>(
-    limit: Option<Duration>,
-    work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<T> {
-    let Some(limit) = limit else { return work.await };
-    timeout(limit, work).await.map_err(|_| {
-        TimedOut(format!(
-            "no answer within {limit:?}; a change that was sent may still take effect"
-        ))
-    })?
-}
-
 /// Returns the response of a call that needs no time, or an error for the user.
 pub async fn ask<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {
     response(agent, agent.promptly(call).await?)

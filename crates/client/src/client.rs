@@ -18,9 +18,10 @@ use crate::{
     AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
     LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
     address::DEFAULT_PORT,
-    calls::{set_paused, within},
+    calls::set_paused,
     connector::Connector,
     link::{Link, Patience, Target, runs_under_lock},
+    waits::{Awaited, Wait},
     writer::Retention,
 };
 use bytes::Bytes;
@@ -101,12 +102,12 @@ impl Client {
     ///
     /// Fails with [`Lost`](crate::ErrorKind::Lost) if it has ended or was broken.
     pub async fn renew(&self, name: &str, hold: &str) -> Result<Hold, Error> {
-        holds::renew(self, name, hold).await
+        holds::renew(self, name.into(), hold.into()).await
     }
 
     /// Releases the detached lock with the id `hold`. Fails with [`Lost`](crate::ErrorKind::Lost) if it has already ended.
     pub async fn release(&self, name: &str, hold: &str) -> Result<(), Error> {
-        holds::release(self, name, hold).await
+        holds::release(self, name.into(), hold.into()).await
     }
 
     /// Tells all holders of a lock to stop, and returns them.
@@ -118,7 +119,7 @@ impl Client {
 
     /// Returns the nodes that the agent knows. This needs no majority, but fails if the agent has not found its group.
     pub async fn members(&self) -> Result<Vec<Member>, Error> {
-        self.call(|link| Box::pin(members::list(link))).await
+        self.call(Awaited::Answer, |link| Box::pin(members::list(link))).await
     }
 
     /// Acquires a lock if its job is due. Call this on every machine: one runs the job, and the next takes over if that fails.
@@ -140,22 +141,22 @@ impl Client {
 
     /// Returns the jobs of the group. Fails if the agent cannot know that they are current.
     pub async fn jobs(&self) -> Result<Vec<Job>, Error> {
-        self.call(|link| Box::pin(jobs::list(link))).await
+        self.call(Awaited::Answer, |link| Box::pin(jobs::list(link))).await
     }
 
     /// Returns the last twenty runs of a job, oldest first.
     pub async fn history(&self, job: &str) -> Result<Vec<Run>, Error> {
-        self.call(|link| Box::pin(jobs::history(link, job.into()))).await
+        self.call(Awaited::Answer, |link| Box::pin(jobs::history(link, job.into()))).await
     }
 
     /// Makes all machines skip a job. A run that has begun goes on.
     pub async fn pause(&self, job: &str) -> Result<(), Error> {
-        self.call(|link| Box::pin(set_paused(link, job.into(), true))).await
+        self.call(Awaited::Change, |link| Box::pin(set_paused(link, job.into(), true))).await
     }
 
     /// Ends the pause of a job.
     pub async fn resume(&self, job: &str) -> Result<(), Error> {
-        self.call(|link| Box::pin(set_paused(link, job.into(), false))).await
+        self.call(Awaited::Change, |link| Box::pin(set_paused(link, job.into(), false))).await
     }
 
     /// Publishes a message to every machine, in no particular order. The value of the topic stays unchanged.
@@ -202,12 +203,12 @@ impl Client {
     /// While this client or a clone has a [`Guard`](crate::Guard), the call sees each value that an earlier holder has
     /// set, or it fails. Under exclusive locks, only the first read of a topic after a grant waits for the members.
     pub async fn get(&self, topic: &str) -> Result<Option<Value>, Error> {
-        Ok(self.call(|link| Box::pin(read::values(link, topic.into(), false))).await?.pop())
+        Ok(self.read(topic, false).await?.pop())
     }
 
     /// Like [`Client::get`], for all topics that match, sorted by topic. A `*` stands for any text.
     pub async fn values(&self, pattern: &str) -> Result<Vec<Value>, Error> {
-        self.call(|link| Box::pin(read::values(link, pattern.into(), true))).await
+        self.read(pattern, true).await
     }
 
     /// Follows the current values of a topic or pattern, and then its new messages. A `*` stands for any text.
@@ -235,25 +236,32 @@ impl Client {
         DeliveriesBuilder::new(self.clone())
     }
 
+    async fn read(&self, topic: &str, is_pattern: bool) -> Result<Vec<Value>, Error> {
+        let awaited = Awaited::values(self.is_under_lock());
+        self.call(awaited, |link| Box::pin(read::values(link, topic.into(), is_pattern))).await
+    }
+
     /// Runs a call on the shared connection, within the time limit.
     async fn call<T>(
         &self,
+        awaited: Awaited,
         work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
     ) -> Result<T, Error> {
         let link = self.link();
-        self.wait_for(&self.calls, async { work(&mut link.await?).await }).await
+        self.wait_for(awaited, async { work(&mut link.await?).await }).await
     }
 
-    /// Waits for a call within the time limit, and warns if its agent has no group or no majority.
+    /// Waits for a call within the time limit, and logs why it takes long.
     async fn wait_for<T>(
         &self,
-        connector: &Connector,
+        awaited: Awaited,
         call: impl Future<Output = anyhow::Result<T>>,
     ) -> Result<T, Error> {
+        let wait = Wait::new(self.calls.clone(), awaited);
         tokio::select! {
             biased;
-            answer = within(self.timeout, call) => answer.map_err(Error::of),
-            never = Box::pin(delay::explain_call(connector)) => match never {},
+            answer = wait.within(self.timeout, call) => answer.map_err(Error::of),
+            never = Box::pin(delay::warn_of(&wait, "call")) => match never {},
         }
     }
 

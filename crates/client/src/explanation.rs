@@ -37,6 +37,11 @@ pub struct Misconfigured(pub Explanation);
 #[error("{0}")]
 pub struct Postponed(pub(crate) Explanation);
 
+/// A hold has ended, or was broken.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Lost(pub(crate) Explanation);
+
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
@@ -123,6 +128,7 @@ impl Explanation {
             _ if let Some(Misconfigured(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Unsupported(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Postponed(inner)) = error.downcast_ref() => Some(inner),
+            _ if let Some(Lost(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Unavailable(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Refused { reason, .. }) = error.downcast_ref() => Some(reason),
             _ => error.downcast_ref(),

@@ -65,6 +65,8 @@ pub mod explanation;
 #[doc(hidden)]
 pub mod history;
 #[doc(hidden)]
+pub mod holds;
+#[doc(hidden)]
 pub mod link;
 #[doc(hidden)]
 pub mod locking;
@@ -74,6 +76,8 @@ pub mod presence;
 pub mod series;
 #[doc(hidden)]
 pub mod streams;
+#[doc(hidden)]
+pub mod text;
 #[doc(hidden)]
 pub mod values;
 #[doc(hidden)]

@@ -7,7 +7,7 @@ pub use crate::{
 };
 
 use crate::{
-    api::{Failure, v1},
+    api::{Failure, v1, versions},
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::Explanation,
@@ -138,6 +138,16 @@ impl Link {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(v1::StatusRequest::default())).await?;
         Ok(self.check(answer)?.into_inner())
+    }
+
+    /// Like [`Self::status`], and leaves a shared connection that a cancelled call could close with all its locks.
+    pub(crate) async fn status_for_locks(&mut self) -> anyhow::Result<v1::StatusResponse> {
+        let status = self.status().await?;
+        if self.connector.is_shared() && versions::limits_cancellations(&status) {
+            self.connector = self.connector.target.clone().into();
+            self.agent = self.connector.reach(self.patience).await?;
+        }
+        Ok(status)
     }
 
     /// The status before a call. An observer does not wait for its member, and a brief patience not for an agent

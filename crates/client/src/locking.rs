@@ -8,6 +8,5 @@ mod request;
 
 pub use call::LockCall;
 pub use deadline::Deadline;
-pub(crate) use greeting::greet;
 pub use holder::Holder;
 pub use request::{NotRun, Options, Refused, Request, Waiter};

@@ -1,20 +1,191 @@
-//! Recognizes waits that do not end by themselves (`docs/outages.md`).
+//! Says what a call waits for, while it waits and when its time is over (`docs/outages.md`).
 
 pub use crate::under_lock::LOCK;
 
-use crate::{api::v1::member::State, calls::members, connection::Agent};
-use std::env;
+use crate::{
+    api::{
+        obstacle::{missing, obstacle},
+        readiness::Subject,
+        v1::{self, member::State},
+        versions::doubt,
+    },
+    calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, members, status},
+    connection::Agent,
+    connector::Connector,
+    link::Patience,
+    text::first_names,
+};
+use std::{
+    convert::Infallible,
+    env,
+    future::pending,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
 
 /// The environment variable with the locks of all enclosing commands, one per line.
 pub const LOCKS: &str = "ROUNDELAY_LOCKS";
+
+/// A call asks for the cause of its wait this long before its limit, so that the question does not extend the limit.
+const CAUSE_TIME: Duration = Duration::from_millis(500);
+
+const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
+const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
+                     `roundelay doctor` shows which agents are missing";
+const UNCONFIRMED: &str =
+    "the other agents have not yet received all data of this one; a link may be slow";
+const SEARCHING: &str = "the agent has just started, and is still looking for its group";
+const BEHIND: &str =
+    "the agent is still fetching the messages that it has missed, or a link is slow";
+const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
+const TOO_FEW: &str =
+    "too few agents have received it; `roundelay members` shows the agents that are up";
+const SLOW_MEMBER: &str =
+    "the members have not yet confirmed it; `roundelay status` shows which one is slow";
+
+/// The thing that a call waits for.
+#[derive(Clone, Copy, Debug)]
+pub enum Awaited {
+    /// The answer to a question.
+    Answer,
+    /// The values of all members, for a read under a lock.
+    Exchange,
+    /// A change of the agent, its group, a lock or a job.
+    Change,
+    /// The members, which order a message, or store a value under a lock.
+    Members,
+    /// Room in the agent for a published message.
+    Room,
+    /// The values from before the start of the agent, and its disk.
+    Value,
+    /// This number of nodes, or all for 0.
+    Audience(u64),
+}
+
+/// The wait of one call.
+#[derive(Debug)]
+pub struct Wait {
+    connector: Connector,
+    awaited: Awaited,
+    /// The last cause that the user has been told.
+    told: Mutex<String>,
+}
+
+impl Awaited {
+    /// Describes a read of values.
+    pub fn values(is_under_lock: bool) -> Self {
+        if is_under_lock { Self::Exchange } else { Self::Answer }
+    }
+
+    fn is_read(self) -> bool {
+        matches!(self, Self::Answer | Self::Exchange)
+    }
+}
+
+impl Wait {
+    pub fn new(connector: impl Into<Connector>, awaited: Awaited) -> Self {
+        Self { connector: connector.into(), awaited, told: Mutex::default() }
+    }
+
+    /// Fails if `work` exceeds the time limit, if there is one.
+    pub async fn within<T>(
+        &self,
+        limit: Option<Duration>,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        let Some(limit) = limit else { return work.await };
+
+        let mut cause = None;
+        let find_cause = async {
+            sleep(limit.saturating_sub(CAUSE_TIME.min(limit / 4))).await;
+            cause = Box::pin(self.cause(true)).await;
+            pending::<Infallible>().await
+        };
+        tokio::select! {
+            biased;
+            ended = timeout(limit, work) => if let Ok(ended) = ended { return ended },
+            never = find_cause => match never {},
+        }
+
+        let mut parts = vec![format!("no answer within {limit:?}")];
+        parts.extend((!self.awaited.is_read()).then(|| MAY_TAKE_EFFECT.into()));
+        parts.extend(cause);
+        Err(TimedOut(parts.join("; ")).into())
+    }
+
+    /// Tells the user why the call waits, and again whenever the cause changes.
+    pub async fn explain<F: Future<Output = ()>>(&self, tell: impl Fn(String) -> F) -> Infallible {
+        let mut backoff = CHECK_BACKOFF;
+        loop {
+            let is_long = backoff.pause() > CHECK_DELAY;
+            backoff.wait().await;
+
+            if let Some(cause) = self.cause(is_long).await.filter(|cause| self.is_news(cause)) {
+                tell(cause).await;
+            }
+        }
+    }
+
+    fn is_news(&self, cause: &str) -> bool {
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut *told, cause.into()) != cause
+    }
+
+    /// Asks the agent why the call waits. The call itself reports an agent that does not respond.
+    ///
+    /// Without a fault, only a long wait has a cause. A large message takes a few seconds anyway.
+    async fn cause(&self, is_long: bool) -> Option<String> {
+        let agent = self.connector.reach(Patience::Brief).await.ok()?;
+        let status = status(&agent).await.ok()?;
+
+        let (fault, delay) = match self.awaited {
+            Awaited::Answer | Awaited::Change => (obstacle(&status), silent_members(&status)),
+            Awaited::Exchange | Awaited::Members => {
+                (obstacle(&status), silent_members(&status).or(Some(SLOW_MEMBER.into())))
+            }
+            Awaited::Room if status.provisional => (None, Some(SEARCHING.into())),
+            Awaited::Room => (solitude(&agent).await, Some(publishing_delay(&status).into())),
+            Awaited::Value => (None, Some(UNSAVED.into())),
+            Awaited::Audience(nodes) => {
+                (excess_audience(&agent, nodes).await, Some(TOO_FEW.into()))
+            }
+        };
+        fault.or(delay.filter(|_| is_long))
+    }
+}
 
 /// Whether a command that has started this process holds this lock.
 pub fn is_enclosing_lock(name: &str) -> bool {
     [LOCK, LOCKS].into_iter().flat_map(env::var).any(|locks| locks.lines().any(|it| it == name))
 }
 
-/// Returns the reason if a message waits for more nodes than its group has.
-pub async fn excess_audience(agent: &Agent, nodes: u64) -> Option<String> {
+fn silent_members(status: &v1::StatusResponse) -> Option<String> {
+    let names = missing(status, true);
+    (!names.is_empty()).then(|| {
+        format!(
+            "the agent has no answer from {}; `roundelay doctor` shows why",
+            first_names(&names)
+        )
+    })
+}
+
+fn publishing_delay(status: &v1::StatusResponse) -> &'static str {
+    // An id can only be checked against the stored messages once the agent has fetched them.
+    if doubt(status, Subject::Values) == Some(v1::Reason::Behind) { BEHIND } else { UNCONFIRMED }
+}
+
+/// Returns the cause if no other agent can take a message.
+async fn solitude(agent: &Agent) -> Option<String> {
+    let members = members(agent).await.ok()?.members;
+    let connected = members.iter().filter(|it| it.state() == State::Up).count();
+
+    // The agent lists itself.
+    (connected <= 1).then(|| ALONE.into())
+}
+
+/// Returns the cause if a message waits for more nodes than its group has.
+async fn excess_audience(agent: &Agent, nodes: u64) -> Option<String> {
     let members = members(agent).await.ok()?.members;
     let known = members.iter().filter(|it| it.state() != State::Left).count() as u64;
 

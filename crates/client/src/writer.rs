@@ -13,6 +13,7 @@ use crate::{
     link::{ANSWER_MARGIN, Link, Patience},
     series::Series,
     under_lock::{CONFIRMED_LATE, Expired},
+    waits::Awaited,
 };
 use backlog::Backlog;
 use bytes::Bytes;
@@ -72,7 +73,7 @@ pub trait Listener {
     }
 
     /// Runs as long as a message waits for its answer.
-    fn while_waiting(&self, _: &Agent) -> impl Future<Output = Infallible> {
+    fn while_waiting(&self) -> impl Future<Output = Infallible> {
         pending()
     }
 }
@@ -99,6 +100,17 @@ impl Channel {
     /// The patience of a command that begins to write now.
     pub fn patience(&self, timeout: Option<Duration>) -> Patience {
         if self.changes_value() { Patience::for_values(timeout) } else { Patience::within(timeout) }
+    }
+
+    /// Returns what the answer to a message depends on.
+    pub fn awaited(&self, is_under_lock: bool) -> Awaited {
+        match self {
+            Self::Order => Awaited::Members,
+            Self::Topic { audience: Some(nodes), .. } => Awaited::Audience(*nodes),
+            Self::Topic { retention: Retention::None, .. } => Awaited::Room,
+            Self::Topic { .. } if is_under_lock => Awaited::Members,
+            Self::Topic { .. } => Awaited::Value,
+        }
     }
 
     pub fn bytes_max(&self) -> usize {
@@ -316,7 +328,7 @@ async fn wait<T>(
     let answer = tokio::select! {
         biased;
         answer = long_call(agent, call) => answer,
-        never = Box::pin(listener.while_waiting(agent)) => match never {},
+        never = Box::pin(listener.while_waiting()) => match never {},
     };
 
     answer.map_err(|silent| {

@@ -1,10 +1,9 @@
 //! Formats texts for a terminal, and escapes untrusted ones.
 
+pub use roundelay_client::text::{first_names, grouped};
+
 use serde::{Serialize, Serializer};
 use std::fmt::{self, Write as _};
-
-/// The most names of agents in a sentence.
-const NAMES_MAX: usize = 8;
 
 /// Escapes the characters that could move the cursor, or change the colors or the text direction.
 pub fn escape(text: &str) -> String {
@@ -68,15 +67,6 @@ pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
     }
 }
 
-/// Lists the first names, and counts the others. The result is not escaped.
-pub fn first_names(names: &[impl AsRef<str>]) -> String {
-    let first: Vec<&str> = names.iter().take(NAMES_MAX).map(AsRef::as_ref).collect();
-    match names.len() - first.len() {
-        0 => first.join(", "),
-        more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
-    }
-}
-
 /// A number with a noun that has a regular plural.
 pub fn counted(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
@@ -122,19 +112,6 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// A number with its digits in groups of three.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
 /// Appends a text, and lets `replace` append a substitute for each unsafe character.
 fn push_replaced(shown: &mut String, mut text: &str, replace: fn(&mut String, char)) {
     while let Some((at, c)) = find_unsafe(text) {
@@ -164,12 +141,6 @@ fn is_unsafe(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn digits_are_grouped() {
-        let all = [0, 12, 123, 1_234, 123_456, 1_234_567].map(grouped);
-        assert_eq!(all, ["0", "12", "123", "1,234", "123,456", "1,234,567"]);
-    }
 
     #[test]
     fn control_characters_are_escaped() {

@@ -4,9 +4,9 @@ use super::{
     evidence::Evidence,
     finding::Verdict,
     probe::{Failure, Life},
-    summary::{stray_problem, unanswered},
+    summary::stray_problem,
 };
-use roundelay_client::api::spare_members;
+use roundelay_client::api::{obstacle::unanswered, spare_members};
 use roundelay_program::output::{DrainLine, first_names, shell_word};
 
 const NO_MAJORITY: &str =

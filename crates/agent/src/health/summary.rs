@@ -2,41 +2,12 @@
 
 use super::finding::{Check, is_problem, without_remedy};
 use roundelay_client::api::{
+    obstacle::{missing, obstacle},
     readiness::Subject,
     v1::{Finding, Member, Reason, Severity, StatusResponse},
     versions,
 };
 use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
-
-/// Says why the agent can neither grant locks nor order messages, and what to do next.
-pub fn obstacle(status: &StatusResponse) -> Option<String> {
-    let unheard = missing(status, true);
-
-    if status.view == 0 {
-        Some(format!("the agent is not in a group yet; {}", way_in(status)))
-    } else if status.quorum {
-        None
-    } else if unheard.is_empty() {
-        Some(
-            "the agent cannot reach a majority of the group; `roundelay doctor` says what to do"
-                .into(),
-        )
-    } else {
-        let names = first_names(&unheard);
-        Some(format!(
-            "the agent cannot reach a majority of the group (no answer from {names}); `roundelay doctor` says what to do"
-        ))
-    }
-}
-
-/// Says what an agent without a view waits for.
-pub(crate) fn way_in(status: &StatusResponse) -> String {
-    if status.waiting_for.is_empty() {
-        unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
-    } else {
-        format!("it waits for {}, which must be running", first_names(&status.waiting_for))
-    }
-}
 
 /// Says why locks and jobs may be other than the agent knows them.
 pub fn doubt(status: &StatusResponse) -> Option<String> {
@@ -170,16 +141,6 @@ fn outage(status: &StatusResponse) -> Option<String> {
     })
 }
 
-/// Names the addresses of `--join` at which nothing answers, with the remedy.
-pub(super) fn unanswered(status: &StatusResponse) -> Option<String> {
-    let (_, port) = status.unanswered.first()?.rsplit_once(':')?;
-
-    let addresses = first_names(&status.unanswered);
-    Some(format!(
-        "nothing answers at {addresses}; check the address, start an agent there, and open TCP port {port}"
-    ))
-}
-
 /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
 pub(super) fn stray_problem(status: &StatusResponse) -> Option<String> {
     let stray = if status.through.is_empty() { &status.node } else { &status.through };
@@ -189,12 +150,6 @@ pub(super) fn stray_problem(status: &StatusResponse) -> Option<String> {
 /// Version 0.1.1 sets only `through`.
 pub(super) fn is_observer(status: &StatusResponse) -> bool {
     status.observer || !status.through.is_empty()
-}
-
-/// The names of the missing nodes that are in the view, or of those that are not.
-fn missing(status: &StatusResponse, are_members: bool) -> Vec<&str> {
-    let nodes = status.missing.iter().filter(|node| node.member == are_members);
-    nodes.map(|node| node.name.as_str()).collect()
 }
 
 #[cfg(test)]

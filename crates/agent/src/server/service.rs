@@ -33,6 +33,7 @@ use futures_util::{
 use roundelay::{ForgetError, Name, Node};
 use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
+    api::obstacle::way_in,
     api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
     connection::Client,
 };
@@ -146,7 +147,7 @@ impl Service {
         match group.check(need) {
             Err(doubt) if doubt.reason == Reason::Behind => Err(group.refusal(doubt)),
             Err(doubt) if doubt.reason == Reason::Outside => {
-                let remedy = health::way_in(&self.calls.status.known_here().await);
+                let remedy = way_in(&self.calls.status.known_here().await);
                 Err(unavailable(format!(
                     "the agent is not in a group yet, so it does not know {what}; {remedy}"
                 )))

@@ -2,13 +2,11 @@
 
 use super::{
     calls::{self, POLL, ask, long_call, response, with_agent, with_link},
-    front::catch,
-    holds::status_with_holds,
     show::{Scope, show},
 };
 use crate::{
     args::client::{Call, Force, Leave, Locks, Members, WatchArgs},
-    exit,
+    exit::{self, catch},
     failure::TimedOut,
     report::{Answer, Detail, LockLine, MemberList, RECOVERED},
 };
@@ -18,7 +16,9 @@ use roundelay::LockName;
 use roundelay_client::{
     api::{Failure, v1},
     connection::Agent,
+    holds::require_holds,
     link::{Patience, RESTART_MAX},
+    waits::Awaited,
 };
 use roundelay_program::output::{Output, Report};
 use rustix::process::Signal;
@@ -83,11 +83,11 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
 
 pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Result<ExitCode> {
     // An agent that starts later is not the one that should leave.
-    with_link(&call.client, call.timeout, Patience::Brief, async |link, output| {
+    with_link(&call, Awaited::Change, Patience::Brief, async |link, output| {
         let agent = &link.agent;
         let mut calls = agent.calls.clone();
         if cancel {
-            status_with_holds(agent, "--cancel").await?;
+            require_holds(&calls::status(agent).await?, "--cancel")?;
             let reply = calls.cancel_drain(v1::CancelDrainRequest {}).await;
             response(agent, reply).context("cannot cancel the drain")?;
             output.note("the drain is cancelled; the agent stays and grants locks again").await;
@@ -112,7 +112,7 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
 pub(super) async fn force(
     Force { dead, anyway, fence_above, call }: Force,
 ) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
+    with_agent(&call, Awaited::Change, async |agent, output| {
         if fence_above.is_some() {
             // An agent of an earlier version would ignore the flag. It lacks this call, too.
             let reply = agent.calls.clone().last_view(v1::LastViewRequest {}).await;
@@ -158,7 +158,7 @@ fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
 }
 
 pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
+    with_agent(&call, Awaited::Change, async |agent, output| {
         let before = calls::status(agent).await?;
         if let Some(member) = Some(&before.through).filter(|_| before.joins_other.is_some()) {
             anyhow::ensure!(member.is_empty(), "this agent is an observer; run the command on {member}");

@@ -1,11 +1,15 @@
 //! Runs a command with its agent, its output and its time limit.
 
-pub(crate) use roundelay_client::calls::{POLL, ask, long_call, members, response, status, within};
+pub(crate) use roundelay_client::calls::{POLL, ask, long_call, members, response, status};
 
-use crate::args::client::{AgentArgs, AgentTarget};
+use crate::{
+    args::client::{AgentTarget, Call},
+    failure::TimedOut,
+};
 use roundelay_client::{
     connection::Agent,
     link::{Link, Patience},
+    waits::{Awaited, Wait},
 };
 use roundelay_program::{Shutdown, log, output::Output};
 use std::{
@@ -13,29 +17,32 @@ use std::{
     process::{ExitCode, Termination},
     time::Duration,
 };
+use tokio::time::timeout;
 
 /// Connects to the agent and runs `work` once, until the time limit expires or the output stops it.
 /// The limit does not apply to the output of finished work.
 pub(crate) async fn with_agent<T: Termination>(
-    client: &AgentArgs,
-    limit: Option<Duration>,
+    call: &Call,
+    awaited: Awaited,
     work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
-    with_link(client, limit, Patience::within(limit), async |link, output| {
+    with_link(call, awaited, Patience::within(call.timeout), async |link, output| {
         link.confirm();
         let work = Box::pin(work(&link.agent, output));
-        if limit.is_some() { work.await } else { long_call(&link.agent, work).await? }
+        if call.timeout.is_some() { work.await } else { long_call(&link.agent, work).await? }
     })
     .await
 }
 
 /// Like [`with_agent`], for work that can continue after a restart of the agent.
 pub(super) async fn with_link<T: Termination>(
-    client: &AgentArgs,
-    limit: Option<Duration>,
+    call: &Call,
+    awaited: Awaited,
     patience: Patience,
     work: impl AsyncFnOnce(&mut Link, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
+    let Call { client, timeout: limit } = call;
+    let wait = Wait::new(client.target.to_target(), awaited);
     let output = Output::start(client.output.format, None, Shutdown::new());
     let work = Box::pin(async {
         let mut link = open_link(&client.target, patience, &output).await?;
@@ -44,10 +51,21 @@ pub(super) async fn with_link<T: Termination>(
 
     let ended = tokio::select! {
         biased;
-        ended = within(limit, work) => ended.map(T::report),
+        ended = wait.within(*limit, work) => ended.map(T::report),
         () = output.stop().requested() => Ok(ExitCode::SUCCESS),
     };
     crate::exit::finish(ended, &output, patience.deadline()).await
+}
+
+/// Ends work that has no end of its own, such as a screen, at the time limit.
+pub(crate) async fn for_at_most<T>(
+    limit: Option<Duration>,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let Some(limit) = limit else { return work.await };
+    timeout(limit, work)
+        .await
+        .map_err(|_| TimedOut("the time given with --timeout is over".into()))?
 }
 
 /// Connects to the agent, and reports outages on stderr.

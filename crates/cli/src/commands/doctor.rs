@@ -10,6 +10,7 @@ use roundelay_agent::health::{self, Facts};
 use roundelay_client::{
     api::{Reply, v1},
     connection::{Agent, Unsupported},
+    waits::Awaited,
 };
 use roundelay_program::output::Output;
 use std::{process::ExitCode, sync::LazyLock, time::Duration};
@@ -19,7 +20,7 @@ use tokio::time::timeout;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(Doctor { all, call }: Doctor) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output: &Output| {
+    with_agent(&call, Awaited::Answer, async |agent, output: &Output| {
         // This fails sooner than the checks if the agent is frozen.
         calls::status(agent).await?;
 

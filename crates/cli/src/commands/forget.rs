@@ -5,6 +5,7 @@ use crate::args::client::Forget;
 use roundelay_client::{
     api::{Failure, v1},
     connection::Agent,
+    waits::Awaited,
 };
 use roundelay_program::output::first_names;
 use roundelay_program::output::{Output, escape};
@@ -12,7 +13,7 @@ use std::process::ExitCode;
 use tonic::{Code, Status};
 
 pub(super) async fn run(Forget { names, dead, call }: Forget) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
+    with_agent(&call, Awaited::Change, async |agent, output| {
         if dead { forget_dead(agent, output).await } else { forget(names, agent, output).await }
     })
     .await

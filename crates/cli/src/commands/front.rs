@@ -13,14 +13,11 @@ use crate::{
         self,
         client::{Client, Lock},
     },
-    exit, os,
+    exit::{self, catch},
+    os,
 };
 use anyhow::Context as _;
-use futures_util::{
-    FutureExt as _, StreamExt as _,
-    future::join,
-    stream::{BoxStream, SelectAll, poll_fn},
-};
+use futures_util::{FutureExt as _, StreamExt as _, future::join, stream::BoxStream};
 use roundelay_program::{Shutdown, args::Format, os::own_program, output::Output};
 use rustix::{
     io::{FdFlags, fcntl_setfd},
@@ -294,17 +291,6 @@ async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<Wait
             None => drop(changes.recv().await),
         }
     }
-}
-
-/// Receives these signals. From now on, they have no other effect on this process, even if the
-/// stream is dropped. Ignored signals stay ignored.
-pub(crate) fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
-    let mut all = SelectAll::new();
-    for one in wanted.iter().copied().filter(|one| !os::processes().is_ignored(*one)) {
-        let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;
-        all.push(poll_fn(move |cx| listener.poll_recv(cx)).map(move |()| one));
-    }
-    Ok(all.boxed())
 }
 
 /// The keeper's connection to the front.

@@ -7,7 +7,12 @@ use crate::{
     report::{Answer, ValueLine},
 };
 use bytes::Bytes;
-use roundelay_client::{api::v1, link::Patience, values};
+use roundelay_client::{
+    api::v1,
+    link::{Patience, runs_under_lock},
+    values,
+    waits::Awaited,
+};
 use roundelay_program::output::Output;
 use std::{io::IsTerminal as _, process::ExitCode};
 
@@ -17,7 +22,7 @@ pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitC
     let request = v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, ..<_>::default() };
 
     let patience = Patience::for_values(call.timeout);
-    with_link(&call.client, call.timeout, patience, async |link, output| {
+    with_link(&call, Awaited::values(runs_under_lock()), patience, async |link, output| {
         link.is_final = patience == Patience::Brief;
         let (values, doubt) = values::read(link, &request).await?;
         if let Some(doubt) = doubt {

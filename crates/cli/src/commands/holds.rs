@@ -8,18 +8,19 @@ use super::{
 use crate::{
     args::client::{Holds, Lock, Switch},
     failure::error_text,
-    report::{Answer, HoldLine, HoldsLine, LockReport, unlock_command},
+    report::{Answer, HoldsLine, LockReport, unlock_command},
 };
 use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
-use roundelay_agent::health::obstacle;
 use roundelay_client::{
-    api::{Failure, v1, versions},
+    api::{obstacle::obstacle, v1},
     connection::{Agent, NoAgent},
+    explanation::Lost,
+    holds::{self, Change, require_holds},
     link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
+    waits::Awaited,
 };
 use roundelay_program::{
-    Usage,
     args::Format,
     output::{Output, print, to_json, try_print},
 };
@@ -28,7 +29,7 @@ use std::{
     process::ExitCode,
 };
 use tokio::time::{sleep, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Runs `lock --renew` if there is an id, and `lock --detach` otherwise.
 pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
@@ -42,8 +43,10 @@ pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
 
 /// Shows whether holds are on, or switches them.
 pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
-        let mut status = status_with_holds(agent, "`roundelay holds`").await?;
+    let awaited = if switch.is_some() { Awaited::Change } else { Awaited::Answer };
+    with_agent(&call, awaited, async |agent, output| {
+        let mut status = calls::status(agent).await?;
+        require_holds(&status, "`roundelay holds`")?;
         if switch == Some(Switch::Off) {
             return turn_off(agent, output).await;
         }
@@ -64,32 +67,14 @@ pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<Exit
     .await
 }
 
-/// Reads the status of an agent, and fails if its version lacks holds, and so `feature`.
-pub(super) async fn status_with_holds(
-    agent: &Agent,
-    feature: &str,
-) -> anyhow::Result<v1::StatusResponse> {
-    let status = calls::status(agent).await?;
-    match versions::upgrade_for_holds(&status, feature) {
-        Some(reason) => Err(Usage(reason).into()),
-        None => Ok(status),
-    }
+/// Gives a call that the agent has put off the exit code of a missing agent. Code 1 would say that there is no such hold.
+pub(super) fn as_unavailable(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<Postponed>() { NoAgent(format!("{error:#}").into()).into() } else { error }
 }
 
 /// Converts the error of a call about holds, with the exit codes of `roundelay lock`.
 pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
-    let reason = status.message().to_owned();
-    match Failure::of(status) {
-        // Exit code 1 would say that there is no such hold.
-        Failure::RefusedForNow | Failure::Unknown(_) => NoAgent(reason.into()).into(),
-        Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => Usage(reason).into(),
-        Failure::Unsupported => Usage(format!(
-            "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
-            agent.address
-        ))
-        .into(),
-        _ => agent.explain(status),
-    }
+    as_unavailable(holds::explain(agent, status))
 }
 
 /// Acquires a detached hold, and prints its id.
@@ -130,40 +115,21 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     let mut link = link.await.with_context(failure)?;
     link.is_final = args.timeout.is_none();
 
-    let request =
-        v1::HoldRequest { lock: args.name.to_string(), hold: id.to_string(), ..Default::default() };
-    let attempt = async |link: &mut Link| {
-        status_with_holds(&link.agent, "--renew").await?;
-        match link.agent.calls.renew(request.clone()).await {
-            Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
-            answer => Ok(answer),
-        }
-    };
-
-    let answer = link.repeat(attempt).await.map_err(|error| {
-        if error.is::<Postponed>() { NoAgent(error.to_string().into()).into() } else { error }
-    });
-
-    let hold = match answer.with_context(failure)? {
-        Ok(hold) => HoldLine::from(hold.into_inner()),
-        Err(status) if is_lost(&status) => {
-            reporter.error(&format!("{}: {}", failure(), status.message()));
+    let answer = Change::new("--renew").renew(&mut link, args.name.as_str(), &id.to_string()).await;
+    let hold = match answer {
+        Err(error) if error.is::<Lost>() => {
+            reporter.error(&format!("{}: {error}", failure()));
             return Ok(ExitCode::from(args.lost_exit_code));
         }
-        Err(status) => return Err(explain(&link.agent, &status).context(failure())),
+        answer => answer.map_err(as_unavailable).with_context(failure)?,
     };
 
-    let report = LockReport::Renewed(hold);
+    let report = LockReport::Renewed(hold.into());
     if args.format == Format::Json {
         print(to_json(&report) + "\n");
     }
     reporter.tell(&report);
     Ok(ExitCode::SUCCESS)
-}
-
-/// Whether the agent has answered that a hold has ended or was broken.
-fn is_lost(status: &Status) -> bool {
-    matches!(Failure::of(status), Failure::Refused(Code::NotFound | Code::Aborted))
 }
 
 /// Turns holds off, and waits until none remains.

@@ -11,13 +11,10 @@ mod members;
 mod replacements;
 pub(super) mod witness;
 
-use super::calls::{open_link, within};
-use crate::{
-    args::{
-        client::{Call, Deliveries, Members, Subscribe},
-        receive::Receive,
-    },
-    failure::TimedOut,
+use super::calls::{for_at_most, open_link};
+use crate::args::{
+    client::{Call, Deliveries, Members, Subscribe},
+    receive::Receive,
 };
 use batch::Batch;
 use consumer::Consumer;
@@ -255,9 +252,7 @@ impl<'a> Command<'a> {
                 anyhow::ensure!(!has_end, "the command was stopped before its last message");
                 Ok(())
             }
-            _ = within::<()>(self.call.timeout, pending()) => {
-                Err(TimedOut("the time given with --timeout is over".into()).into())
-            }
+            time_over = for_at_most(self.call.timeout, pending()) => time_over,
         }
     }
 

@@ -3,7 +3,8 @@
 //! The kernel gives that process all orphans to reap, and drops the signals for which it has no handler. So it runs the
 //! command as an ordinary child.
 
-use super::front::{FORWARDED_SIGNALS, catch};
+use super::front::FORWARDED_SIGNALS;
+use crate::exit::catch;
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use roundelay_program::os::own_program;

@@ -14,6 +14,7 @@ use roundelay_client::{
     calls::set_paused,
     connection::Agent,
     link::{Link, Patience},
+    waits::Awaited,
 };
 use roundelay_program::output::escape;
 use std::process::ExitCode;
@@ -26,8 +27,8 @@ pub(super) async fn run(
     if pause || resume || forget {
         let limit = display.call.timeout;
         return with_link(
-            &display.call.client,
-            limit,
+            &display.call,
+            Awaited::Change,
             Patience::within(limit),
             async |link, output| {
                 link.confirm();

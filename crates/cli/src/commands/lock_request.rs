@@ -9,9 +9,9 @@ use crate::{
     args::client::Lock,
     failure::{error_text, exit_code},
 };
-use roundelay_agent::health::{embargo, lease_wait, obstacle, short_ttl};
+use roundelay_agent::health::{embargo, lease_wait, short_ttl};
 use roundelay_client::{
-    api::v1,
+    api::{obstacle::obstacle, v1},
     connection::Agent,
     locking::{NotRun, Options, Refused, Request, Waiter},
     waits::{LOCK, is_enclosing_lock},

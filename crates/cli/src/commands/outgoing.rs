@@ -1,16 +1,14 @@
 //! `roundelay publish`, `roundelay set` and `roundelay send`.
 
-mod delay;
 mod printer;
 
 use super::{
-    calls::{open_link, within},
-    front::catch,
+    calls::open_link,
     texts::{Lines, read_file},
 };
 use crate::{
     args::client::{MessageArgs, Publish, Set},
-    exit::{self, STOP_SIGNALS},
+    exit::{self, STOP_SIGNALS, catch},
     failure::{UnknownOutcome, error_text},
 };
 use anyhow::anyhow;
@@ -19,7 +17,8 @@ use futures_util::StreamExt as _;
 use printer::Printer;
 use roundelay::Limits;
 use roundelay_client::{
-    link::{Link, Patience},
+    link::{Link, Patience, runs_under_lock},
+    waits::Wait,
     writer::{Channel, Retention, Writer},
 };
 use roundelay_program::{Shutdown, Usage, output::Output};
@@ -80,7 +79,9 @@ impl Command {
     fn new(args: MessageArgs, channel: Channel) -> Self {
         let output = Output::start(args.call.client.output.format, None, Shutdown::new());
         let writer = Writer::new(channel.clone(), args.id.clone());
-        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, output) }
+        let wait =
+            Wait::new(args.call.client.target.to_target(), channel.awaited(runs_under_lock()));
+        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, wait, output) }
     }
 
     async fn run(self) -> anyhow::Result<ExitCode> {
@@ -100,7 +101,7 @@ impl Command {
                 let reason = "the command was stopped; a message without an answer may still arrive".into();
                 Err(UnknownOutcome { reason, code: code.unwrap_or(1) }.into())
             }
-            ended = within(limit, Box::pin(self.write(patience))) => ended,
+            ended = self.printer.wait.within(limit, Box::pin(self.write(patience))) => ended,
             () = output.stop().requested() => Err(anyhow!(UNWRITTEN)),
         };
 

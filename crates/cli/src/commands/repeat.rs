@@ -1,11 +1,17 @@
 //! `roundelay lock --repeat`: stays, and calls its job at each time of the schedule.
 
 use super::{
-    front::{self, FORWARDED_SIGNALS, USER_SIGNALS, catch},
+    front::{self, FORWARDED_SIGNALS, USER_SIGNALS},
     job_call::{dropped, job_name, unknown_zone},
     reporter::Reporter,
 };
-use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
+use crate::{
+    args::client::Lock,
+    exit::{self, catch},
+    failure::error_text,
+    os,
+    report::LockReport,
+};
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
 use roundelay::{LockName, Name, calendar::Calendar, host::clock::wall_ms, jobs::HISTORY_MAX};

@@ -6,11 +6,12 @@ use crate::{
     report::{AgentStatus, Answer, SizeLine},
 };
 use anyhow::{Context as _, bail};
-use roundelay_client::api::v1;
+use roundelay_client::{api::v1, waits::Awaited};
 use std::process::ExitCode;
 
 pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
+    let awaited = if size.is_some() { Awaited::Change } else { Awaited::Answer };
+    with_agent(&call, awaited, async |agent, output| {
         // The list from before the change shows who will be promoted or retire.
         let list = calls::members(agent).await?;
         let status = AgentStatus::from(calls::status(agent).await?);

@@ -5,7 +5,7 @@ use super::{
     doctor::lost_majority,
 };
 use crate::{
-    args::client::{Call, WatchArgs},
+    args::client::WatchArgs,
     report::{AgentStatus, Answer, Listing},
 };
 use roundelay_agent::health::embargo;
@@ -17,6 +17,7 @@ use roundelay_client::{
     connection::Agent,
     doubt::{Warning, doubt_of, settle},
     link::{Link, Patience},
+    waits::Awaited,
 };
 use roundelay_program::output::{Output, escape};
 use std::process::ExitCode;
@@ -38,16 +39,14 @@ pub(super) async fn show(
     scope: Scope,
     read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
 ) -> anyhow::Result<ExitCode> {
-    let Call { client, timeout } = call;
-
-    with_link(client, *timeout, Patience::within(*timeout), async |link, output| {
+    with_link(call, Awaited::Answer, Patience::within(call.timeout), async |link, output| {
         let mut printer = Printer { scope, read, output, shown: None, warning: Warning::default() };
         if *watch {
             output.stop_when_closed();
             return link.repeat(async |link| printer.watch(link).await).await;
         }
 
-        link.is_final = timeout.is_none();
+        link.is_final = call.timeout.is_none();
         link.repeat(async |link| printer.print_once(link).await).await
     })
     .await

@@ -1,8 +1,8 @@
 //! `roundelay unlock`: releases a detached hold, or breaks a lock.
 
 use super::{
-    calls::with_agent,
-    holds::{explain, status_with_holds},
+    calls::{long_call, with_link},
+    holds::{as_unavailable, explain},
     jobs,
 };
 use crate::{args::client::Unlock, report::UnlockReport};
@@ -10,6 +10,9 @@ use anyhow::Context as _;
 use roundelay_client::{
     api::{user_name, v1},
     connection::Agent,
+    holds::{Change, unreachable_holder},
+    link::{Link, Patience},
+    waits::Awaited,
 };
 use roundelay_program::output::{HolderLine, Output, Printable as _, join_with_and};
 use std::{
@@ -18,6 +21,8 @@ use std::{
 };
 use tokio::time::sleep;
 
+const COMMAND: &str = "`roundelay unlock`";
+
 /// The longest wait for the commands of a broken lock. The default hold of a dead machine expires
 /// within this time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -25,17 +30,17 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const STOP_POLL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
-    with_agent(&call.client, call.timeout, async |agent, output| {
-        status_with_holds(agent, "`roundelay unlock`").await?;
+    with_link(&call, Awaited::Change, Patience::within(call.timeout), async |link, output| {
+        link.confirm();
+        link.is_final = true;
+
         let lock = name.to_string();
-        let Some(id) = id else { return break_lock(agent, lock, fence, output).await };
+        let Some(id) = id else { return break_lock(link, lock, fence, output).await };
 
         let hold = id.to_string();
-        let request =
-            v1::HoldRequest { lock: lock.clone(), hold: hold.clone(), ..Default::default() };
-        let reply = agent.calls.clone().release(request).await;
-        reply
-            .map_err(|status| explain(agent, &status))
+        let released = Change::new(COMMAND).release(link, &lock, &hold).await;
+        released
+            .map_err(as_unavailable)
             .with_context(|| format!("cannot release the lock {lock}"))?;
 
         output.report(UnlockReport::Unlocked { lock, hold }).await;
@@ -46,24 +51,18 @@ pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow:
 
 /// Tells the holders to stop, waits for their commands, and reports the state of the lock.
 async fn break_lock(
-    agent: &Agent,
+    link: &mut Link,
     lock: String,
     fence: Option<u64>,
     output: &Output,
 ) -> anyhow::Result<()> {
-    let mut calls = agent.calls.clone();
     let request =
         v1::BreakRequest { lock: lock.clone(), by: user_name(), holder: fence, ..<_>::default() };
-    let reply = if fence.is_some() {
-        calls.break_holder(request).await
-    } else {
-        calls.r#break(request).await
-    };
-    let v1::BreakResponse { broken, unreachable } = reply
-        .map_err(|status| explain(agent, &status))
-        .with_context(|| format!("cannot break the lock {lock}"))?
-        .into_inner();
+    let answer = Change::new(COMMAND).break_lock(link, &request).await;
+    let v1::BreakResponse { broken, unreachable } =
+        answer.map_err(as_unavailable).with_context(|| format!("cannot break the lock {lock}"))?;
 
+    let agent = &link.agent;
     let holders = lines(broken);
     let unreachable = lines(unreachable);
     let machines = join_with_and(unreachable.iter().map(|holder| &holder.member));
@@ -76,11 +75,7 @@ async fn break_lock(
         UnlockReport::Broken { lock: lock.clone(), fence, holders: holders.clone(), unreachable };
     output.report(report).await;
 
-    anyhow::ensure!(
-        is_complete,
-        "cannot stop the holder that got {lock} from {machines}: it uses the library instead of an agent, or its member \
-         does not answer; stop that program, or try again"
-    );
+    anyhow::ensure!(is_complete, unreachable_holder(&lock, &machines));
     let outcome = wait_for_commands(agent, lock, &holders).await;
     output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
     Ok(())
@@ -134,7 +129,8 @@ async fn wait_for_commands(
     let started = Instant::now();
 
     loop {
-        let reply = calls.holders(v1::HoldersRequest { lock: lock.clone() }).await;
+        let reply =
+            long_call(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
         let answer = reply.map_err(|status| explain(agent, &status))?.into_inner();
         let silent = answer.silent;
         let (remaining, next): (Vec<_>, Vec<_>) =

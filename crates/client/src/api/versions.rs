@@ -18,13 +18,6 @@ pub fn lacks_holds(agent: &v1::StatusResponse) -> bool {
     agent.holds.is_none()
 }
 
-/// Names the agent to upgrade if its version lacks holds, and so `feature`.
-pub fn upgrade_for_holds(status: &v1::StatusResponse, feature: &str) -> Option<String> {
-    let node = &status.node;
-    let reason = || format!("{node} runs a version that does not know {feature}; upgrade it first");
-    lacks_holds(status).then(reason)
-}
-
 /// Returns whether the group of a member can store holds. A version without holds does not say, and cannot.
 pub fn holds_status(member: &v1::StatusResponse) -> v1::HoldsStatus {
     let old = || v1::HoldsStatus { old_member: member.node.clone(), ..Default::default() };

@@ -5,7 +5,7 @@ use crate::{
     api::v1::Reason,
     calls::TimedOut,
     connection::{Misconfigured, NoAgent, Unsupported},
-    explanation::Explanation,
+    explanation::{Explanation, Lost},
     link::Postponed,
     locking::Refused,
     under_lock::Expired,
@@ -69,13 +69,13 @@ impl Error {
 
         let kind = match error.downcast_ref::<Refused>() {
             Some(refused) if refused.is_busy => ErrorKind::Busy,
+            _ if error.is::<Lost>() || error.is::<Expired>() => ErrorKind::Lost,
             _ if let Some(kind) = kind => kind,
             _ if error.is::<Misconfigured>() || error.is::<Unsupported>() => ErrorKind::Invalid,
             _ if error.is::<NoAgent>() || error.is::<Postponed>() || error.is::<Reason>() => {
                 ErrorKind::Unavailable
             }
             _ if error.is::<TimedOut>() => ErrorKind::TimedOut,
-            _ if error.is::<Expired>() => ErrorKind::Lost,
             _ => ErrorKind::Other,
         };
 

@@ -1,19 +1,15 @@
 //! Detached locks, which need no running process, and the breaking of locks.
 
-use super::non_empty;
+use super::{log, non_empty};
 use crate::{
     Client, Error, ErrorKind, LockBuilder,
-    api::{Failure, Reply, user_name, v1},
-    calls::long_call,
-    connection::{self, NoAgent},
-    explanation::Explanation,
-    link::{Patience, Postponed, RETRY_DELAY},
-    locking::greet,
+    api::{user_name, v1},
+    holds::{Change, unreachable_holder},
+    link::{Link, Patience},
+    waits::Awaited,
 };
 use futures_util::{TryFutureExt as _, future::BoxFuture};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
-use tonic::Code;
 
 /// A detached lock. The group keeps it until it is released, or until it expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,19 +109,15 @@ impl BreakBuilder {
     }
 
     async fn call(self) -> Result<Vec<Holder>, Error> {
-        let request = &self.request;
-        let call =
-            |mut calls: connection::Client| async move { calls.r#break(request.clone()).await };
-        // A repetition could stop the next holder.
-        let v1::BreakResponse { broken, unreachable } =
-            Change::once(&self.client).run(call).await?;
+        let Self { client, request } = self;
+        let lock = request.lock.clone();
+        let v1::BreakResponse { broken, unreachable } = change(&client, |change, link| {
+            Box::pin(async move { change.break_lock(link, &request).await })
+        })
+        .await?;
 
         if let Some(holder) = unreachable.first() {
-            let text = format!(
-                "cannot stop the holder that got {} from {}: it uses the library instead of an agent, or its member \
-                 does not answer; stop that program, or try again",
-                request.lock, holder.member
-            );
+            let text = unreachable_holder(&lock, &holder.member);
             return Err(Error::new(ErrorKind::UnknownOutcome, text));
         }
         Ok(broken.into_iter().map(to_holder).collect())
@@ -141,90 +133,30 @@ impl IntoFuture for BreakBuilder {
     }
 }
 
-pub(super) async fn renew(client: &Client, name: &str, id: &str) -> Result<Hold, Error> {
-    let call = |mut calls: connection::Client| async move { calls.renew(request(name, id)).await };
-    Change { is_repeatable: true, ..Change::once(client) }.run(call).await.map(to_hold)
+pub(super) async fn renew(client: &Client, name: String, id: String) -> Result<Hold, Error> {
+    change(client, |change, link| Box::pin(async move { change.renew(link, &name, &id).await }))
+        .await
+        .map(to_hold)
 }
 
-pub(super) async fn release(client: &Client, name: &str, id: &str) -> Result<(), Error> {
-    let call =
-        |mut calls: connection::Client| async move { calls.release(request(name, id)).await };
-    // A repetition would report the lock as lost.
-    Change::once(client).run(call).await.map(drop)
+pub(super) async fn release(client: &Client, name: String, id: String) -> Result<(), Error> {
+    change(client, |change, link| Box::pin(async move { change.release(link, &name, &id).await }))
+        .await
 }
 
-/// One call that changes a lock. It waits for an agent that is away.
-struct Change<'a> {
-    client: &'a Client,
-    patience: Patience,
-    /// Whether the call is also repeated if it may have taken effect.
-    is_repeatable: bool,
-    /// Whether the last attempt has left, and was not refused.
-    is_uncertain: bool,
-}
+/// Makes a change on the connection for locks, within the time limit.
+async fn change<T>(
+    client: &Client,
+    work: impl for<'a> FnOnce(&'a mut Change, &'a mut Link) -> BoxFuture<'a, anyhow::Result<T>>,
+) -> Result<T, Error> {
+    let mut change = Change::new("this call");
+    let link = Link::when_running(client.locks.clone(), Patience::within(client.timeout), log);
+    let call = async { work(&mut change, &mut link.await?).await };
 
-impl<'a> Change<'a> {
-    fn once(client: &'a Client) -> Self {
-        let patience = Patience::within(client.timeout);
-        Self { client, patience, is_repeatable: false, is_uncertain: false }
+    match client.wait_for(Awaited::Change, Box::pin(call)).await {
+        Err(error) if change.is_uncertain() => Err(error.with_kind(ErrorKind::UnknownOutcome)),
+        answer => answer,
     }
-
-    async fn run<T, F: Future<Output = Reply<T>>>(
-        mut self,
-        call: impl Fn(connection::Client) -> F,
-    ) -> Result<T, Error> {
-        let client = self.client;
-        match client.wait_for(&client.locks, Box::pin(self.repeat(call))).await {
-            Err(error) if self.is_uncertain => Err(error.with_kind(ErrorKind::UnknownOutcome)),
-            answer => answer,
-        }
-    }
-
-    async fn repeat<T, F: Future<Output = Reply<T>>>(
-        &mut self,
-        call: impl Fn(connection::Client) -> F,
-    ) -> anyhow::Result<T> {
-        let deadline = self.patience.after_loss(Instant::now());
-        loop {
-            let error = match self.attempt(&call).await {
-                Err(error) if error.is::<NoAgent>() || error.is::<Postponed>() => error,
-                answer => return answer,
-            };
-
-            let is_late = deadline.is_some_and(|it| it <= Instant::now() + RETRY_DELAY);
-            if is_late || (self.is_uncertain && !self.is_repeatable) {
-                return Err(error);
-            }
-            sleep(RETRY_DELAY).await;
-        }
-    }
-
-    async fn attempt<T, F: Future<Output = Reply<T>>>(
-        &mut self,
-        call: &impl Fn(connection::Client) -> F,
-    ) -> anyhow::Result<T> {
-        let (agent, _) = greet(&self.client.locks, self.patience, true).await?;
-
-        self.is_uncertain = true;
-        let status = match long_call(&agent, call(agent.calls.clone())).await? {
-            Ok(answer) => return Ok(answer.into_inner()),
-            Err(status) => status,
-        };
-
-        let failure = Failure::of(&status);
-        self.is_uncertain = failure.is_uncertain();
-        Err(match failure {
-            Failure::Refused(Code::NotFound | Code::Aborted) => {
-                Explanation::from(&status).with_kind(ErrorKind::Lost).into()
-            }
-            Failure::RefusedForNow | Failure::Unknown(_) => Postponed((&status).into()).into(),
-            _ => agent.explain(&status),
-        })
-    }
-}
-
-fn request(name: &str, id: &str) -> v1::HoldRequest {
-    v1::HoldRequest { lock: name.into(), hold: id.into(), ..<_>::default() }
 }
 
 fn to_hold(hold: v1::Hold) -> Hold {

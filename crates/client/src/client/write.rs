@@ -1,10 +1,9 @@
 //! The calls that send messages and change values.
 
-use super::delay::MessageDelay;
 use crate::{
     Client, Error, ErrorKind,
     api::{series_name, topic},
-    calls::within,
+    waits::Wait,
     writer::{Channel, Receipt, Retention, Writer},
 };
 use bytes::Bytes;
@@ -133,11 +132,11 @@ impl SendBuilder {
         }
 
         let limit = channel.limit(client.timeout);
-        let delay = MessageDelay(channel.clone());
+        let wait = Wait::new(client.calls.clone(), channel.awaited(client.is_under_lock()));
         let writer = Writer::new(channel, id);
         let link = client.link();
-        let sending = async { writer.send_one(&mut link.await?, &delay, payload).await };
-        let sent = within(limit, Box::pin(sending)).await;
+        let sending = async { writer.send_one(&mut link.await?, &wait, payload).await };
+        let sent = wait.within(limit, Box::pin(sending)).await;
 
         match sent.map_err(|error| writer.explain(error)) {
             Err(error) if writer.may_have_sent() => {

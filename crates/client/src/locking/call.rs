@@ -3,7 +3,7 @@
 //! The agent releases a lock as soon as it sees its call or its connection end. So this module ends
 //! neither while the work may run: a call has no time limit, even after the lock is lost.
 
-use super::greet;
+use super::greeting::greet;
 use crate::{
     api::{
         Failure, Reply,

@@ -12,7 +12,7 @@ use crate::{
 use std::time::Duration;
 
 /// Returns a connection on which the agent has just answered, and that answer.
-pub(crate) async fn greet(
+pub(super) async fn greet(
     connector: &Connector,
     patience: Patience,
     is_detached: bool,

@@ -2,7 +2,7 @@
 
 pub use crate::explanation::Refused;
 
-use super::{Deadline, Holder, LockCall, greet};
+use super::{Deadline, Holder, LockCall, greeting::greet};
 use crate::{
     ErrorKind,
     api::{

@@ -1,9 +1,8 @@
 //! Prints the answers to messages.
 
-use super::delay::Delay;
 use crate::report::{Answer, Reach, ValueEffect};
 use roundelay_client::{
-    connection::Agent,
+    waits::Wait,
     writer::{Channel, Listener, Receipt, Retention},
 };
 use roundelay_program::output::{Lines, Output};
@@ -12,16 +11,15 @@ use std::{cell::Cell, convert::Infallible};
 pub(super) struct Printer {
     pub(super) output: Output,
     pub(super) channel: Channel,
+    pub(super) wait: Wait,
     /// Whether any message has got its answer.
     pub(super) has_answers: Cell<bool>,
     has_repetitions: Cell<bool>,
-    delay: Delay,
 }
 
 impl Printer {
-    pub(super) fn new(channel: Channel, output: Output) -> Self {
-        let delay = Delay::new(&channel);
-        Self { output, channel, has_answers: false.into(), has_repetitions: false.into(), delay }
+    pub(super) fn new(channel: Channel, wait: Wait, output: Output) -> Self {
+        Self { output, channel, wait, has_answers: false.into(), has_repetitions: false.into() }
     }
 
     fn answer(&self, receipt: &Receipt) -> Answer {
@@ -67,7 +65,8 @@ impl Listener for Printer {
         self.output.report_all(add).await;
     }
 
-    async fn while_waiting(&self, agent: &Agent) -> Infallible {
-        self.delay.explain(agent, &self.output).await
+    async fn while_waiting(&self) -> Infallible {
+        let tell = |cause| self.output.stderr_line(format!("the message is waiting: {cause}"));
+        self.wait.explain(tell).await
     }
 }

@@ -4,13 +4,13 @@ use super::{Reader, Stream};
 use crate::{
     Client, Delivery, Error, LOG_TARGET, Message,
     api::v1::listen_request::Start,
-    calls::within,
     client::{log, millis},
     connection::Misconfigured,
     link::{Link, Patience},
     streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
+    waits::{Awaited, Wait},
 };
-use futures_util::{TryFutureExt as _, future::BoxFuture};
+use futures_util::future::BoxFuture;
 use roundelay::host::thread::spawn_blocking;
 use std::{env, path::PathBuf, time::Duration};
 use tokio::sync::mpsc;
@@ -116,7 +116,7 @@ impl IntoFuture for SubscribeBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(within(self.setup.client.timeout, Box::pin(self.open())).map_err(Error::of))
+        Box::pin(open_in_time(self.setup.client.clone(), Box::pin(self.open())))
     }
 }
 
@@ -173,7 +173,7 @@ impl IntoFuture for DeliveriesBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(within(self.setup.client.timeout, Box::pin(self.open())).map_err(Error::of))
+        Box::pin(open_in_time(self.setup.client.clone(), Box::pin(self.open())))
     }
 }
 
@@ -209,4 +209,15 @@ impl Setup {
         place.lock_handlers(warn).await?;
         Ok((link, Some(place)))
     }
+}
+
+/// Applies the time limit of a client to the start of a stream.
+async fn open_in_time<T>(
+    client: Client,
+    opening: impl Future<Output = anyhow::Result<T>>,
+) -> Result<T, Error> {
+    Wait::new(client.calls, Awaited::Answer)
+        .within(client.timeout, opening)
+        .await
+        .map_err(Error::of)
 }

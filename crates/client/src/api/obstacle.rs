@@ -1,0 +1,50 @@
+//! Reads from the status of an agent whom it waits for.
+
+use super::v1::StatusResponse;
+use crate::text::first_names;
+
+/// Says why the agent can neither grant locks nor order messages, and what to do next.
+pub fn obstacle(status: &StatusResponse) -> Option<String> {
+    let unheard = missing(status, true);
+
+    if status.view == 0 {
+        Some(format!("the agent is not in a group yet; {}", way_in(status)))
+    } else if status.quorum {
+        None
+    } else if unheard.is_empty() {
+        Some(
+            "the agent cannot reach a majority of the group; `roundelay doctor` says what to do"
+                .into(),
+        )
+    } else {
+        let names = first_names(&unheard);
+        Some(format!(
+            "the agent cannot reach a majority of the group (no answer from {names}); `roundelay doctor` says what to do"
+        ))
+    }
+}
+
+/// Says what an agent without a view waits for.
+pub fn way_in(status: &StatusResponse) -> String {
+    if status.waiting_for.is_empty() {
+        unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
+    } else {
+        format!("it waits for {}, which must be running", first_names(&status.waiting_for))
+    }
+}
+
+/// Names the addresses of `--join` at which nothing answers, with the remedy.
+pub fn unanswered(status: &StatusResponse) -> Option<String> {
+    let (_, port) = status.unanswered.first()?.rsplit_once(':')?;
+
+    let addresses = first_names(&status.unanswered);
+    Some(format!(
+        "nothing answers at {addresses}; check the address, start an agent there, and open TCP port {port}"
+    ))
+}
+
+/// The names of the missing nodes that are in the view, or of those that are not.
+pub fn missing(status: &StatusResponse, are_members: bool) -> Vec<&str> {
+    let nodes = status.missing.iter().filter(|node| node.member == are_members);
+    nodes.map(|node| node.name.as_str()).collect()
+}

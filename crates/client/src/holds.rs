@@ -1,0 +1,134 @@
+//! Renews, releases and breaks locks that this process does not hold.
+
+use crate::{
+    api::{Failure, Reply, v1, versions},
+    calls::long_call,
+    connection::{Agent, Client, Misconfigured},
+    explanation::{Explanation, Lost, Postponed},
+    link::Link,
+};
+use tonic::{Code, Status};
+
+/// One call that changes a lock.
+#[derive(Debug)]
+pub struct Change {
+    /// The name of the call for a user whose agent is too old for it.
+    feature: &'static str,
+    is_uncertain: bool,
+}
+
+impl Change {
+    pub fn new(feature: &'static str) -> Self {
+        Self { feature, is_uncertain: false }
+    }
+
+    /// Whether the last attempt has left, and was not refused.
+    pub(crate) fn is_uncertain(&self) -> bool {
+        self.is_uncertain
+    }
+
+    /// Lets a detached hold last for its time to live again.
+    pub async fn renew(
+        &mut self,
+        link: &mut Link,
+        lock: &str,
+        id: &str,
+    ) -> anyhow::Result<v1::Hold> {
+        let call = |mut calls: Client| async move { calls.renew(request(lock, id)).await };
+        self.run(link, true, call).await
+    }
+
+    pub async fn release(&mut self, link: &mut Link, lock: &str, id: &str) -> anyhow::Result<()> {
+        let call = |mut calls: Client| async move { calls.release(request(lock, id)).await };
+        // A repetition would report the lock as lost.
+        self.run(link, false, call).await.map(drop)
+    }
+
+    /// Tells the holders of a lock to stop, or only the one that the request names.
+    pub async fn break_lock(
+        &mut self,
+        link: &mut Link,
+        request: &v1::BreakRequest,
+    ) -> anyhow::Result<v1::BreakResponse> {
+        let call = |mut calls: Client| async move {
+            match request.holder {
+                Some(_) => calls.break_holder(request.clone()).await,
+                None => calls.r#break(request.clone()).await,
+            }
+        };
+        // A repetition could stop the next holder.
+        self.run(link, false, call).await
+    }
+
+    /// Repeats a call that was refused for now. Only a repeatable one is also repeated if it may have taken effect.
+    async fn run<T, F: Future<Output = Reply<T>>>(
+        &mut self,
+        link: &mut Link,
+        is_repeatable: bool,
+        call: impl Fn(Client) -> F,
+    ) -> anyhow::Result<T> {
+        loop {
+            match self.attempt(link, &call).await {
+                Err(error) if is_repeatable || !self.is_uncertain => link.recover(error).await?,
+                answer => return answer,
+            }
+        }
+    }
+
+    async fn attempt<T, F: Future<Output = Reply<T>>>(
+        &mut self,
+        link: &mut Link,
+        call: &impl Fn(Client) -> F,
+    ) -> anyhow::Result<T> {
+        require_holds(&link.status_for_locks().await?, self.feature)?;
+
+        self.is_uncertain = true;
+        let answer = long_call(&link.agent, call(link.agent.calls.clone())).await?;
+        answer.map(tonic::Response::into_inner).map_err(|status| {
+            self.is_uncertain = Failure::of(&status).is_uncertain();
+            explain(&link.agent, &status)
+        })
+    }
+}
+
+/// Fails if the version of an agent lacks holds, and so `feature`.
+pub fn require_holds(status: &v1::StatusResponse, feature: &str) -> Result<(), Misconfigured> {
+    let node = &status.node;
+    if versions::lacks_holds(status) {
+        let reason =
+            format!("{node} runs a version that does not know {feature}; upgrade it first");
+        return Err(Misconfigured::new(reason));
+    }
+    Ok(())
+}
+
+/// Converts the error of a call about holds.
+pub fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
+    match Failure::of(status) {
+        Failure::RefusedForNow | Failure::Unknown(_) => Postponed(status.into()).into(),
+        Failure::Refused(Code::NotFound | Code::Aborted) => Lost(status.into()).into(),
+        Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => {
+            Misconfigured(status.into()).into()
+        }
+        Failure::Unsupported => {
+            let reason = format!(
+                "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
+                agent.address
+            );
+            Misconfigured(Explanation::from(reason).after(status)).into()
+        }
+        _ => agent.explain(status),
+    }
+}
+
+/// Says that a break has not reached the holders of these machines.
+pub fn unreachable_holder(lock: &str, machines: &str) -> String {
+    format!(
+        "cannot stop the holder that got {lock} from {machines}: it uses the library instead of an agent, or its member \
+         does not answer; stop that program, or try again"
+    )
+}
+
+fn request(lock: &str, id: &str) -> v1::HoldRequest {
+    v1::HoldRequest { lock: lock.into(), hold: id.into(), ..<_>::default() }
+}
