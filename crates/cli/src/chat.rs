@@ -1,9 +1,9 @@
 //! `roundelay chat`: totally ordered messages as a chat.
 
+mod connection;
 mod conversation;
 mod draw;
 mod item;
-mod link;
 mod page;
 mod plain;
 mod presence;
@@ -14,7 +14,7 @@ use crate::{
     commands::calls::for_at_most,
     screen::Screen,
 };
-use link::{Link, not_delivered};
+use connection::{Queues, not_delivered};
 use page::Page;
 use roundelay_client::{
     link::Patience,
@@ -37,7 +37,7 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     let Chat { plain, call: Call { client, timeout } } = args;
     let shutdown = Shutdown::on_signals(true)?;
     let patience = Patience::within(timeout);
-    let open = |start| Link::open(client.target.to_target(), patience, start);
+    let open = |start| Queues::open(client.target.to_target(), patience, start);
 
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
@@ -59,8 +59,8 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     crate::exit::finish(ended, &output, patience.deadline()).await
 }
 
-async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
-    let mut page = Page::new(link.texts);
+async fn on_screen(mut queues: Queues, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
+    let mut page = Page::new(queues.texts);
     let mut screen = Screen::open()?;
 
     loop {
@@ -72,7 +72,7 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
                     break;
                 }
             }
-            update = link.updates.recv() => match update {
+            update = queues.updates.recv() => match update {
                 Some(update) => page.on_update(update),
                 None => anyhow::bail!("lost the connection to the agent"),
             },
@@ -80,7 +80,7 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
         }
 
         for _ in 0..UPDATES_MAX {
-            let Ok(update) = link.updates.try_recv() else { break };
+            let Ok(update) = queues.updates.try_recv() else { break };
             page.on_update(update);
         }
     }

@@ -1,8 +1,8 @@
 //! The messages of a chat, in total order, and the texts that are being sent.
 
 use super::{
+    connection::{NEW_GROUP, State},
     item::{Columns, Item, Message, Tick},
-    link::{NEW_GROUP, State},
     presence::Presence,
     queue::Queue,
 };

@@ -101,8 +101,8 @@ mod tests {
     use super::*;
     use crate::{
         chat::{
+            connection::{State, Update},
             conversation::tests::message,
-            link::{State, Update},
         },
         report::MemberLine,
         screen,

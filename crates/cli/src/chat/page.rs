@@ -1,8 +1,8 @@
 //! The state of the chat screen, and the effect of each key.
 
 use super::{
+    connection::{QUEUE_FULL, State, Update},
     conversation::Conversation,
-    link::{QUEUE_FULL, State, Update},
 };
 use crate::{report::Role, screen::sanitize};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};

@@ -1,6 +1,6 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
-use super::link::{Link, NEW_GROUP, QUEUE_FULL, Update, not_delivered};
+use super::connection::{NEW_GROUP, QUEUE_FULL, Queues, Update, not_delivered};
 use crate::input::{Command, Input};
 use roundelay_client::connection::NoAgent;
 use roundelay_program::{
@@ -14,7 +14,7 @@ const HELP: &str = "type a message and press Enter; /quit leaves";
 /// Sends the lines of the input and prints all messages, until the input has ended and its last
 /// line was delivered.
 pub(super) async fn run(
-    mut link: Link,
+    mut queues: Queues,
     output: &Output,
     shutdown: &Shutdown,
 ) -> anyhow::Result<ExitCode> {
@@ -40,7 +40,7 @@ pub(super) async fn run(
                 Command::Line(text) if text.starts_with('/') => {
                     fail("unknown command; with --plain, the only command is /quit").await;
                 }
-                Command::Line(text) => match link.texts.try_send(text) {
+                Command::Line(text) => match queues.texts.try_send(text) {
                     Ok(()) => pending += 1,
                     Err(_) => fail(QUEUE_FULL).await,
                 },
@@ -48,7 +48,7 @@ pub(super) async fn run(
                 Command::Quit { at_once: true } => break,
                 Command::Quit { at_once: false } | Command::End => ended = true,
             },
-            update = link.updates.recv() => match update {
+            update = queues.updates.recv() => match update {
                 Some(Update::Delivered(kind)) => {
                     last = kind.positions().1.max(last);
                     output.report(Report::from(kind)).await;

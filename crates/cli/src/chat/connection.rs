@@ -5,7 +5,7 @@ use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
     api::v1::{OrderWait, delivery::Kind},
     connection::{Agent, NoAgent},
-    link::{self, Patience, Target},
+    link::{Link, Patience, Target},
     streams::{BATCH_MAX, Batch, Item, Notice, order},
     writer::{Channel, Writer},
 };
@@ -72,20 +72,20 @@ pub(super) struct State {
 }
 
 /// The queues between the chat and its connection.
-pub(super) struct Link {
+pub(super) struct Queues {
     pub(super) texts: Sender<String>,
     pub(super) updates: Receiver<Update>,
 }
 
-impl Link {
+impl Queues {
     /// Connects to the agent. Reads the total order from position `start`, or only new messages.
     pub(super) async fn open(
         target: Target,
         patience: Patience,
         start: Option<u64>,
     ) -> anyhow::Result<Self> {
-        let agent = link::Link::open(target.clone(), patience, |_| {}).await?.agent;
-        let endless = |agent| link::Link::over(agent, target.clone(), Patience::Endless, |_| {});
+        let agent = Link::open(target.clone(), patience, |_| {}).await?.agent;
+        let endless = |agent| Link::over(agent, target.clone(), Patience::Endless, |_| {});
         let writing = endless(agent.clone());
         let reading = endless(agent);
 
@@ -118,11 +118,7 @@ struct Session {
 }
 
 impl Session {
-    async fn read(
-        &self,
-        mut source: order::Source<Item>,
-        mut link: link::Link,
-    ) -> anyhow::Result<()> {
+    async fn read(&self, mut source: order::Source<Item>, mut link: Link) -> anyhow::Result<()> {
         while let Err(error) = self.read_connected(&mut source, &mut link).await {
             let address = &link.agent.address;
             let reason = if error.is::<NoAgent>() {
@@ -141,7 +137,7 @@ impl Session {
     async fn read_connected(
         &self,
         source: &mut order::Source<Item>,
-        link: &mut link::Link,
+        link: &mut Link,
     ) -> anyhow::Result<()> {
         let status = link.status().await?;
         self.update(Update::Connected { node: status.node, position: status.position }).await;
@@ -205,7 +201,7 @@ impl Session {
     }
 
     /// Sends the texts one at a time to keep their order, with no time limit for an answer.
-    async fn submit(&self, mut texts: Receiver<String>, mut link: link::Link) {
+    async fn submit(&self, mut texts: Receiver<String>, mut link: Link) {
         while let Some(text) = texts.recv().await {
             drop(self.is_reading.subscribe().wait_for(|is_reading| *is_reading).await);
 
